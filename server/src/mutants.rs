@@ -46,12 +46,14 @@ pub enum Mutant {
     /// M17: a multi-master write is answered before the sync.
     MultiAckBeforeSync = 17,
     /// M18: what was replaced before it came is shown when it comes. The tests of `multi` notice this one and
-    /// the next two.
+    /// the next three.
     NoEarly = 18,
     /// M19: a copy of another node's keys comes without what was replaced early.
     CopyWithoutEarly = 19,
     /// M20: a node goes on with a run of changes that it has read from its disk.
     RunFromDisk = 20,
+    /// M21: a merge forgets the runs that have no live value left.
+    EndedRunForgotten = 21,
 }
 
 /// Returns whether this process has the defect.

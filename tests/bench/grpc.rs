@@ -38,7 +38,7 @@ impl Session for Grpc {
     async fn exchange(&mut self, request: Request<'_>) -> io::Result<Answer> {
         self.message.clear();
         frame(&mut self.message, |message| match request {
-            Request::Put { key, value } => {
+            Request::Put { key, value } | Request::MultiPut { key, value } => {
                 put_bytes(message, PUT_KEY, key.as_bytes());
                 put_bytes(message, PUT_VALUE, value);
             }

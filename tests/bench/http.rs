@@ -49,10 +49,14 @@ impl Http {
                 rendered,
                 "GET /api/keys/{key}?level={level} HTTP/1.1\r\nHost: {host}\r\n\r\n"
             ),
-            Request::Put { key, value } => {
+            Request::Put { key, value } | Request::MultiPut { key, value } => {
+                let keys = match request {
+                    Request::MultiPut { .. } => "/api/multi/keys",
+                    _ => "/api/keys",
+                };
                 write!(
                     rendered,
-                    "PUT /api/keys/{key} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n\r\n",
+                    "PUT {keys}/{key} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n\r\n",
                     value.len()
                 )?;
                 rendered.extend_from_slice(value);

@@ -22,6 +22,8 @@ use crate::http::Http;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
     Put,
+    /// A put of a multi-master key.
+    MultiPut,
     /// Writes every key once, in order.
     Load,
     Get(&'static str),
@@ -40,6 +42,7 @@ pub(crate) enum Protocol {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Request<'a> {
     Put { key: &'a str, value: &'a [u8] },
+    MultiPut { key: &'a str, value: &'a [u8] },
     Get { key: &'a str, level: &'a str },
 }
 
@@ -206,6 +209,10 @@ impl Client {
             Operation::Get(level) => Request::Get {
                 key: &self.key,
                 level,
+            },
+            Operation::MultiPut => Request::MultiPut {
+                key: &self.key,
+                value: &self.value,
             },
             Operation::Put | Operation::Load => Request::Put {
                 key: &self.key,

@@ -38,7 +38,7 @@ use tokio::runtime::Runtime;
 use goals::Facts;
 use load::{Load, Operation};
 use options::{Options, USAGE, Watch};
-use rows::{LOAD, Row, Through, rows};
+use rows::{LOAD, MULTI_MASTER, Row, Through, rows};
 use table::{Measured, Pairs};
 use target::Target;
 
@@ -217,6 +217,7 @@ fn beside_floor(runtime: &Runtime, options: &Options, conclave: Target) -> Resul
 fn chosen(options: &Options) -> impl Iterator<Item = Row> {
     rows()
         .into_iter()
+        .chain(options.etcd.is_none().then_some(MULTI_MASTER))
         .filter(|row| row.name().contains(&options.only))
 }
 
@@ -235,7 +236,7 @@ fn measure_both(
     let turns = match row.operation {
         // A second one would find the keys there.
         Operation::Load => 1,
-        Operation::Put | Operation::Get(_) => options.repeat,
+        Operation::Put | Operation::MultiPut | Operation::Get(_) => options.repeat,
     };
     let mut pairs = Vec::new();
     for turn in 0..turns {
@@ -259,7 +260,7 @@ fn measure(
     runtime.block_on(target.leader_first())?;
     let duration = match row.operation {
         Operation::Load => Duration::from_secs(600),
-        Operation::Put | Operation::Get(_) => options.seconds,
+        Operation::Put | Operation::MultiPut | Operation::Get(_) => options.seconds,
     };
     let before = target.cpu_time();
     let outcome = load::run(&Load {

@@ -44,11 +44,18 @@ pub(crate) const LOAD: Row = Row {
     clients: 64,
 };
 
+/// Not measured beside etcd, which has no such keys.
+pub(crate) const MULTI_MASTER: Row = Row {
+    operation: Operation::MultiPut,
+    through: Through::AllNodes,
+    clients: 64,
+};
+
 impl Row {
     /// Returns the name with what etcd does where it has another word or nothing of the kind.
     pub(crate) fn name_beside_etcd(self) -> String {
         let note = match self.operation {
-            Operation::Put | Operation::Load => "",
+            Operation::Put | Operation::MultiPut | Operation::Load => "",
             Operation::Get("stale") => " (etcd: serializable)",
             Operation::Get("default") => " (etcd has no lease reads: linearizable)",
             Operation::Get(_) => " (etcd: linearizable)",
@@ -60,6 +67,7 @@ impl Row {
     pub(crate) fn name(self) -> String {
         let what = match self.operation {
             Operation::Put => "put",
+            Operation::MultiPut => "multi-master put",
             Operation::Load => "load",
             Operation::Get("stale") => "get stale",
             Operation::Get("default") => "get default",

@@ -11,6 +11,7 @@ use conclave_tests::faults::filler::Filler;
 use conclave_tests::faults::loop_disk;
 use conclave_tests::http::assert_problem;
 use conclave_tests::http::openmetrics::Page;
+use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::WriteLog;
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::rounds;
@@ -76,6 +77,8 @@ impl Bench {
     async fn cycle(&mut self, full: &[usize]) {
         let writers =
             Writers::start_with_values(&self.cluster.addresses(), CLIENTS, MOST_VALUE_BYTES);
+        let prefix = format!("cycle-{}/", self.cycles);
+        let multi = MultiValues::start(&prefix, &self.cluster.addresses(), 1, self.cycles as u64);
         writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
         let nodes: Vec<&Node> = full.iter().map(|&node| &self.cluster[node]).collect();
         let fillers = Filler::fill(&nodes);
@@ -90,6 +93,8 @@ impl Bench {
         }
         self.assert_reads().await;
         self.assert_alive();
+        // Stopped while the disks are full: a later write would hide the loss of an earlier one.
+        let multi = multi.stop().await;
         drop(fillers);
         let freed = Instant::now();
         writers.wait_acknowledged(20, RECOVERED_WITHIN).await;
@@ -99,6 +104,7 @@ impl Bench {
         }
         let history = writers.stop().await;
         self.assert_alive();
+        multi_values::assert_kept(&self.cluster, &multi).await;
         self.cycles += 1;
         match &mut self.history {
             None => self.history = Some(history),
@@ -254,6 +260,11 @@ async fn below_its_reserve_a_node_takes_no_changes_and_says_so() {
     let node = &cluster[0];
     let refused = node.put("/api/keys/refused", "1").await;
     assert_problem(&refused, 507, "disk_full");
+    assert_problem(
+        &node.put("/api/multi/keys/refused", "1").await,
+        507,
+        "disk_full",
+    );
     let lock = node.post("/api/locks/l", r#"{"owner":"a","ttl_ms":5000}"#);
     assert_problem(&lock.await, 507, "disk_full");
     for level in ["stale", "default", "consistent"] {

@@ -41,6 +41,7 @@ mod members_wrong;
 mod metrics;
 mod moved_addresses;
 mod moving;
+mod multi_backup;
 mod multi_master;
 mod old_leaders;
 mod older_copies;

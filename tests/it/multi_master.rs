@@ -2,12 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use conclave_tests::faults::clocks::{self, Faked, WallClock};
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::said::skipped;
+use conclave_tests::said::{measured, skipped};
+use conclave_tests::settings::rounds;
+use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, Node, Request, Response, wait_for};
 use serde_json::Value;
 
@@ -258,4 +261,57 @@ async fn a_write_is_answered_after_its_sync() {
     assert_eq!(shown.text(), "1", "shown before the sync");
     disks[0].go_on();
     wait_shown(&cluster, &[0, 1, 2], "a", Some("2")).await;
+}
+
+#[tokio::test]
+async fn both_sides_of_a_partition_become_equal_after_many_writes() {
+    let writes = rounds(200, 20_000);
+    let partition = Duration::from_secs(rounds(0, 60) as u64);
+    let cluster = Cluster::builder().links().start().await;
+    cluster.links().isolate(2);
+    let began = Instant::now();
+    let fill = async |node: usize| {
+        let mut client = cluster[node].client();
+        for number in 0..writes {
+            let put = Request::put(&format!("{KEYS}/{node}/{number}"), "v".repeat(256));
+            client
+                .send(&put)
+                .await
+                .expect("an answer")
+                .expect_status(201);
+        }
+    };
+    tokio::join!(fill(0), fill(2));
+    while began.elapsed() < partition {
+        before_retry().await;
+    }
+    assert_eq!(figure(&cluster[2], "keys").await, writes);
+    cluster.links().heal();
+    let healed = Instant::now();
+    wait_equal(&cluster).await;
+    let took = healed.elapsed();
+    assert_eq!(figure(&cluster[1], "keys").await, 2 * writes);
+    measured(&format!(
+        "{writes} multi-master writes on each side of a partition: equal after {took:.1?}"
+    ));
+}
+
+#[tokio::test]
+async fn a_write_replaces_a_value_from_a_clock_that_is_an_hour_ahead() {
+    let Some(library) = clocks::library(Faked::Wall) else {
+        return skipped("a clock that is ahead needs libfaketime");
+    };
+    let mut cluster = Cluster::builder().prepare().await;
+    let folder = cluster.folder().to_owned();
+    let clock = WallClock::of(&mut cluster[1], &library, &folder);
+    cluster.form().await;
+    clock.jump(&cluster[1], 3_600).await;
+    write(&cluster[1], "g", "first").await;
+    wait_shown(&cluster, &[0], "g", Some("first")).await;
+    write(&cluster[0], "g", "second").await;
+    wait_shown(&cluster, &[0, 1, 2], "g", Some("second")).await;
+    for node in cluster.nodes() {
+        let shown = node.get(&format!("{KEYS}/g")).await;
+        assert_eq!(shown.expect_number("conclave-values"), 1);
+    }
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::faults::loop_disk;
 use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, Native};
 use conclave_tests::faults::power::{Cut, Neighbour, PowerSwitch};
+use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::{WriteLog, Writers};
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::{self, rounds};
@@ -71,6 +72,8 @@ impl Bench {
     async fn round(&mut self, nodes: &[usize]) {
         let writers =
             Writers::start_with_values(&self.cluster.addresses(), CLIENTS, MOST_VALUE_BYTES);
+        let prefix = format!("cut-{}/", self.cuts);
+        let multi = MultiValues::start(&prefix, &self.cluster.addresses(), 2, self.random.number());
         // Started before the load, and ended by the cut of their disks.
         let others = nodes.iter().map(|&node| Neighbour::of(&self.cluster[node]));
         let others: Vec<_> = others.collect();
@@ -78,6 +81,8 @@ impl Bench {
         let distance = u64::try_from(distance).expect("a small number");
         writers.wait_acknowledged(distance, RECOVERED_WITHIN).await;
         let cut = self.switch.cut(&mut self.cluster, nodes, others).await;
+        // Stopped at once: a later write would hide the loss of an earlier one.
+        let multi = multi.stop().await;
         if nodes.len() == 1 {
             // The others go on.
             writers.wait_acknowledged(30, RECOVERED_WITHIN).await;
@@ -107,6 +112,7 @@ impl Bench {
         .await;
         history.assert_kept(node, "consistent").await;
         self.cluster.assert_converged().await;
+        multi_values::assert_kept(&self.cluster, &multi).await;
         if self.cuts.is_multiple_of(BETWEEN_REMOVALS) {
             self.check_and_remove().await;
         }

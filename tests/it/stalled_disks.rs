@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
+use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::said::skipped;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, wait_for};
@@ -31,6 +32,7 @@ async fn a_write_that_no_majority_has_synced_is_not_acknowledged() {
     }
     let (cluster, disks) = start().await;
     let leader = cluster.leader().await;
+    let multi = MultiValues::start("stalled/", &cluster.addresses(), 2, 1);
     for follower in cluster.followers().await {
         disks[follower].stop();
     }
@@ -39,6 +41,7 @@ async fn a_write_that_no_majority_has_synced_is_not_acknowledged() {
         matches!(written.status, 503 | 504),
         "acknowledged with one disk of three: {written:?}"
     );
+    let multi = multi.stop().await;
     disks.iter().for_each(StalledDisk::go_on);
     wait_for("writes again", RECOVERED_WITHIN, async || {
         let written = cluster[leader].put("/api/keys/b", "1").await;
@@ -49,6 +52,7 @@ async fn a_write_that_no_majority_has_synced_is_not_acknowledged() {
     })
     .await;
     cluster.assert_converged().await;
+    multi_values::assert_kept(&cluster, &multi).await;
 }
 
 #[tokio::test]

@@ -146,7 +146,10 @@ fn edge(config: &Config, metrics: &Metrics) -> Edge {
 
 /// Opens the multi-master keys, which outlive every identity of this directory.
 fn multi(config: &Config, metrics: &Metrics) -> anyhow::Result<Multi> {
-    let directory = config.data_dir.as_ref().map(|path| path.join("multi"));
+    let directory = config
+        .data_dir
+        .as_ref()
+        .map(|path| path.join(crate::multi::FOLDER));
     Ok(Multi::open(directory, disk::of(config)?, metrics.clone()))
 }
 

@@ -74,7 +74,7 @@ pub(super) struct DoctorFlags {
 ///
 /// From a running node, over its HTTP port, while it serves: everything that was acknowledged before
 /// is in the file. Or from the directory of a stopped one. The file is checked before it gets its
-/// name, and never replaces another one.
+/// name, and never replaces another one. Multi-master keys, if there are any, are saved in FILE.multi.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave backup",
@@ -97,7 +97,7 @@ pub struct Backup {
     #[command(flatten)]
     source: BackupSource,
 
-    /// The file to make, or `-` for standard output.
+    /// The file to create, or `-` for standard output (without multi-master keys).
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
 
@@ -161,7 +161,7 @@ Exit codes: 0 restored, 64 wrong command line, 65 the file is damaged or no back
 66 no such file, 73 the directory is not empty or cannot be made, 74 the disk fails."
 )]
 pub struct Restore {
-    /// The backup, or `-` for standard input.
+    /// The backup, or `-` for standard input. FILE.multi is restored too, if it exists.
     #[arg(long, value_name = "FILE")]
     pub r#in: PathBuf,
 

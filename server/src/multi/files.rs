@@ -3,52 +3,30 @@
 //! ```text
 //! N.state   everything before N.wal; the newest one counts
 //! N.wal     changes since then, one record for each group that was synced together
-//! record    [length u32][crc32 of it u32][crc32 of body u32][body]
-//! body      format u8, 1; then postcard: changes in a log, a part of the state in a state file
 //! ```
 //!
 //! A state file gets its name when it is complete. What it makes superfluous is deleted after that.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Read, Write};
-use std::ops::Bound;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-
 use super::recent::Keeper;
-use super::state::{Change, Copy, Name, State, Value};
-use crate::encoding;
-use crate::state::Key;
-use crate::storage::torn_tail;
+use super::record::{Decoded, damaged, decode, encode, named};
+use super::state::{Change, State};
+use super::state_file;
+use crate::storage::{copy_with_holes, torn_tail};
 
-const FORMAT: u8 = 1;
-const HEADER: usize = 12;
-/// Longest body. A group of writes and a part of the state are far smaller: a longer one is damage.
-const BODY_BYTES: usize = 256 << 20;
-/// About the size of a part of a state file.
-const PART_BYTES: usize = 1 << 20;
+/// Name of the folder in a data directory.
+pub const FOLDER: &str = "multi";
 /// Bytes of log after which a state file is written, unless the last one is larger.
 const LOG_BYTES: u64 = 16 << 20;
 
 const LOG: &str = "wal";
 const STATE: &str = "state";
 const UNFINISHED: &str = "tmp";
-
-/// What a state file consists of, in this order.
-#[derive(Debug, Serialize, Deserialize)]
-enum Part {
-    Frame {
-        seen: Vec<(u64, u64)>,
-        early: Vec<Name>,
-    },
-    Values(Vec<(Key, Value)>),
-    /// Number of all values.
-    End(u64),
-}
 
 /// The open log.
 #[derive(Debug)]
@@ -78,7 +56,7 @@ impl Files {
         let first = states.last().copied();
         let (state, state_bytes) = match first {
             None => (State::default(), 0),
-            Some(number) => read_state(&file(directory, number, STATE))?,
+            Some(number) => state_file::read(&file(directory, number, STATE))?,
         };
         keeper.view.state = state;
         let logs: Vec<_> = logs.into_iter().filter(|log| Some(*log) >= first).collect();
@@ -169,7 +147,8 @@ impl StateFile {
     pub(super) fn write(&self, state: &State) -> io::Result<u64> {
         let path = file(&self.directory, self.number, STATE);
         let unfinished = path.with_extension(UNFINISHED);
-        let written = write_state(&unfinished, state).and_then(|bytes| {
+        let written = File::create(&unfinished).and_then(|file| {
+            let bytes = state_file::write(&file, state)?;
             fs::rename(&unfinished, &path)?;
             sync_directory(&self.directory)?;
             Ok(bytes)
@@ -184,6 +163,45 @@ impl StateFile {
         }
         Ok(bytes)
     }
+}
+
+/// Copies a stopped node's folder to `to` and returns the state in it. The original stays unchanged: only the copy
+/// loses an unfinished last record.
+///
+/// # Errors
+///
+/// A file is damaged or cannot be copied. The text names the original.
+pub fn copy_folder(from: &Path, to: &Path) -> io::Result<State> {
+    if !from.try_exists()? {
+        return Ok(State::default());
+    }
+    // Drops cached pages, which would make a hole look like data.
+    torn_tail::find(from)?;
+    fs::create_dir(to)?;
+    for kind in [STATE, LOG] {
+        for number in numbers(from, kind)? {
+            copy_with_holes(&file(from, number, kind), &file(to, number, kind))?;
+        }
+    }
+    let mut keeper = Keeper::keeping(0);
+    let loaded = Files::load(to, &mut keeper);
+    sync_directory(to)?;
+    loaded.map_err(|error| {
+        let (copy, original) = (to.to_string_lossy(), from.to_string_lossy());
+        io::Error::new(error.kind(), error.to_string().replace(&*copy, &original))
+    })?;
+    Ok(keeper.view.state)
+}
+
+/// Creates a node's folder from a state file.
+///
+/// # Errors
+///
+/// The folder exists, or the disk fails.
+pub fn restore_folder(backup: &Path, directory: &Path) -> io::Result<()> {
+    fs::create_dir(directory)?;
+    copy_with_holes(backup, &file(directory, 1, STATE))?;
+    begin_log(directory, 1).map(drop)
 }
 
 fn file(directory: &Path, number: u64, kind: &str) -> PathBuf {
@@ -222,53 +240,6 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
     synced.map_err(|error| named(directory, &error))
 }
 
-fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
-    let mut record = vec![0; HEADER];
-    record.push(FORMAT);
-    encoding::append(value, &mut record)?;
-    let body = &record[HEADER..];
-    let length = u32::try_from(body.len())
-        .map_err(io::Error::other)?
-        .to_le_bytes();
-    let sum = crc32fast::hash(body).to_le_bytes();
-    record[..4].copy_from_slice(&length);
-    record[4..8].copy_from_slice(&crc32fast::hash(&length).to_le_bytes());
-    record[8..HEADER].copy_from_slice(&sum);
-    Ok(record)
-}
-
-/// What stands at a place of a file.
-enum Found<T> {
-    Record(T, usize),
-    /// The file ends before the record does.
-    CutOff,
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<Found<T>, &'static str> {
-    let word = |at: usize| {
-        let bytes = bytes.get(at..at + 4)?;
-        Some(u32::from_le_bytes(bytes.try_into().ok()?))
-    };
-    let (Some(length), Some(length_sum), Some(sum)) = (word(0), word(4), word(8)) else {
-        return Ok(Found::CutOff);
-    };
-    let end = HEADER + length as usize;
-    if crc32fast::hash(&bytes[..4]) != length_sum || end > BODY_BYTES {
-        return Err("a record's length is wrong");
-    }
-    let Some(body) = bytes.get(HEADER..end) else {
-        return Ok(Found::CutOff);
-    };
-    match body.split_first() {
-        _ if crc32fast::hash(body) != sum => Err("a record's checksum is wrong"),
-        Some((&FORMAT, body)) => match postcard::from_bytes(body) {
-            Ok(value) => Ok(Found::Record(value, end)),
-            Err(_) => Err("a record has another content than expected"),
-        },
-        _ => Err("a later version of Conclave has written it"),
-    }
-}
-
 /// Takes the changes of a log; returns its length. The last one may end in a part of a record, which was never
 /// acknowledged and is cut off.
 fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
@@ -276,7 +247,7 @@ fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
     let mut at = 0;
     while at < bytes.len() {
         match decode::<Vec<Arc<Change>>>(&bytes[at..]) {
-            Ok(Found::Record(changes, length)) => {
+            Ok(Decoded::Record(changes, length)) => {
                 for change in &changes {
                     keeper
                         .take(change)
@@ -284,7 +255,7 @@ fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
                 }
                 at += length;
             }
-            Ok(Found::CutOff) if is_last => {
+            Ok(Decoded::CutOff) if is_last => {
                 tracing::warn!(
                     "`{}` ends in a part of a record, which was never acknowledged and is cut off",
                     path.display()
@@ -294,80 +265,11 @@ fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
                 file.sync_all()?;
                 break;
             }
-            Ok(Found::CutOff) => return Err(damaged(path, "it ends in a part of a record")),
+            Ok(Decoded::CutOff) => return Err(damaged(path, "it ends in a part of a record")),
             Err(why) => return Err(damaged(path, &format!("at byte {at}, {why}"))),
         }
     }
     Ok(at as u64)
-}
-
-fn write_state(path: &Path, state: &State) -> io::Result<u64> {
-    let mut file = BufWriter::with_capacity(PART_BYTES, File::create(path)?);
-    let mut bytes = 0;
-    let mut write = |part: &Part| {
-        let record = encode(part)?;
-        bytes += record.len() as u64;
-        file.write_all(&record)
-    };
-    let Copy { seen, early, .. } = state.frame();
-    write(&Part::Frame { seen, early })?;
-    let (mut count, mut size, mut part) = (0, 0, Vec::new());
-    for (key, values) in state.range(Bound::Unbounded) {
-        for value in values {
-            size += key.len() + value.content.bytes.len();
-            part.push((key.clone(), value.clone()));
-            count += 1;
-            if size >= PART_BYTES {
-                write(&Part::Values(std::mem::take(&mut part)))?;
-                size = 0;
-            }
-        }
-    }
-    write(&Part::Values(part))?;
-    write(&Part::End(count))?;
-    let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
-    file.sync_all()?;
-    Ok(bytes)
-}
-
-/// Reads a state file; returns its size, too.
-fn read_state(path: &Path) -> io::Result<(State, u64)> {
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|mut file| file.read_to_end(&mut bytes));
-    read.map_err(|error| named(path, &error))?;
-    let (mut at, mut copy, mut end) = (0, Copy::default(), None);
-    while at < bytes.len() && end.is_none() {
-        let (part, length) = match decode::<Part>(&bytes[at..]) {
-            Ok(Found::Record(part, length)) => (part, length),
-            Ok(Found::CutOff) => return Err(damaged(path, "it ends in a part of a record")),
-            Err(why) => return Err(damaged(path, &format!("at byte {at}, {why}"))),
-        };
-        at += length;
-        match part {
-            Part::Frame { seen, early } => (copy.seen, copy.early) = (seen, early),
-            Part::Values(values) => {
-                copy.names
-                    .extend(values.iter().map(|(_, value)| value.name));
-                copy.values.extend(values);
-            }
-            Part::End(count) => end = Some(count),
-        }
-    }
-    if end != Some(copy.values.len() as u64) || at != bytes.len() {
-        return Err(damaged(path, "it is not complete"));
-    }
-    let mut state = State::default();
-    state.merge(copy);
-    Ok((state, bytes.len() as u64))
-}
-
-fn named(path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("`{}`: {error}", path.display()))
-}
-
-fn damaged(path: &Path, why: &str) -> io::Error {
-    let text = format!("`{}` is damaged: {why}", path.display());
-    io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
 #[cfg(test)]
@@ -376,8 +278,8 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::multi::state::{Content, Write as Wish};
-    use crate::state::shared;
+    use crate::multi::state::{Content, Name, Write as Wish};
+    use crate::state::{Key, shared};
 
     /// Writes so many values, each in a record of its own, and returns what the state is then.
     fn fill(directory: &Path, run: u64, values: u64) -> (Files, Keeper) {

@@ -8,8 +8,10 @@ mod context;
 pub mod exchange;
 mod files;
 mod recent;
+mod record;
 mod reports;
 pub mod state;
+pub mod state_file;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -31,6 +33,7 @@ use crate::runtime;
 use crate::storage::{Admitted, DiskSpace, Writer as DiskWriter};
 
 pub use context::{context, parse};
+pub use files::{FOLDER, copy_folder, restore_folder};
 pub use recent::View;
 pub use reports::{Contact, Standing};
 pub use state::{Content, Name, State, VALUES, Value, Write, distinct};
@@ -43,6 +46,8 @@ use writer::{ChangesJob, Job, WriteJob, Writer};
 const WAITING_KIB: usize = 64 << 10;
 /// KiB of changes of members that wait; further ones stay in their connections.
 const RECEIVED_KIB: usize = 1 << 10;
+/// Concurrent backups. Each one keeps an old state in memory.
+const BACKUPS: usize = 4;
 /// Longest time for which a request waits until this node answers.
 const OPENING: Duration = Duration::from_secs(3);
 /// Pause before it is looked again whether the disk has room.
@@ -63,7 +68,7 @@ pub enum Error {
     Unknown(Arc<str>),
     #[error("the disk has no room for further values")]
     DiskFull,
-    #[error("too many writes wait on this node")]
+    #[error("too many requests for multi-master keys are waiting on this node")]
     Overloaded,
     #[error("there is nothing to delete")]
     NotFound,
@@ -111,6 +116,7 @@ struct Inner {
     received: Arc<Semaphore>,
     /// One copy at a time.
     copying: Arc<Semaphore>,
+    backups: Arc<Semaphore>,
     reports: Mutex<Reports>,
     standing: ArcSwap<Standing>,
 }
@@ -176,6 +182,7 @@ impl Multi {
             waiting: Arc::new(Semaphore::new(WAITING_KIB)),
             received: Arc::new(Semaphore::new(RECEIVED_KIB)),
             copying: Arc::new(Semaphore::new(1)),
+            backups: Arc::new(Semaphore::new(BACKUPS)),
             reports: Mutex::default(),
             standing: ArcSwap::default(),
         }))
@@ -236,6 +243,17 @@ impl Multi {
         let sent = self.0.jobs.send(Job::Write(job));
         sent.map_err(|_stopped| self.0.shown.view().err().unwrap_or_else(stopped))?;
         replied.await.map_err(|_stopped| stopped())?
+    }
+
+    /// Returns the state for a backup, with a permit to hold until the backup is sent.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::state`], and `Overloaded` while four backups are running.
+    pub async fn backup(&self) -> Result<(State, OwnedSemaphorePermit), Error> {
+        let permit = self.0.backups.clone().try_acquire_owned();
+        let permit = permit.map_err(|_full| Error::Overloaded)?;
+        Ok((self.state().await?, permit))
     }
 
     /// Returns how this node stands to the others.

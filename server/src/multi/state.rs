@@ -306,6 +306,11 @@ impl State {
             let last = self.last(run);
             self.seen.insert(run, last.max(n));
         }
+        if mutants::is(Mutant::EndedRunForgotten) {
+            let live = self.live.values().flat_map(|values| values.iter());
+            let runs = live.map(|value| (value.name.run, self.last(value.name.run)));
+            self.seen = runs.collect();
+        }
         let all = self.early.clone().union(early);
         self.early = all
             .into_iter()

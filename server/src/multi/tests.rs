@@ -418,6 +418,7 @@ fn broken_rules_are_noticed() {
         Mutant::NoEarly,
         Mutant::CopyWithoutEarly,
         Mutant::RunFromDisk,
+        Mutant::EndedRunForgotten,
     ] {
         mutants::choose(Some(mutant));
         let is_noticed = (0..200)
@@ -432,9 +433,16 @@ fn broken_rules_are_noticed() {
 fn every_schedule_leaves_what_follows_from_the_changes() {
     let is_full = std::env::var_os("CONCLAVE_TEST_FULL").is_some();
     let schedules = if is_full { ALL_SCHEDULES } else { SCHEDULES };
-    for seed in 0..schedules {
-        let recent = [6, 40][seed as usize % 2] * 70;
-        let played = std::panic::catch_unwind(|| play(seed, seed % 4 >= 2, recent));
-        assert!(played.is_ok(), "schedule {seed}");
-    }
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        for first in 0..threads as u64 {
+            scope.spawn(move || {
+                for seed in (first..schedules).step_by(threads) {
+                    let recent = [6, 40][seed as usize % 2] * 70;
+                    let played = std::panic::catch_unwind(|| play(seed, seed % 4 >= 2, recent));
+                    assert!(played.is_ok(), "schedule {seed}");
+                }
+            });
+        }
+    });
 }

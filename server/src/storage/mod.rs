@@ -48,6 +48,8 @@ pub use disk_space::{Admitted, DiskSpace, Writer};
 pub use heartbeat::take_heartbeat;
 pub use log_store::{LogStore, approximate_size};
 #[cfg(not(feature = "simulation"))]
+pub(crate) use offline::copy_with_holes;
+#[cfg(not(feature = "simulation"))]
 pub use offline::{Figures, LogEnd, Place, Whole, last_known_members};
 pub use published::Published;
 pub use snapshot_file::SnapshotFile;

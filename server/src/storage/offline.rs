@@ -319,7 +319,8 @@ fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn copy_with_holes(from: &Path, to: &Path) -> io::Result<()> {
+/// Copies a file with its holes, and syncs the copy.
+pub(crate) fn copy_with_holes(from: &Path, to: &Path) -> io::Result<()> {
     use rustix::fs::{SeekFrom as Whence, seek};
     let mut input = File::open(from)?;
     let length = input.metadata()?.len();

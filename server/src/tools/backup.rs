@@ -1,8 +1,8 @@
-//! `conclave backup`: a node's state as a snapshot file.
+//! `conclave backup`: a node's state as a snapshot file, and its multi-master keys in a second file.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
@@ -11,6 +11,7 @@ use super::output::{NewDirectory, NewFile};
 use super::{Failure, Report, Status, client, summary};
 use crate::clock;
 use crate::config::{Backup, HostPort, Origin};
+use crate::multi::{self, state_file};
 use crate::storage::{DataDirectory, SnapshotFile, Whole};
 
 /// The node builds a snapshot before it answers.
@@ -19,55 +20,119 @@ const BUILD: Duration = Duration::from_secs(90);
 const PROGRESS: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(options: &Backup, say: fn(&str)) -> Result<Report, Failure> {
-    let to_stdout = options.out == Path::new("-");
-    let mut new = match to_stdout {
-        true => NewFile::temporary()?,
-        false => NewFile::at(&options.out)?,
-    };
-    match options.source() {
-        Origin::Node(node) => {
-            let path = format!("/api/cluster/snapshot?level={}", options.level);
-            download(node, &path, &mut new, say).await?;
-        }
-        Origin::Directory(directory) => save(directory, &new).await?,
+    if options.out == Path::new("-") {
+        return to_stdout(options, say).await;
     }
-    let shown = options.out.display();
-    let file = SnapshotFile::open(new.path()).map_err(|e| Failure::reading(new.path(), &e))?;
-    let figures = file.figures().map_err(|error| {
-        let text = format!("what came is no whole snapshot and is not kept: {error}");
-        Failure::new(Status::Data, text)
-    })?;
-    let digest = digest(&mut new.file).map_err(|error| Failure::reading(new.path(), &error))?;
-    let bytes = file.bytes;
-    if to_stdout {
-        copy_out(&mut new.file).map_err(|error| Failure::writing(&options.out, &error))?;
+    let multi_out = multi_file(&options.out);
+    let mut new = NewFile::at(&options.out)?;
+    // Reserved even without such keys: `restore` would take an older file for a part of this backup.
+    let mut new_multi = NewFile::at(&multi_out)?;
+    let summary = save_snapshot(options, &mut new, say).await?;
+    let mut text = format!("saved `{}`: {summary}", options.out.display());
+    match save_multi(options, &mut new_multi, say).await {
+        Ok(0) => {}
+        Ok(keys) => {
+            let digest = digest(&mut new_multi.file);
+            let digest = digest.map_err(|error| Failure::reading(&multi_out, &error))?;
+            new_multi.publish()?;
+            let name = multi_out.display();
+            text += &format!("\nsaved `{name}`: multi-master keys {keys}\n  sha256 {digest}");
+        }
+        // A fault in one key space must not prevent the backup of the other.
+        Err(failure) => {
+            new.publish()?;
+            say(&text);
+            let text = format!("the multi-master keys were not saved: {failure}");
+            return Err(Failure::new(failure.status, text));
+        }
     }
     new.publish()?;
-    let name = if to_stdout {
-        "the backup".to_owned()
-    } else {
-        format!("`{shown}`")
-    };
-    let summary = summary(&figures);
+    Ok(Report::new(text))
+}
+
+/// Returns the name of the file that holds a backup's multi-master keys.
+pub(super) fn multi_file(backup: &Path) -> PathBuf {
+    backup.with_added_extension("multi")
+}
+
+async fn to_stdout(options: &Backup, say: fn(&str)) -> Result<Report, Failure> {
+    let mut new = NewFile::temporary()?;
+    let summary = save_snapshot(options, &mut new, say).await?;
+    copy_out(&mut new.file).map_err(|error| Failure::writing(&options.out, &error))?;
     Ok(Report {
-        is_aside: to_stdout,
+        is_aside: true,
         ..Report::new(format!(
-            "saved {name}: {bytes} bytes\n  {summary}\n  sha256 {digest}"
+            "saved the backup: {summary}\n\
+             multi-master keys are not written to standard output; use --out FILE to save them"
         ))
     })
 }
 
+/// Saves and verifies the replicated state. Returns a summary of it.
+async fn save_snapshot(
+    options: &Backup,
+    new: &mut NewFile,
+    say: fn(&str),
+) -> Result<String, Failure> {
+    match options.source() {
+        Origin::Node(node) => {
+            let path = format!("/api/cluster/snapshot?level={}", options.level);
+            download(node, request(node, &path).await?, new, say).await?;
+        }
+        Origin::Directory(directory) => save(directory, new).await?,
+    }
+    let file = SnapshotFile::open(new.path()).map_err(|e| Failure::reading(new.path(), &e))?;
+    let figures = file.figures().map_err(|error| {
+        let text = format!("the snapshot is incomplete and was discarded: {error}");
+        Failure::new(Status::Data, text)
+    })?;
+    let digest = digest(&mut new.file).map_err(|error| Failure::reading(new.path(), &error))?;
+    let (bytes, summary) = (file.bytes, summary(&figures));
+    Ok(format!("{bytes} bytes\n  {summary}\n  sha256 {digest}"))
+}
+
+/// Saves and verifies the multi-master keys. Returns their number.
+async fn save_multi(options: &Backup, new: &mut NewFile, say: fn(&str)) -> Result<u64, Failure> {
+    match options.source() {
+        Origin::Node(node) => {
+            let answer = request(node, "/api/multi/snapshot").await?;
+            // Version 0.1.0 has neither the route nor such keys.
+            if answer.status == 404 {
+                return Ok(0);
+            }
+            download(node, answer, new, say).await?;
+        }
+        Origin::Directory(directory) => {
+            let _locked = DataDirectory::open_stopped(directory)?;
+            let scratch = NewDirectory::at(&new.path().with_added_extension("log"))?;
+            let state = multi::copy_folder(&directory.join(multi::FOLDER), &scratch.path());
+            let state = state.map_err(|error| Failure::reading(directory, &error))?;
+            let written = state_file::write(&new.file, &state);
+            written.map_err(|error| Failure::writing(new.path(), &error))?;
+        }
+    }
+    state_file::verify(new.path()).map_err(|error| Failure::reading(new.path(), &error))
+}
+
+fn no_backup(node: &HostPort, reason: &str) -> Failure {
+    Failure::new(
+        Status::Unavailable,
+        format!("no backup from {node}: {reason}"),
+    )
+}
+
+async fn request(node: &HostPort, path: &str) -> Result<client::Answer, Failure> {
+    let answer = client::get(node, path, BUILD).await;
+    answer.map_err(|reason| no_backup(node, &reason))
+}
+
 async fn download(
     node: &HostPort,
-    path: &str,
+    mut answer: client::Answer,
     new: &mut NewFile,
     say: fn(&str),
 ) -> Result<(), Failure> {
-    let unavailable = |reason: String| {
-        let text = format!("no backup from {node}: {reason}");
-        Failure::new(Status::Unavailable, text)
-    };
-    let mut answer = client::get(node, path, BUILD).await.map_err(unavailable)?;
+    let unavailable = |reason: String| no_backup(node, &reason);
     if answer.status != 200 {
         return Err(unavailable(answer.refusal().await));
     }
@@ -101,9 +166,7 @@ async fn download(
 async fn save(directory: &Path, new: &NewFile) -> Result<(), Failure> {
     let data = DataDirectory::open_stopped(directory)?;
     data.identity(None)?;
-    let mut name = new.path().as_os_str().to_owned();
-    name.push(".log");
-    let scratch = NewDirectory::at(Path::new(&name))?;
+    let scratch = NewDirectory::at(&new.path().with_added_extension("log"))?;
     let whole = Whole::of_directory(&data, &scratch.scratch()).await;
     let (whole, _) = whole.map_err(|error| Failure::reading(directory, &error))?;
     let written = whole.write(&new.file);

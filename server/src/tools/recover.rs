@@ -1,10 +1,12 @@
 //! `conclave recover`: a one-node cluster with an identity of its own out of what one dead member has.
 
+use std::io;
 use std::path::Path;
 
 use super::output::NewDirectory;
 use super::{Failure, Report, Status, how_to_start, new_member, summary};
 use crate::config::Recover;
+use crate::multi;
 use crate::storage::{DataDirectory, Figures, Identity, LogEnd, Whole};
 
 pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Failure> {
@@ -30,7 +32,10 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
     let figures = whole.figures();
     let found = describe(&identity, &figures, end);
     let Some(out) = out else {
-        return Ok(Report::new(format!("{found}\nnothing was made: --dry-run")));
+        let multi = copy_multi(dead.path(), &new.scratch())?;
+        return Ok(Report::new(format!(
+            "{found}{multi}\nnothing was made: --dry-run"
+        )));
     };
     let before = figures.members.get(&identity.id).map(|(member, _)| member);
     let mut asked = options.node.clone();
@@ -40,9 +45,10 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
         .found(&new.path(), &member, end.voted)
         .await
         .map_err(|error| Failure::writing(out, &error))?;
+    let multi = copy_multi(dead.path(), &new.path())?;
     new.publish()?;
     Ok(Report::new(format!(
-        "{found}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is as it was\n{}\n\
+        "{found}{multi}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is as it was\n{}\n\
          members of the old cluster are refused: start them with empty directories too",
         made.cluster,
         made.name,
@@ -51,6 +57,20 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
         options.data_dir.display(),
         how_to_start(&member, out)
     )))
+}
+
+/// Copies the multi-master keys from one data directory to another. Returns a line for the report.
+fn copy_multi(from: &Path, to: &Path) -> Result<String, Failure> {
+    match multi::copy_folder(&from.join(multi::FOLDER), &to.join(multi::FOLDER)) {
+        Ok(state) if state.keys() == 0 => Ok(String::new()),
+        Ok(state) => Ok(format!("\n  multi-master keys {}", state.keys())),
+        // A fault in one key space must not prevent the recovery of the other.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(format!(
+            "\n  the multi-master keys cannot be read: {error}\n  \
+             replace the folder `multi` in the new directory with another member's"
+        )),
+        Err(error) => Err(Failure::reading(from, &error)),
+    }
 }
 
 /// The new directory must not change the old one.

@@ -3,9 +3,11 @@
 use std::io;
 use std::path::Path;
 
+use super::backup::multi_file;
 use super::output::NewDirectory;
 use super::{Failure, Report, Status, how_to_start, new_member, summary};
 use crate::config::Restore;
+use crate::multi::{self, state_file};
 use crate::storage::{SnapshotFile, Whole};
 
 pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Failure> {
@@ -44,9 +46,13 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Fail
         .found(&new.path(), &member, 0)
         .await
         .map_err(|error| Failure::writing(&options.out, &error))?;
+    let multi = match from_stdin {
+        true => String::new(),
+        false => restore_multi(&multi_file(&options.r#in), &new.path())?,
+    };
     new.publish()?;
     Ok(Report::new(format!(
-        "restored `{}`: {}\nnew cluster {} of node `{}` (id {}) in `{}`\n{}",
+        "restored `{}`: {}\n{multi}new cluster {} of node `{}` (id {}) in `{}`\n{}",
         options.r#in.display(),
         summary(&figures),
         identity.cluster,
@@ -55,6 +61,21 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Fail
         options.out.display(),
         how_to_start(&member, &options.out)
     )))
+}
+
+/// Restores the multi-master keys, if the backup has any. Returns a line for the report.
+fn restore_multi(file: &Path, directory: &Path) -> Result<String, Failure> {
+    let keys = match state_file::verify(file) {
+        Ok(keys) => keys,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
+        Err(error) => return Err(Failure::reading(file, &error)),
+    };
+    let restored = multi::restore_folder(file, &directory.join(multi::FOLDER));
+    restored.map_err(|error| Failure::writing(directory, &error))?;
+    Ok(format!(
+        "restored `{}`: multi-master keys {keys}\n",
+        file.display()
+    ))
 }
 
 fn open(path: &Path) -> Result<SnapshotFile, Failure> {

@@ -86,7 +86,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     ("config", &["raft", "hosts"]),
     ("telemetry", &["config"]),
-    ("tools", &["config", "storage", "raft", "clock"]),
+    ("tools", &["config", "storage", "raft", "clock", "multi"]),
     ("testing", &[]),
     ("fuzzing", &["http", "network", "storage"]),
     ("app", EVERYTHING),

@@ -113,7 +113,11 @@ pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[Written]) -> V
     wait_for("equal multi-master keys", EQUAL_WITHIN, async || {
         let mut hashes = Vec::new();
         for node in &cluster.nodes()[..nodes] {
-            hashes.push(node.get("/api/multi").await.json()["hash"].to_string());
+            let status = node.get("/api/multi").await.json();
+            if status["state"] != "open" {
+                return Err(format!("{}: {status}", node.name()));
+            }
+            hashes.push(status["hash"].to_string());
         }
         match hashes.iter().all(|hash| *hash == hashes[0]) {
             true => Ok(()),
@@ -129,6 +133,16 @@ pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[Written]) -> V
         assert!(matches!(removed, 200 | 404), "{target}: {removed}");
     }
     wrong
+}
+
+/// Checks that all nodes have every acknowledged write, and removes the keys.
+///
+/// # Panics
+///
+/// A write is lost, or the nodes do not become equal.
+pub async fn assert_kept(cluster: &Cluster, written: &[Written]) {
+    let wrong = wrong_at(cluster, cluster.nodes().len(), written).await;
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 impl Written {

@@ -1,11 +1,11 @@
-//! `GET /api/cluster/snapshot`: the state as a file, for `conclave backup`.
+//! Each key space as a file, for `conclave backup`.
 
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use conclave_shared::ReadLevel;
 use futures::stream;
-use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderValue, Method};
 
 use crate::http::cross_site;
@@ -13,6 +13,7 @@ use crate::http::error::Failure;
 use crate::http::headers;
 use crate::http::params::Params;
 use crate::http::state::Edge;
+use crate::multi::state_file;
 use crate::node::Answer;
 use crate::node::backup::Backup;
 
@@ -41,19 +42,44 @@ pub(crate) async fn download(
         true => Body::empty(),
         false => stream(backup),
     };
+    let mut response = attachment(body, "attachment; filename=\"conclave.snap\"");
+    headers::put(response.headers_mut(), &meta);
+    response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    Ok(response)
+}
+
+/// `GET /api/multi/snapshot`: streams this node's multi-master keys as a state file.
+pub(crate) async fn download_multi(
+    State(edge): State<Edge>,
+    request: Request,
+) -> Result<Response, Failure> {
+    cross_site::check_claim(&edge, request.headers())?;
+    Params::parse(request.uri().query())?.finish()?;
+    let (state, permit) = edge.multi()?.backup().await?;
+    let records = (state_file::records(state), permit);
+    let body = stream::try_unfold(records, |(mut records, permit)| async move {
+        let next = tokio::task::spawn_blocking(move || (records.next(), records));
+        let (record, records) = next.await?;
+        Ok::<_, std::io::Error>(
+            record
+                .transpose()?
+                .map(|record| (record, (records, permit))),
+        )
+    });
+    let disposition = "attachment; filename=\"conclave.snap.multi\"";
+    Ok(attachment(Body::from_stream(body), disposition))
+}
+
+fn attachment(body: Body, disposition: &'static str) -> Response {
     let mut response = Response::new(body);
     let head = response.headers_mut();
-    headers::put(head, &meta);
-    head.insert(CONTENT_LENGTH, length.into());
+    head.insert(CACHE_CONTROL, headers::NO_STORE);
     head.insert(
         CONTENT_TYPE,
-        HeaderValue::from_static("application/octet-stream"),
+        HeaderValue::from_static(crate::http::wire::BINARY),
     );
-    head.insert(
-        CONTENT_DISPOSITION,
-        HeaderValue::from_static("attachment; filename=\"conclave.snap\""),
-    );
-    Ok(response)
+    head.insert(CONTENT_DISPOSITION, HeaderValue::from_static(disposition));
+    response
 }
 
 /// A chunk is read when the client has taken the one before. A disk that fails cuts the answer off.

@@ -62,6 +62,7 @@ pub(crate) fn router() -> Router<Edge> {
             get(requests::look_up).delete(requests::settle),
         )
         .route("/api/metrics/series", get(series::series))
+        .route("/api/multi/snapshot", get(backup::download_multi))
         .merge(locks::router())
         .merge(multi::router())
         .route("/api/cluster/members/{name}", delete(cluster::remove))

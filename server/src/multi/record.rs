@@ -1,0 +1,76 @@
+//! The record format of logs and state files, and errors that name their file.
+//!
+//! ```text
+//! record    [length u32][crc32 of it u32][crc32 of body u32][body]
+//! body      format u8, 1; then postcard: changes in a log, a part of the state in a state file
+//! ```
+
+use std::io;
+use std::path::Path;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::encoding;
+
+const FORMAT: u8 = 1;
+const HEADER: usize = 12;
+/// Longest body. A group of writes and a part of the state are far smaller: a longer one is damage.
+const BODY_BYTES: usize = 256 << 20;
+
+pub(super) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
+    let mut record = vec![0; HEADER];
+    record.push(FORMAT);
+    encoding::append(value, &mut record)?;
+    let body = &record[HEADER..];
+    let length = u32::try_from(body.len())
+        .map_err(io::Error::other)?
+        .to_le_bytes();
+    let sum = crc32fast::hash(body).to_le_bytes();
+    record[..4].copy_from_slice(&length);
+    record[4..8].copy_from_slice(&crc32fast::hash(&length).to_le_bytes());
+    record[8..HEADER].copy_from_slice(&sum);
+    Ok(record)
+}
+
+/// The result of decoding the bytes at an offset of a file.
+pub(super) enum Decoded<T> {
+    /// A record's content, and its length with the header.
+    Record(T, usize),
+    /// The file ends before the record does.
+    CutOff,
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, &'static str> {
+    let word = |at: usize| {
+        let bytes = bytes.get(at..at + 4)?;
+        Some(u32::from_le_bytes(bytes.try_into().ok()?))
+    };
+    let (Some(length), Some(length_sum), Some(sum)) = (word(0), word(4), word(8)) else {
+        return Ok(Decoded::CutOff);
+    };
+    let end = HEADER + length as usize;
+    if crc32fast::hash(&bytes[..4]) != length_sum || end > BODY_BYTES {
+        return Err("a record's length is wrong");
+    }
+    let Some(body) = bytes.get(HEADER..end) else {
+        return Ok(Decoded::CutOff);
+    };
+    match body.split_first() {
+        _ if crc32fast::hash(body) != sum => Err("a record's checksum is wrong"),
+        Some((&FORMAT, body)) => match postcard::from_bytes(body) {
+            Ok(value) => Ok(Decoded::Record(value, end)),
+            Err(_) => Err("a record has another content than expected"),
+        },
+        _ => Err("a later version of Conclave has written it"),
+    }
+}
+
+pub(super) fn named(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("`{}`: {error}", path.display()))
+}
+
+pub(super) fn damaged(path: &Path, why: &str) -> io::Error {
+    let text = format!("`{}` is damaged: {why}", path.display());
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}

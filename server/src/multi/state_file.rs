@@ -1,0 +1,144 @@
+//! A state file: all multi-master keys at one moment. Data directories and backups have the same format.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::iter;
+use std::ops::Bound;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::record::{Decoded, damaged, decode, encode, named};
+use super::state::{Copy, Name, State, Value};
+use crate::state::Key;
+
+/// Approximate size of one record.
+const PART_BYTES: usize = 1 << 20;
+
+/// The records of a state file, in this order.
+#[derive(Debug, Serialize, Deserialize)]
+enum Part {
+    Frame {
+        seen: Vec<(u64, u64)>,
+        early: Vec<Name>,
+    },
+    Values(Vec<(Key, Value)>),
+    /// Number of all values.
+    End(u64),
+}
+
+/// Encodes a state one record at a time, so that the whole file is never in memory.
+pub fn records(state: State) -> impl Iterator<Item = io::Result<Vec<u8>>> + Send {
+    let Copy { seen, early, .. } = state.frame();
+    let (mut last_key, mut count, mut has_ended) = (None, 0, false);
+    let rest = iter::from_fn(move || {
+        if has_ended {
+            return None;
+        }
+        let values = values_after(&state, last_key.as_ref());
+        let Some((key, _)) = values.last() else {
+            has_ended = true;
+            return Some(Part::End(count));
+        };
+        last_key = Some(key.clone());
+        count += values.len() as u64;
+        Some(Part::Values(values))
+    });
+    let parts = iter::once(Part::Frame { seen, early }).chain(rest);
+    parts.map(|part| encode(&part))
+}
+
+fn values_after(state: &State, after: Option<&Key>) -> Vec<(Key, Value)> {
+    let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
+    let (mut part, mut bytes) = (Vec::new(), 0);
+    for (key, values) in state.range(from) {
+        for value in values {
+            bytes += key.len() + value.content.bytes.len() + value.content.content_type.len();
+            part.push((key.clone(), value.clone()));
+        }
+        if bytes >= PART_BYTES {
+            break;
+        }
+    }
+    part
+}
+
+/// Writes a state, syncs the file and returns its size. Blocks.
+///
+/// # Errors
+///
+/// The disk fails or is full.
+pub fn write(mut file: &File, state: &State) -> io::Result<u64> {
+    let mut bytes = 0;
+    for record in records(state.clone()) {
+        let record = record?;
+        file.write_all(&record)?;
+        bytes += record.len() as u64;
+    }
+    file.sync_all()?;
+    Ok(bytes)
+}
+
+/// Returns the state in a file, and the file's size.
+pub(super) fn read(path: &Path) -> io::Result<(State, u64)> {
+    let mut copy = Copy::default();
+    let bytes = for_each_part(path, |part| match part {
+        Part::Frame { seen, early } => (copy.seen, copy.early) = (seen, early),
+        Part::Values(values) => {
+            let names = values.iter().map(|(_, value)| value.name);
+            copy.names.extend(names);
+            copy.values.extend(values);
+        }
+        Part::End(_) => {}
+    })?;
+    let mut state = State::default();
+    state.merge(copy);
+    Ok((state, bytes))
+}
+
+/// Checks all checksums of a file and returns its number of keys. Blocks; holds one record in memory.
+///
+/// # Errors
+///
+/// The file is damaged, incomplete or unreadable. The text names it.
+pub fn verify(path: &Path) -> io::Result<u64> {
+    let (mut keys, mut last_key) = (0, None);
+    for_each_part(path, |part| {
+        let Part::Values(values) = part else { return };
+        for (key, _) in values {
+            keys += u64::from(last_key.as_ref() != Some(&key));
+            last_key = Some(key);
+        }
+    })?;
+    Ok(keys)
+}
+
+/// Decodes a whole file and returns its size.
+fn for_each_part(path: &Path, mut visit: impl FnMut(Part)) -> io::Result<u64> {
+    let file = File::open(path).map_err(|error| named(path, &error))?;
+    let (mut buffer, mut offset, mut count) = (Vec::new(), 0, 0);
+    loop {
+        let (part, length) = match decode::<Part>(&buffer) {
+            Ok(Decoded::Record(part, length)) => (part, length),
+            Ok(Decoded::CutOff) => {
+                let read = (&file).take(PART_BYTES as u64).read_to_end(&mut buffer);
+                if read.map_err(|error| named(path, &error))? == 0 {
+                    return Err(damaged(path, "the file is truncated"));
+                }
+                continue;
+            }
+            Err(why) => return Err(damaged(path, &format!("at byte {offset}, {why}"))),
+        };
+        buffer.drain(..length);
+        offset += length as u64;
+        match &part {
+            Part::Frame { .. } => {}
+            Part::Values(values) => count += values.len() as u64,
+            Part::End(all) if *all == count && offset == file.metadata()?.len() => {
+                return Ok(offset);
+            }
+            Part::End(_) => return Err(damaged(path, "the file has missing or extra records")),
+        }
+        visit(part);
+    }
+}

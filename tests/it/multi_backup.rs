@@ -1,0 +1,166 @@
+//! `backup`, `restore` and `recover` keep the multi-master keys.
+
+use std::fs;
+use std::path::Path;
+
+use conclave_tests::http::assert_problem;
+use conclave_tests::{Cluster, Node, Request};
+use serde_json::Value;
+
+use crate::tools::{contents, run, text};
+
+const KEYS: &str = "/api/multi/keys";
+const LOG: &str = "multi/00000000000000000001.wal";
+
+/// Starts a node with a conflict, a deleted key, and more values than fit into one record of a state file.
+async fn filled() -> Cluster {
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    node.put("/api/keys/agreed", "1").await.expect_status(201);
+    for key in ["a", "b", "cart", "deleted"] {
+        let written = node
+            .put(&format!("{KEYS}/{key}"), &"v".repeat(600_000))
+            .await;
+        written.expect_status(201);
+    }
+    let second = Request::put(&format!("{KEYS}/cart"), "pears").header("Conclave-Context", "none");
+    assert_eq!(node.send(&second).await.expect_number("conclave-values"), 2);
+    node.delete(&format!("{KEYS}/deleted"))
+        .await
+        .expect_status(200);
+    cluster
+}
+
+async fn listing(node: &Node) -> Value {
+    node.get(KEYS).await.expect_status(200).json()
+}
+
+/// Starts a stopped node on another data directory.
+async fn start_on(node: &mut Node, directory: &Path) {
+    fs::remove_dir_all(node.data_dir()).expect("the old directory");
+    fs::rename(directory, node.data_dir()).expect("the new directory");
+    node.start().await;
+    assert_eq!(node.get("/api/keys/agreed").await.text(), "1");
+}
+
+fn flip_a_bit(file: &Path) {
+    let mut bytes = fs::read(file).expect("a file");
+    bytes[100] ^= 1;
+    fs::write(file, bytes).expect("a writable file");
+}
+
+#[tokio::test]
+async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
+    let mut cluster = filled().await;
+    let before = listing(&cluster[0]).await;
+    let folder = cluster.folder().to_owned();
+    let (data, http) = (text(&cluster[0].data_dir()), cluster[0].http_address());
+    let saved = run(&folder, &["backup", "--from", &http, "--out", "live"], 0).await;
+    assert!(
+        saved.stdout.contains("`live.multi`: multi-master keys 3"),
+        "{saved:?}"
+    );
+    cluster[0].kill();
+    // An unfinished record, which the tools must not cut off in the original.
+    let log = cluster[0].data_dir().join(LOG);
+    fs::write(&log, [fs::read(&log).unwrap(), vec![7; 5]].concat()).unwrap();
+    let files = contents(&cluster[0].data_dir());
+    run(
+        &folder,
+        &["backup", "--data-dir", &data, "--out", "stopped"],
+        0,
+    )
+    .await;
+    run(
+        &folder,
+        &["recover", "--data-dir", &data, "--out", "new0"],
+        0,
+    )
+    .await;
+    assert!(
+        files == contents(&cluster[0].data_dir()),
+        "the original has changed"
+    );
+    for (backup, out) in [("live", "new1"), ("stopped", "new2")] {
+        run(
+            &folder,
+            &["restore", "--in", backup, "--out", out, "--id", "node0"],
+            0,
+        )
+        .await;
+    }
+    for directory in ["new0", "new1", "new2"] {
+        start_on(&mut cluster[0], &folder.join(directory)).await;
+        assert!(
+            listing(&cluster[0]).await == before,
+            "{directory} has other keys"
+        );
+        cluster[0]
+            .put(&format!("{KEYS}/cart"), "later")
+            .await
+            .expect_status(200);
+        cluster[0].kill();
+    }
+    cluster[0].start().await;
+    assert_eq!(
+        cluster[0].get(&format!("{KEYS}/cart")).await.text(),
+        "later"
+    );
+}
+
+#[tokio::test]
+async fn the_second_file_exists_only_with_such_keys_and_is_never_replaced() {
+    let cluster = Cluster::single().await;
+    let (folder, http) = (cluster.folder(), cluster[0].http_address());
+    run(folder, &["backup", "--from", &http, "--out", "a"], 0).await;
+    assert!(!folder.join("a.multi").exists());
+    fs::write(folder.join("b.multi"), "older").unwrap();
+    let refused = run(folder, &["backup", "--from", &http, "--out", "b"], 73).await;
+    refused.assert_refused(&["b.multi"]);
+    assert!(!folder.join("b").exists());
+    let piped = run(folder, &["backup", "--from", &http, "--out", "-"], 0).await;
+    assert!(piped.stderr.contains("multi-master keys are not written"));
+    let foreign = Request::get("/api/multi/snapshot").header("Sec-Fetch-Site", "cross-site");
+    assert_problem(&cluster[0].send(&foreign).await, 403, "cross_site");
+}
+
+#[tokio::test]
+async fn damage_is_named_and_costs_no_other_keys() {
+    let mut cluster = filled().await;
+    let folder = cluster.folder().to_owned();
+    let (data, http) = (text(&cluster[0].data_dir()), cluster[0].http_address());
+    run(&folder, &["backup", "--from", &http, "--out", "a"], 0).await;
+    let file = folder.join("a.multi");
+    let whole = fs::read(&file).unwrap();
+    flip_a_bit(&file);
+    let flipped = fs::read(&file).unwrap();
+    for damaged in [
+        &flipped[..],
+        &whole[..whole.len() - 1],
+        &whole.repeat(2),
+        b"",
+    ] {
+        fs::write(&file, damaged).unwrap();
+        let refused = run(&folder, &["restore", "--in", "a", "--out", "new"], 65).await;
+        refused.assert_refused(&["a.multi", "damaged"]);
+        assert!(!folder.join("new").exists());
+    }
+
+    cluster[0].stop().await;
+    flip_a_bit(&cluster[0].data_dir().join(LOG));
+    let recovered = run(
+        &folder,
+        &["recover", "--data-dir", &data, "--out", "new"],
+        0,
+    )
+    .await;
+    assert!(
+        recovered.stdout.contains(&format!("{data}/{LOG}")),
+        "{recovered:?}"
+    );
+    start_on(&mut cluster[0], &folder.join("new")).await;
+    assert_problem(&cluster[0].get(KEYS).await, 503, "multi_closed");
+    let partial = run(&folder, &["backup", "--from", &http, "--out", "b"], 69).await;
+    partial.assert_refused(&["multi-master keys were not saved", LOG]);
+    assert!(folder.join("b").exists() && !folder.join("b.multi").exists());
+}
