@@ -50,7 +50,7 @@ impl Session for Grpc {
             }
         });
         let head = match request {
-            Request::Put { .. } => &self.put,
+            Request::Put { .. } | Request::MultiPut { .. } => &self.put,
             Request::Get { .. } => &self.range,
         };
         let status = self.connection.call(head, &self.message).await?;

@@ -278,3 +278,35 @@ async fn below_its_reserve_a_node_takes_no_changes_and_says_so() {
     assert!(page.value("conclave_disk_free_bytes") > 0.0);
     assert!(node.stderr().contains("the disk is full"));
 }
+
+#[tokio::test]
+async fn a_multi_master_write_that_meets_a_full_disk_is_undone() {
+    const KEY: &str = "/api/multi/keys/a";
+    if let Some(what) = loop_disk::missing() {
+        return skipped(&format!("a full disk needs {what}"));
+    }
+    // With so small a reserve, the write is admitted by the free space from before the disk was filled.
+    let single = Cluster::builder()
+        .nodes(1)
+        .args(&["-disk-reserve-bytes", "1"]);
+    let mut cluster = single.disks(DISK_MIB).start().await;
+    cluster[0].put(KEY, "before").await.expect_status(201);
+    let filler = Filler::fill(&[&cluster[0]]);
+    assert_problem(
+        &cluster[0].put(KEY, &"x".repeat(1_000_000)).await,
+        507,
+        "disk_full",
+    );
+    assert_eq!(cluster[0].get(KEY).await.text(), "before");
+    drop(filler);
+    wait_for("a write", NOTICED_WITHIN, async || {
+        match cluster[0].put(KEY, "after").await {
+            written if written.status == 200 => Ok(()),
+            refused => Err(refused.text()),
+        }
+    })
+    .await;
+    cluster[0].kill();
+    cluster[0].start().await;
+    assert_eq!(cluster[0].get(KEY).await.text(), "after");
+}

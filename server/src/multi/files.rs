@@ -101,14 +101,19 @@ impl Files {
         })
     }
 
-    /// Makes changes durable, as one record.
+    /// Makes changes durable, as one record. After an error for which [`is_disk_full`] holds, the log is unchanged.
     pub(super) fn append(&mut self, changes: &[Arc<Change>]) -> io::Result<()> {
         let record = encode(&changes)?;
-        let written = self
-            .log
-            .write_all(&record)
-            .and_then(|()| self.log.sync_data());
-        written.map_err(|error| named(&file(&self.directory, self.number, LOG), &error))?;
+        let length = self.log.metadata()?.len();
+        let written = self.log.write_all(&record);
+        let undone = match written {
+            Ok(()) => Ok(()),
+            Err(_) => self.log.set_len(length),
+        };
+        // The file's content is unknown after a failed sync, so such an error never counts as a full disk.
+        let synced = undone.and_then(|()| self.log.sync_data());
+        let result = synced.map_err(io::Error::other).and(written);
+        result.map_err(|error| named(&file(&self.directory, self.number, LOG), &error))?;
         self.log_bytes += record.len() as u64;
         Ok(())
     }
@@ -153,6 +158,9 @@ impl StateFile {
             sync_directory(&self.directory)?;
             Ok(bytes)
         });
+        if written.is_err() {
+            drop(fs::remove_file(&unfinished));
+        }
         let bytes = written.map_err(|error| named(&path, &error))?;
         for kind in [LOG, STATE] {
             for number in numbers(&self.directory, kind)? {
@@ -202,6 +210,14 @@ pub fn restore_folder(backup: &Path, directory: &Path) -> io::Result<()> {
     fs::create_dir(directory)?;
     copy_with_holes(backup, &file(directory, 1, STATE))?;
     begin_log(directory, 1).map(drop)
+}
+
+/// Returns true for an error that ends when space is freed.
+pub(super) fn is_disk_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 fn file(directory: &Path, number: u64, kind: &str) -> PathBuf {

@@ -23,6 +23,7 @@ use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use conclave_shared::cluster::DiskState;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -232,7 +233,11 @@ impl Multi {
         let place = self.0.waiting.clone().try_acquire_many_owned(kib(bytes));
         let place = place.map_err(|_full| Error::Overloaded)?;
         let admitted = self.0.shown.disk.admit(1, bytes, DiskWriter::Leader);
-        let admitted = admitted.ok_or(Error::DiskFull)?;
+        let Some(admitted) = admitted else {
+            // No group follows that would refresh the free space.
+            self.0.shown.disk.look();
+            return Err(Error::DiskFull);
+        };
         let (reply, replied) = oneshot::channel();
         let job = WriteJob {
             write,
@@ -308,7 +313,10 @@ impl Multi {
     async fn admit(&self, entries: usize, bytes: usize) -> Admitted {
         loop {
             let disk = &self.0.shown.disk;
-            if let Some(admitted) = disk.admit(entries, bytes, DiskWriter::Follower) {
+            // A full disk still admits some entries, but only the Raft log has space allocated for them.
+            if disk.state() != DiskState::Full
+                && let Some(admitted) = disk.admit(entries, bytes, DiskWriter::Follower)
+            {
                 return admitted;
             }
             runtime::sleep(NO_ROOM).await;

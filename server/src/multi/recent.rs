@@ -48,6 +48,16 @@ impl Keeper {
         }
     }
 
+    /// Returns to an earlier view, after changes that could not be written.
+    pub(super) fn roll_back(&mut self, view: View) {
+        let sizes = view.recent.iter();
+        self.order = sizes
+            .map(|(name, change)| (*name, change.bytes() + CHANGE_BYTES))
+            .collect();
+        self.bytes = self.order.iter().map(|(_, bytes)| bytes).sum();
+        self.view = view;
+    }
+
     /// As [`State::take`].
     pub(super) fn take(&mut self, change: &Arc<Change>) -> Result<bool, Gap> {
         if !self.view.state.take(change)? {

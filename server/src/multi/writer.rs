@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::files::Files;
+use super::files::{Files, is_disk_full};
 use super::recent::Keeper;
 use super::state::{Change, Copy, Name, Write, distinct, new_run};
 use super::{Error, Shown, Written};
@@ -166,6 +166,7 @@ impl Writer {
         }
         self.shown.disk.look();
         let (mut changes, mut answers, mut copy) = (Vec::new(), Vec::new(), None);
+        let before = self.keeper.view.clone();
         // Given back after the sync.
         let mut held = Vec::new();
         for job in group {
@@ -181,7 +182,7 @@ impl Writer {
                 job if self.merging.is_some() || copy.is_some() => self.waiting.push_back(job),
                 Job::Changes(job) => {
                     self.take(job.changes, &job.failed, &mut changes);
-                    held.push(job.held);
+                    held.push((job.held, job.failed));
                 }
                 Job::Merge(received, done) => copy = Some((received, done)),
             }
@@ -189,18 +190,26 @@ impl Writer {
         if mutants::is(Mutant::MultiAckBeforeSync) {
             answer(std::mem::take(&mut answers));
         }
-        if !changes.is_empty()
-            && let Err(error) = self.append(&changes)
-        {
-            let why: Arc<str> = error.to_string().into();
-            for (_, result) in answers.iter_mut().filter(|(_, result)| result.is_ok()) {
-                *result = Err(Error::Unknown(why.clone()));
+        match self.append(&changes) {
+            Ok(()) if changes.is_empty() => {}
+            Ok(()) => self.shown.show(self.keeper.view.clone()),
+            // Another process has filled the disk since the group was admitted.
+            Err(error) if is_disk_full(&error) => {
+                self.keeper.roll_back(before);
+                answers
+                    .iter_mut()
+                    .for_each(|(_, result)| *result = Err(Error::DiskFull));
+                // The members send their changes again over new connections.
+                held.iter().for_each(|(_, connection)| connection.cancel());
             }
-            answer(answers);
-            return Err(error);
-        }
-        if !changes.is_empty() {
-            self.shown.show(self.keeper.view.clone());
+            Err(error) => {
+                let why: Arc<str> = error.to_string().into();
+                for (_, result) in answers.iter_mut().filter(|(_, result)| result.is_ok()) {
+                    *result = Err(Error::Unknown(why.clone()));
+                }
+                answer(answers);
+                return Err(error);
+            }
         }
         answer(answers);
         drop(held);
@@ -256,14 +265,18 @@ impl Writer {
     }
 
     fn append(&mut self, changes: &[Arc<Change>]) -> io::Result<()> {
-        let Some(directory) = &self.directory else {
+        if changes.is_empty() {
             return Ok(());
-        };
-        let files = match &mut self.files {
-            Some(files) => files,
-            none => none.insert(Files::create(directory)?),
-        };
-        files.append(changes)
+        }
+        self.files()?.map_or(Ok(()), |files| files.append(changes))
+    }
+
+    /// Returns the files, which are created on first use; `None` with `-inmem`.
+    fn files(&mut self) -> io::Result<Option<&mut Files>> {
+        if let (None, Some(directory)) = (&self.files, &self.directory) {
+            self.files = Some(Files::create(directory)?);
+        }
+        Ok(self.files.as_mut())
     }
 
     /// Merges a copy, and has it written: it is in no log.
@@ -274,34 +287,34 @@ impl Writer {
         self.keeper.view.state.merge(copy);
         self.shown.show(self.keeper.view.clone());
         self.shown.metrics.multi_copied();
-        if let Some(directory) = &self.directory {
-            if self.files.is_none() {
-                self.files = Some(Files::create(directory)?);
-            }
-            self.save()?;
-        }
-        match self.saving {
+        match self.directory {
             Some(_) => self.merging = Some(done),
-            // Nothing is written.
             None => drop(done.send(())),
         }
-        Ok(())
+        self.save()
     }
 
     fn save_long_log(&mut self) -> io::Result<()> {
         let is_long = self.files.as_ref().is_some_and(Files::is_long);
-        let bytes = self.keeper.view.state.bytes();
-        match is_long && self.saving.is_none() && self.shown.disk.fits(bytes) {
+        match is_long && self.saving.is_none() {
             true => self.save(),
             false => Ok(()),
         }
     }
 
-    /// Has a state file written, by a thread of its own.
+    /// Starts a thread that writes a state file. On a full disk the attempt is repeated later.
     fn save(&mut self) -> io::Result<()> {
-        if let Some(files) = &mut self.files {
-            let (file, state) = (files.next_log()?, self.keeper.view.state.clone());
-            self.saving = Some(thread::spawn(move || file.write(&state)));
+        let state = self.keeper.view.state.clone();
+        let file = match self.shown.disk.fits(state.bytes()) {
+            true => self
+                .files()
+                .and_then(|files| files.map(Files::next_log).transpose()),
+            false => Err(io::ErrorKind::StorageFull.into()),
+        };
+        match file {
+            Ok(file) => self.saving = file.map(|file| thread::spawn(move || file.write(&state))),
+            Err(error) if is_disk_full(&error) => self.failed = Some(clock::now()),
+            Err(error) => return Err(error),
         }
         Ok(())
     }
