@@ -51,4 +51,8 @@ pub mod telemetry;
 #[cfg(test)]
 mod testing;
 #[cfg(not(feature = "simulation"))]
+pub mod text;
+#[cfg(not(feature = "simulation"))]
 pub mod tools;
+#[cfg(not(feature = "simulation"))]
+mod units;

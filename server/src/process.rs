@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use conclave_server::config::{self, ConfigError, LogFormat, Parsed, SeedEnvironment, Tool};
 use conclave_server::http::Threads;
+use conclave_server::text::escape_controls;
 use conclave_server::{app, telemetry, tools};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
@@ -43,7 +44,10 @@ fn print(text: &str) -> ExitCode {
 
 /// Writes a line to standard error. Nobody may read it: the process then ends all the same.
 fn say(text: &str) {
-    let line = format!("{text}\n");
+    let line: String = text
+        .split('\n')
+        .map(|line| escape_controls(line) + "\n")
+        .collect();
     let (done, is_done) = mpsc::channel();
     thread::spawn(move || {
         drop(io::stderr().write_all(line.as_bytes()));

@@ -17,7 +17,7 @@ pub mod stream;
 pub mod txn;
 
 pub use cluster::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
-pub use error::{Applied, ErrorCode, Problem};
+pub use error::{Applied, ErrorCode, ErrorScope, Problem};
 pub use kv::{Envelope, KeyHistory, KeyVersion, WriteResult};
 pub use listing::{Folder, KeyPage};
 pub use lock::{

@@ -72,48 +72,16 @@ impl Said {
 
 /// Returns whether the same join may succeed later. One of unknown outcome may never have been made.
 const fn is_passing(code: ErrorCode) -> bool {
-    match code {
+    matches!(
+        code,
         ErrorCode::NoLeader
-        | ErrorCode::MembershipConflict
-        | ErrorCode::ChangeUnfinished
-        | ErrorCode::OutcomeUnknown
-        | ErrorCode::Starting
-        | ErrorCode::Draining
-        | ErrorCode::Overloaded => true,
-        ErrorCode::BodyTimeout
-        | ErrorCode::TooLarge
-        | ErrorCode::ConditionFailed
-        | ErrorCode::LockHeld
-        | ErrorCode::LockLost
-        | ErrorCode::LockNotHeld
-        | ErrorCode::CrossSite
-        | ErrorCode::CursorExpired
-        | ErrorCode::DiskFull
-        | ErrorCode::IdempotencyKeyReused
-        | ErrorCode::Internal
-        | ErrorCode::InvalidArgument
-        | ErrorCode::KeyNotFound
-        | ErrorCode::MethodNotAllowed
-        | ErrorCode::AlreadyVoter
-        | ErrorCode::LastVoter
-        | ErrorCode::NameInUse
-        | ErrorCode::NotAcceptable
-        | ErrorCode::NotBuilt
-        | ErrorCode::MemberNotFound
-        | ErrorCode::MultiClosed
-        | ErrorCode::NodeRemoved
-        | ErrorCode::NotCaughtUp
-        | ErrorCode::NotWaiting
-        | ErrorCode::PreconditionFailed
-        | ErrorCode::RequestWithdrawn
-        | ErrorCode::RouteNotFound
-        | ErrorCode::RevisionGone
-        | ErrorCode::TokenSuperseded
-        | ErrorCode::TooManyStreams
-        | ErrorCode::TooManyVoters
-        | ErrorCode::WouldLoseQuorum
-        | ErrorCode::ReadOnly => false,
-    }
+            | ErrorCode::MembershipConflict
+            | ErrorCode::ChangeUnfinished
+            | ErrorCode::OutcomeUnknown
+            | ErrorCode::Starting
+            | ErrorCode::Draining
+            | ErrorCode::Overloaded
+    )
 }
 
 /// Writes addresses for a person.

@@ -28,7 +28,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::config::{Config, Forming};
 use crate::discovery::{Advert, Discovery};
-use crate::http::{Edge, HttpOptions, Move, Threads, Whoami};
+use crate::http::{Edge, HostCheck, HttpOptions, Move, Threads, Whoami};
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
@@ -93,7 +93,7 @@ pub async fn run(
     }
     #[cfg(target_os = "linux")]
     let _status = systemd::tell(edge.clone(), stop.clone());
-    let peers = PeerServer::start(listeners.raft);
+    let peers = PeerServer::start(listeners.raft, &config.http.to_string());
     let presence = Presence::start(form::member(&config), &config.env, &peers);
     let discovery = discover(&config)?;
     let parts = Parts {
@@ -133,6 +133,10 @@ fn edge(config: &Config, metrics: &Metrics) -> Edge {
     let defaults = HttpOptions::default();
     let options = HttpOptions {
         read_only: config.read_only,
+        host_check: config.is_local().then(|| HostCheck {
+            port: config.http_listen.port,
+            names: config.hosts.clone(),
+        }),
         max_connections: listen::connections(defaults.max_connections),
         ..defaults
     };

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::hosts;
+use crate::text::escape_controls;
 
 /// `host:port`; an empty host means `localhost`, as in `-join :11000`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -24,7 +25,7 @@ impl std::str::FromStr for HostPort {
 
     fn from_str(text: &str) -> Result<Self, InvalidAddress> {
         let invalid = || InvalidAddress {
-            text: text.to_owned(),
+            text: escape_controls(text),
         };
         let bare = text
             .strip_prefix("http://")
@@ -37,6 +38,7 @@ impl std::str::FromStr for HostPort {
             .and_then(|host| host.strip_suffix(']'));
         let host = match (host, unbracketed) {
             ("", _) => "localhost",
+            _ if host.contains(char::is_control) => return Err(invalid()),
             (_, Some(host)) => host,
             (host, None) if host.contains([':', '/', ' ']) => return Err(invalid()),
             (host, None) => host,

@@ -10,8 +10,10 @@ use clap::{ArgAction, Parser};
 use conclave_shared::limits;
 
 use super::forming::{self, Asked, Forming, SeedEnvironment};
+use super::values::{dead_after, duration, host_name, round_trip, size};
 use super::{HostPort, InvalidAddress};
 use crate::raft::RaftOptions;
+use crate::storage::IDENTITY_FILE;
 
 /// Distributed key-value and lock store.
 ///
@@ -46,6 +48,11 @@ pub(super) struct Flags {
     /// Bind the peer protocol here instead.
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
+
+    /// Further host names under which browsers reach this node, such as kv.example.com or *.example.com.
+    #[arg(long, env = "CONCLAVE_HOSTS", value_name = "NAME,…", value_delimiter = ',',
+          value_parser = host_name)]
+    hosts: Vec<String>,
 
     /// Join the cluster of any of these members; HTTP or Raft addresses, `:11000` is localhost.
     #[arg(
@@ -99,7 +106,7 @@ pub(super) struct Flags {
     round_trip: Duration,
 
     /// Start a snapshot after this many log bytes.
-    #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_BYTES", value_name = "BYTES",
+    #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_BYTES", value_name = "BYTES", value_parser = size,
           default_value_t = RaftOptions::default().snapshot_log_bytes)]
     snapshot_log_bytes: u64,
 
@@ -111,7 +118,7 @@ pub(super) struct Flags {
 
     /// Free space on the data directory's disk below which this node takes no changes; 0 for none
     /// [default: a 16th of the disk, at least 8 MiB, at most 128 MiB].
-    #[arg(long, env = "CONCLAVE_DISK_RESERVE_BYTES", value_name = "BYTES")]
+    #[arg(long, env = "CONCLAVE_DISK_RESERVE_BYTES", value_name = "BYTES", value_parser = size)]
     disk_reserve_bytes: Option<u64>,
 
     /// Revisions that the history keeps at most.
@@ -120,7 +127,7 @@ pub(super) struct Flags {
     history_revisions: u64,
 
     /// Bytes of changes that the history keeps at most.
-    #[arg(long, env = "CONCLAVE_HISTORY_BYTES", value_name = "BYTES",
+    #[arg(long, env = "CONCLAVE_HISTORY_BYTES", value_name = "BYTES", value_parser = size,
           default_value_t = HistoryOptions::default().bytes)]
     history_bytes: u64,
 
@@ -232,6 +239,8 @@ pub struct Config {
     pub raft: HostPort,
     pub http_listen: HostPort,
     pub raft_listen: HostPort,
+    /// Entries of `-hosts`, in lower case.
+    pub hosts: Vec<String>,
     pub join: Vec<HostPort>,
     pub join_timeout: Duration,
     /// How an empty directory comes to its cluster without `join`.
@@ -249,6 +258,15 @@ pub struct Config {
     pub disk_reserve: Option<u64>,
     pub log_filter: String,
     pub log_format: LogFormat,
+}
+
+impl Config {
+    /// Returns true when all addresses, as they are written, are loopback addresses.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        let addresses = [&self.http, &self.raft, &self.http_listen, &self.raft_listen];
+        addresses.into_iter().all(HostPort::is_loopback)
+    }
 }
 
 /// Why a configuration is refused.
@@ -278,7 +296,9 @@ pub enum ConfigError {
     Name,
     #[error("PORT `{0}` is not a port number")]
     Port(String),
-    #[error("-join: {0} is this node's own address")]
+    #[error(
+        "-join: {0} is this node's own address; name another member, or leave -join out to start a new cluster"
+    )]
     JoinSelf(HostPort),
     #[error("{0} and {1} exclude each other: name one")]
     Both(&'static str, &'static str),
@@ -327,6 +347,60 @@ pub(super) fn default_directory(name: &str) -> PathBuf {
 
 /// Makes a configuration of what is set.
 pub(super) fn resolve(flags: Flags, seeds: &SeedEnvironment) -> Result<Config, ConfigError> {
+    let (http, raft) = advertised(&flags, seeds)?;
+    let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
+    let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
+    let raft_options = raft_options(&flags);
+    let name_given = flags.id.is_some();
+    let name = node_name(flags.id.clone().unwrap_or_else(|| raft.to_string()))?;
+    if !is_name(&flags.env) {
+        return Err(ConfigError::Env);
+    }
+    let data_dir = flags.data_directory(Some(default_directory(&name)));
+    let data_dir = data_dir.filter(|_| !flags.inmem);
+    let (mut join, forming) = forming::resolve(&flags.asked(), seeds, [&http, &raft])?;
+    // All nodes of a compose file share one list.
+    let own = join
+        .extract_if(.., |target| [&http, &raft].contains(&&*target))
+        .last();
+    let is_used = data_dir
+        .as_ref()
+        .is_some_and(|path| path.join(IDENTITY_FILE).exists());
+    if let Some(own) = own
+        && join.is_empty()
+        && !is_used
+    {
+        return Err(ConfigError::JoinSelf(own));
+    }
+    Ok(Config {
+        name_given,
+        name,
+        http,
+        raft,
+        http_listen,
+        raft_listen,
+        hosts: flags.hosts,
+        join,
+        join_timeout: flags.join_timeout,
+        forming,
+        data_dir,
+        env: flags.env,
+        raft_options,
+        leave_on_stop: flags.leave_on_stop,
+        read_only: flags.read_only,
+        history: HistoryOptions {
+            revisions: flags.history_revisions,
+            bytes: flags.history_bytes,
+            age: flags.history_age,
+        },
+        disk_reserve: flags.disk_reserve_bytes,
+        log_filter: flags.log,
+        log_format: flags.log_format,
+    })
+}
+
+/// Returns the HTTP address and the Raft address that others dial.
+fn advertised(flags: &Flags, seeds: &SeedEnvironment) -> Result<(HostPort, HostPort), ConfigError> {
     let http = match (&flags.haddr, seeds.port()) {
         (Some(text), _) => address("-haddr", text)?,
         (None, Some(port)) => {
@@ -354,40 +428,7 @@ pub(super) fn resolve(flags: Flags, seeds: &SeedEnvironment) -> Result<Config, C
             port: 12_000,
         },
     };
-    let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
-    let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
-    let (join, forming) = forming::resolve(&flags.asked(), seeds, [&http, &raft])?;
-    let raft_options = raft_options(&flags);
-    let name_given = flags.id.is_some();
-    let name = node_name(flags.id.clone().unwrap_or_else(|| raft.to_string()))?;
-    if !is_name(&flags.env) {
-        return Err(ConfigError::Env);
-    }
-    let data_dir = flags.data_directory(Some(default_directory(&name)));
-    Ok(Config {
-        name_given,
-        name,
-        http,
-        raft,
-        http_listen,
-        raft_listen,
-        join,
-        join_timeout: flags.join_timeout,
-        forming,
-        data_dir: data_dir.filter(|_| !flags.inmem),
-        env: flags.env,
-        raft_options,
-        leave_on_stop: flags.leave_on_stop,
-        read_only: flags.read_only,
-        history: HistoryOptions {
-            revisions: flags.history_revisions,
-            bytes: flags.history_bytes,
-            age: flags.history_age,
-        },
-        disk_reserve: flags.disk_reserve_bytes,
-        log_filter: flags.log,
-        log_format: flags.log_format,
-    })
+    Ok((http, raft))
 }
 
 /// Checks a node's name.
@@ -451,41 +492,5 @@ fn file_name(name: &str) -> String {
     match text.trim_start_matches('.') {
         "" => "node".to_owned(),
         text => text.to_owned(),
-    }
-}
-
-/// `500ms`, `30s`, `5m`, `24h`; a bare number is seconds.
-fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-    let (number, unit) = text.split_at(digits);
-    let wrong = || format!("`{text}` is no time such as 500ms, 30s or 5m");
-    let number: u64 = number.parse().map_err(|_not_a_number| wrong())?;
-    let unit_ms = match unit {
-        "ms" => 1,
-        "" | "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err(wrong()),
-    };
-    number
-        .checked_mul(unit_ms)
-        .map(Duration::from_millis)
-        .ok_or_else(wrong)
-}
-
-fn round_trip(text: &str) -> Result<Duration, String> {
-    let value = duration(text)?;
-    match (RaftOptions::ROUND_TRIP..=RaftOptions::LONGEST_ROUND_TRIP).contains(&value) {
-        true => Ok(value),
-        false => Err(format!("`{text}` is not between 50ms and 2s")),
-    }
-}
-
-/// At least some elections long: a member that restarts must not be taken for a dead one.
-fn dead_after(text: &str) -> Result<Duration, String> {
-    let after = duration(text)?;
-    match after >= Duration::from_secs(5) {
-        true => Ok(after),
-        false => Err(format!("`{text}` is shorter than 5s")),
     }
 }

@@ -41,6 +41,8 @@ impl fmt::Display for Place {
 pub(super) enum Kind {
     Text,
     Number,
+    Size,
+    Duration,
     Switch,
     List,
 }
@@ -53,6 +55,13 @@ impl Kind {
             Self::List
         } else if is(&[TypeId::of::<bool>()]) {
             Self::Switch
+        } else if is(&[TypeId::of::<std::time::Duration>()]) {
+            Self::Duration
+        } else if flag
+            .get_value_names()
+            .is_some_and(|names| names == ["BYTES"])
+        {
+            Self::Size
         } else if is(&[
             TypeId::of::<u64>(),
             TypeId::of::<u32>(),
@@ -69,6 +78,8 @@ impl Kind {
         match self {
             Self::Text => "a string in quotes",
             Self::Number => "a whole number",
+            Self::Size => "a whole number or a size such as \"64MiB\"",
+            Self::Duration => "a duration in quotes, such as \"30s\"",
             Self::Switch => "true or false",
             Self::List => "a list of strings",
         }
@@ -98,7 +109,9 @@ pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> 
             "`{shown}` has {bytes} bytes: it is no configuration file"
         ));
     }
-    let text = std::fs::read_to_string(path).map_err(cannot)?;
+    let bytes = std::fs::read(path).map_err(cannot)?;
+    let text = crate::text::decode(&bytes)
+        .ok_or_else(|| format!("`{shown}` is neither UTF-8 nor UTF-16; save it as UTF-8"))?;
     match yzma::is_it(&text) {
         true => yzma::parse(&shown.to_string(), &text),
         false => parse(&shown.to_string(), &text, flags),
@@ -138,7 +151,8 @@ fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String>
 fn values(kind: Kind, value: &DeValue<'_>) -> Option<Vec<String>> {
     let text = |value: &DeValue<'_>| value.as_str().map(str::to_owned);
     match kind {
-        Kind::Text => Some(vec![text(value)?]),
+        Kind::Text | Kind::Duration => Some(vec![text(value)?]),
+        Kind::Size => values(Kind::Text, value).or_else(|| values(Kind::Number, value)),
         Kind::Switch => Some(vec![value.as_bool()?.to_string()]),
         Kind::Number => {
             let number = value.as_integer()?;
@@ -168,18 +182,7 @@ fn unknown(name: &str, flags: &[&Arg]) -> String {
 
 /// Returns how many characters must be added, left out or replaced; `_` is as good as `-`.
 fn distance(from: &str, to: &str) -> usize {
-    let alike = |a: char, b: char| a == b || (a == '_' && b == '-');
-    let to: Vec<char> = to.chars().collect();
-    let mut before: Vec<usize> = (0..=to.len()).collect();
-    for (row, a) in from.chars().enumerate() {
-        let mut now = vec![row + 1];
-        for (column, b) in to.iter().enumerate() {
-            let replaced = before[column] + usize::from(!alike(a, *b));
-            now.push(replaced.min(before[column + 1] + 1).min(now[column] + 1));
-        }
-        before = now;
-    }
-    before[to.len()]
+    strsim::levenshtein(&from.replace('_', "-"), to)
 }
 
 #[cfg(test)]

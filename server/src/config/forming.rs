@@ -66,9 +66,6 @@ pub(super) fn resolve(
     own: [&HostPort; 2],
 ) -> Result<(Vec<HostPort>, Forming), ConfigError> {
     let to_join = addresses("-join", asked.join.iter().map(String::as_str))?;
-    if let Some(target) = to_join.iter().find(|target| own.contains(target)) {
-        return Err(ConfigError::JoinSelf(target.clone()));
-    }
     let list = addresses("-cluster", asked.cluster.iter().map(String::as_str))?;
     match (to_join.is_empty(), list.is_empty(), asked.expect) {
         (false, false, _) => Err(ConfigError::Both("-join", "-cluster")),

@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use clap::builder::Resettable;
+use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use toml::Value;
@@ -15,6 +16,7 @@ use toml::Value;
 use super::cli::ConfigError;
 use super::file::{self, Kind, Place, Setting};
 use super::forming::SeedEnvironment;
+use crate::text::escape_controls;
 
 /// Flags that say nothing about a node, and so are no keys of a file.
 const NO_KEYS: [&str; 4] = ["config", "json", "help", "version"];
@@ -50,7 +52,7 @@ pub(super) enum Unusable {
 impl From<clap::Error> for Unusable {
     fn from(error: clap::Error) -> Self {
         match error.use_stderr() {
-            true => Self::Wrong(ConfigError::Usage(error.to_string().trim_end().to_owned())),
+            true => Self::Wrong(ConfigError::Usage(message(error))),
             false => Self::Show(error.to_string()),
         }
     }
@@ -84,7 +86,9 @@ impl Layers {
         arguments: &[OsString],
         seeds: &SeedEnvironment,
     ) -> Result<Self, Unusable> {
-        let matches = command.clone().try_get_matches_from(arguments)?;
+        let command = command.mut_args(without_empty_variable);
+        let matches = command.clone().try_get_matches_from(arguments);
+        let matches = matches.map_err(|error| naming_the_variable(&command, error))?;
         let path = matches.get_one::<PathBuf>("config").cloned();
         let mut layers = Self {
             command,
@@ -199,14 +203,61 @@ impl Layers {
             .filter(|value| !value.is_empty());
         match Kind::of(flag) {
             Kind::List => Some(Value::from(texts.collect::<Vec<_>>())),
-            Kind::Text => texts.next().map(Value::from),
-            Kind::Number => Some(Value::Integer(texts.next()?.parse().ok()?)),
+            Kind::Text | Kind::Duration => texts.next().map(Value::from),
+            Kind::Number | Kind::Size => {
+                let text = texts.next()?;
+                Some(text.parse().map_or(Value::String(text), Value::Integer))
+            }
             Kind::Switch => {
                 let on = self.matches.get_one::<bool>(flag.get_id().as_str());
                 on.copied().map(Value::from)
             }
         }
     }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "part of reading the configuration"
+)]
+fn variable_of(flag: &Arg) -> Option<OsString> {
+    std::env::var_os(flag.get_env()?)
+}
+
+/// Compose and Helm set a variable to the empty string where a template has no value for it.
+fn without_empty_variable(flag: Arg) -> Arg {
+    match variable_of(&flag).is_some_and(|value| value.is_empty()) {
+        true => flag.env(Resettable::Reset),
+        false => flag,
+    }
+}
+
+/// clap names only the flag, even when the wrong value comes from the flag's variable.
+fn naming_the_variable(command: &Command, error: clap::Error) -> Unusable {
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let (usage, value) = (
+        context(ContextKind::InvalidArg),
+        context(ContextKind::InvalidValue),
+    );
+    let name = usage.trim_start_matches('-').split([' ', '[', '=']).next();
+    let flag = settings(command).find(|flag| flag.get_long() == name);
+    let flag = flag.filter(|flag| variable_of(flag).is_some_and(|set| set == *value));
+    match flag.and_then(Arg::get_env) {
+        Some(variable) => {
+            ConfigError::Usage(format!("{}: {}", variable.display(), message(error))).into()
+        }
+        None => error.into(),
+    }
+}
+
+/// Returns clap's message, with control characters of the user's input escaped.
+fn message(mut error: clap::Error) -> String {
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg] {
+        if let Some(ContextValue::String(text)) = error.get(kind) {
+            error.insert(kind, ContextValue::String(escape_controls(text)));
+        }
+    }
+    error.to_string().trim_end().to_owned()
 }
 
 /// Returns the flags that are settings of a node.
@@ -233,7 +284,7 @@ fn check(command: &Command, flag: &Arg, setting: &Setting) -> Result<(), ConfigE
             .mut_args(alone)
             .try_get_matches_from(arguments)
         {
-            let text = error.to_string();
+            let text = message(error);
             let first = text.lines().next().unwrap_or_default();
             let reason = first.trim_start_matches("error: ");
             let place = &setting.place;

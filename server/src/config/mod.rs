@@ -8,6 +8,7 @@ mod forming;
 mod layers;
 mod parse;
 mod tools;
+mod values;
 mod yzma;
 
 pub use address::{HostPort, InvalidAddress};

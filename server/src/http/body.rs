@@ -5,11 +5,62 @@ use std::time::Duration;
 use axum::body::Body;
 use bytes::Bytes;
 use conclave_shared::{ErrorCode, limits};
+use http::HeaderMap;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 
 use super::error::Failure;
+use super::state::Edge;
+use super::{content_encoding, json};
+
+/// Bodies that are decompressed at once. A small body can expand to megabytes.
+static DECODERS: Semaphore = Semaphore::const_new(8);
+
+/// Reads a whole body, and decompresses it as its headers say.
+///
+/// # Errors
+///
+/// As [`receive`], [`content_encoding::of`] and [`content_encoding::decode`].
+pub(crate) async fn read(edge: &Edge, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
+    let bytes = receive(body, edge.options().body_idle_timeout).await?;
+    let layers = content_encoding::of(headers)?;
+    if layers.is_empty() || bytes.is_empty() {
+        return Ok(bytes);
+    }
+    let turn = DECODERS.acquire().await;
+    let decoded = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        content_encoding::decode(&layers, bytes)
+    });
+    decoded.await.map_err(|error| Failure::internal(&error))?
+}
+
+/// Reads a body as a JSON object, whatever its content type says.
+///
+/// # Errors
+///
+/// As [`read`] and [`json::parse_object`].
+pub(crate) async fn read_json<T: DeserializeOwned>(
+    edge: &Edge,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<T, Failure> {
+    json::parse_object(&read(edge, headers, body).await?)
+}
+
+/// As [`read_json`], where an empty body stands for the default.
+pub(crate) async fn read_optional_json<T: DeserializeOwned + Default>(
+    edge: &Edge,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<T, Failure> {
+    match read(edge, headers, body).await? {
+        bytes if bytes.is_empty() => Ok(T::default()),
+        bytes => json::parse_object(&bytes),
+    }
+}
 
 /// Reads a whole body of at most [`limits::BODY_BYTES`].
 ///
@@ -18,7 +69,7 @@ use super::error::Failure;
 /// # Errors
 ///
 /// 413 above the limit, 408 when nothing arrives for `idle`, 400 when it breaks off.
-pub(crate) async fn read(mut body: Body, idle: Duration) -> Result<Bytes, Failure> {
+async fn receive(mut body: Body, idle: Duration) -> Result<Bytes, Failure> {
     let most = limits::BODY_BYTES;
     if body.size_hint().lower() > most as u64 {
         return Err(too_large());
@@ -43,27 +94,6 @@ pub(crate) async fn read(mut body: Body, idle: Duration) -> Result<Bytes, Failur
         whole.extend_from_slice(&chunk);
     }
     Ok(Bytes::from(whole))
-}
-
-/// Reads a body as JSON, whatever its content type says.
-///
-/// # Errors
-///
-/// As [`read`], and 400 for anything but one JSON object of this shape.
-pub(crate) async fn read_json<T: DeserializeOwned>(
-    body: Body,
-    idle: Duration,
-) -> Result<T, Failure> {
-    parse_json(&read(body, idle).await?)
-}
-
-pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
-    // serde would take an array for a structure whose fields may all be missing.
-    if !bytes.trim_ascii_start().starts_with(b"{") {
-        return Err(Failure::invalid("the body is no JSON object"));
-    }
-    serde_json::from_slice(bytes)
-        .map_err(|error| Failure::invalid(format!("the body is not the JSON wanted here: {error}")))
 }
 
 async fn next_chunk(body: &mut Body, idle: Duration) -> Result<Option<Bytes>, Failure> {
@@ -106,13 +136,13 @@ mod tests {
 
     #[tokio::test]
     async fn chunks_are_joined_up_to_the_limit() {
-        assert_eq!(read(Body::empty(), IDLE).await.unwrap(), "");
-        assert_eq!(read(Body::from("whole"), IDLE).await.unwrap(), "whole");
+        assert_eq!(receive(Body::empty(), IDLE).await.unwrap(), "");
+        assert_eq!(receive(Body::from("whole"), IDLE).await.unwrap(), "whole");
         let parts = ["a", "", "b"].map(Bytes::from).to_vec();
-        assert_eq!(read(chunks(parts), IDLE).await.unwrap(), "ab");
+        assert_eq!(receive(chunks(parts), IDLE).await.unwrap(), "ab");
         let megabyte = Bytes::from(vec![0; 1 << 20]);
         assert_eq!(
-            read(chunks(vec![megabyte.clone(); 8]), IDLE)
+            receive(chunks(vec![megabyte.clone(); 8]), IDLE)
                 .await
                 .unwrap()
                 .len(),
@@ -120,12 +150,12 @@ mod tests {
         );
         let above = [vec![megabyte; 8], vec![Bytes::from_static(b"x")]].concat();
         assert_eq!(
-            read(chunks(above), IDLE).await.unwrap_err().code(),
+            receive(chunks(above), IDLE).await.unwrap_err().code(),
             ErrorCode::TooLarge
         );
         let announced = Body::from(vec![0; (8 << 20) + 1]);
         assert_eq!(
-            read(announced, IDLE).await.unwrap_err().code(),
+            receive(announced, IDLE).await.unwrap_err().code(),
             ErrorCode::TooLarge
         );
     }
@@ -134,7 +164,7 @@ mod tests {
     async fn a_body_that_stops_is_given_up() {
         let stuck = Body::from_stream(stream::pending::<Result<Bytes, Infallible>>());
         assert_eq!(
-            read(stuck, IDLE).await.unwrap_err().code(),
+            receive(stuck, IDLE).await.unwrap_err().code(),
             ErrorCode::BodyTimeout
         );
     }

@@ -8,12 +8,12 @@ use axum::body::Body;
 use axum::response::Response;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD, HOST,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
     HeaderName, ORIGIN, VARY,
 };
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 
-use super::cross_site::authority;
+use super::origin;
 use super::state::Edge;
 
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
@@ -27,8 +27,6 @@ const SHOWN: &str = "conclave-applied-index, conclave-consistency, conclave-cont
     conclave-served-by, conclave-term, conclave-ttl-ms, conclave-values, conclave-version, etag, link, retry-after, server-timing";
 /// How long a browser remembers a preflight's answer, seconds; a member may be removed meanwhile.
 const REMEMBERED: &str = "60";
-/// Names of one's own machine. Each is another origin to a browser.
-const OWN_MACHINE: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
 /// A member's page that reads from this node, or asks whether it may.
 #[derive(Debug)]
@@ -49,8 +47,7 @@ impl Reader {
         if !is_read || !is_shared(request.uri().path()) {
             return None;
         }
-        let page = Place::of_origin(origin.to_str().ok()?)?;
-        is_ours(edge, headers, page).then(|| Self(origin.clone()))
+        origin::is_ours(edge, headers, origin.to_str().ok()?).then(|| Self(origin.clone()))
     }
 
     /// Answers the question whether it may read.
@@ -93,53 +90,6 @@ fn is_shared(path: &str) -> bool {
             | "/livez"
             | "/readyz"
     ) || path.starts_with("/api/keys/")
-}
-
-fn is_ours(edge: &Edge, headers: &HeaderMap, page: Place<'_>) -> bool {
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
-    let own = [host.unwrap_or_default(), edge.http_address()];
-    let is_page_of = |address: &str| Place::of(address, "80").is_some_and(|at| at.is_same(page));
-    own.into_iter().any(is_page_of)
-        || edge.node().is_ok_and(|node| {
-            let members = node.status().members;
-            members.iter().any(|member| is_page_of(&member.http))
-        })
-}
-
-/// Where a page is served.
-#[derive(Debug, Clone, Copy)]
-struct Place<'a> {
-    host: &'a str,
-    port: &'a str,
-}
-
-impl<'a> Place<'a> {
-    /// A browser leaves out the port that is usual.
-    fn of_origin(origin: &'a str) -> Option<Self> {
-        let usual = if origin.starts_with("https:") {
-            "443"
-        } else {
-            "80"
-        };
-        Self::of(authority(origin)?, usual)
-    }
-
-    fn of(address: &'a str, usual_port: &'a str) -> Option<Self> {
-        let (host, port) = match address.rsplit_once(':') {
-            Some((host, port)) if !port.ends_with(']') => (host, port),
-            _ => (address, usual_port),
-        };
-        (!host.is_empty()).then_some(Self { host, port })
-    }
-
-    /// A node is bound to every address of its `localhost`, so another name of this machine with
-    /// its port is the same node.
-    fn is_same(self, other: Place<'_>) -> bool {
-        let is_own = |host: &str| OWN_MACHINE.iter().any(|own| own.eq_ignore_ascii_case(host));
-        self.port == other.port
-            && (self.host.eq_ignore_ascii_case(other.host)
-                || (is_own(self.host) && is_own(other.host)))
-    }
 }
 
 #[cfg(test)]
@@ -239,23 +189,6 @@ mod tests {
         Reader(HeaderValue::from_static(PAGE)).admit(&mut headers);
         assert_eq!(headers.get_all(VARY).iter().count(), 2);
         assert_eq!(headers[TIMING_ALLOW_ORIGIN], PAGE);
-    }
-
-    #[test]
-    fn names_of_one_machine_are_one_place() {
-        let is_same = |origin: &str, address: &str| {
-            let (page, node) = (Place::of_origin(origin), Place::of(address, "80"));
-            node.unwrap().is_same(page.unwrap())
-        };
-        assert!(is_same("http://127.0.0.1:11001", "localhost:11001"));
-        assert!(is_same("http://[::1]:11001", "localhost:11001"));
-        assert!(is_same("http://LOCALHOST:11001", "[::1]:11001"));
-        assert!(is_same("http://node1", "node1:80"));
-        assert!(is_same("http://[::1]", "[::1]:80"));
-        assert!(!is_same("http://127.0.0.1:11001", "localhost:11002"));
-        assert!(!is_same("http://127.0.0.1:11001", "node1:11001"));
-        assert!(!is_same("https://node1", "node1:80"));
-        assert!(Place::of("", "80").is_none());
     }
 
     #[test]

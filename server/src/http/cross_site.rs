@@ -1,13 +1,14 @@
-//! Refuses changes that a browser sends on behalf of another site (`api.md`'s `cross_site`).
+//! Refuses changes that a browser sends on behalf of another site.
 //!
 //! A page on any site can make a browser POST to `localhost`. Browsers mark such requests with
 //! `Sec-Fetch-Site` (Fetch Metadata) and `Origin` (RFC 6454); other clients send neither.
 
 use conclave_shared::ErrorCode;
-use http::header::{HOST, ORIGIN};
-use http::{HeaderMap, Method};
+use http::header::ORIGIN;
+use http::{HeaderMap, HeaderValue, Method};
 
 use super::error::Failure;
+use super::origin;
 use super::state::Edge;
 
 /// Refuses a state-changing request from another site.
@@ -23,55 +24,30 @@ pub(crate) fn check(edge: &Edge, method: &Method, headers: &HeaderMap) -> Result
 
 /// Refuses a claim from another site, whatever its method is: a lock can be taken by GET.
 pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failure> {
-    if headers
-        .get("sec-fetch-site")
-        .is_some_and(|site| site == "cross-site")
-    {
-        return Err(refused(
-            "the browser says that another site sent this request",
-        ));
+    match headers.get("sec-fetch-site").map(HeaderValue::as_bytes) {
+        // Pages cannot set this header, and it stays true behind a proxy that changes `Host`.
+        Some(b"same-origin") => return Ok(()),
+        Some(b"cross-site") => {
+            return Err(Failure::new(
+                ErrorCode::CrossSite,
+                "a page of another site sent this request",
+            ));
+        }
+        _ => {}
     }
-    let Some(origin) = headers.get(ORIGIN) else {
+    let Some(page) = headers.get(ORIGIN) else {
         return Ok(());
     };
-    let origin = origin.to_str().unwrap_or_default();
-    let Some(authority) = authority(origin) else {
-        return Err(refused("the origin is no address of this cluster"));
-    };
-    let host = headers
-        .get(HOST)
-        .and_then(|host| host.to_str().ok())
-        .unwrap_or_default();
-    let is_own = [host, edge.http_address()]
-        .iter()
-        .any(|own| own.eq_ignore_ascii_case(authority));
-    if is_own || is_member(edge, authority) {
+    let page = page.to_str().unwrap_or_default();
+    if origin::is_ours(edge, headers, page) {
         return Ok(());
     }
-    Err(refused(
-        "the origin is neither this node nor a member of its cluster",
-    ))
-}
-
-/// Returns `host:port` of an origin; browsers leave a usual port out.
-pub(crate) fn authority(origin: &str) -> Option<&str> {
-    let rest = origin
-        .strip_prefix("http://")
-        .or_else(|| origin.strip_prefix("https://"))?;
-    (!rest.is_empty()).then_some(rest)
-}
-
-fn is_member(edge: &Edge, authority: &str) -> bool {
-    edge.node().is_ok_and(|node| {
-        let members = node.status().members;
-        members
-            .iter()
-            .any(|member| member.http.eq_ignore_ascii_case(authority))
-    })
-}
-
-fn refused(detail: &'static str) -> Failure {
-    Failure::new(ErrorCode::CrossSite, detail)
+    let host = origin::host(headers);
+    let detail = format!(
+        "the page's origin `{page:.300}` matches neither the Host header `{host:.300}` nor a member. \
+         A proxy must pass on the browser's Host header with its port; in nginx: proxy_set_header Host $http_host"
+    );
+    Err(Failure::new(ErrorCode::CrossSite, detail))
 }
 
 #[cfg(test)]

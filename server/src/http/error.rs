@@ -165,25 +165,7 @@ impl From<ServiceError> for Failure {
                 failure.more().redirect = (!leader.http.is_empty()).then_some(leader);
                 failure
             }
-            ServiceError::InvalidArgument(_)
-            | ServiceError::NotCaughtUp { .. }
-            | ServiceError::Draining
-            | ServiceError::Starting(_)
-            | ServiceError::Overloaded
-            | ServiceError::MembershipConflict(_)
-            | ServiceError::NameInUse(_)
-            | ServiceError::NotWaiting { .. }
-            | ServiceError::MemberNotFound(_)
-            | ServiceError::CursorExpired { .. }
-            | ServiceError::TooManyStreams { .. }
-            | ServiceError::Removed
-            | ServiceError::ChangeUnfinished(_)
-            | ServiceError::LastVoter(_)
-            | ServiceError::WouldLoseQuorum(_)
-            | ServiceError::AlreadyVoter(_)
-            | ServiceError::TooManyVoters(_)
-            | ServiceError::ReadOnly
-            | ServiceError::DiskFull => Self::new(code, error.to_string()),
+            _ => Self::new(code, error.to_string()),
         }
     }
 }
@@ -199,12 +181,6 @@ impl IntoResponse for Failure {
         let retry_after_ms = matches!(self.code.status(), 429 | 503)
             .then(|| more.retry_after_ms.unwrap_or(RETRY_AFTER_MS));
         let problem = Problem {
-            kind: format!("urn:conclave:error:{}", self.code),
-            title: status.canonical_reason().unwrap_or("Error").to_owned(),
-            status: status.as_u16(),
-            detail: self.detail.into_owned(),
-            code: self.code,
-            applied: self.code.applied(),
             request_id: more.request_id.as_ref().map(ToString::to_string),
             leader: more
                 .meta
@@ -220,6 +196,11 @@ impl IntoResponse for Failure {
             token: more.token,
             lock: more.lock,
             oldest: more.oldest,
+            ..Problem::new(
+                self.code,
+                status.canonical_reason().unwrap_or("Error"),
+                self.detail.into_owned(),
+            )
         };
         let body = serde_json::to_vec(&problem).unwrap_or_default();
         let mut response = Response::new(Body::from(body));

@@ -1,4 +1,4 @@
-//! From request parts to the domain: keys, read options, conditions, the frame of a write.
+//! From request parts to the domain: keys, read options, the frame of a write.
 //!
 //! Everything here is checked before the node is called. What contradicts itself is refused, never
 //! resolved by an order of precedence.
@@ -7,16 +7,15 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use conclave_shared::{ReadLevel, limits};
-use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName};
 
 use super::error::Failure;
 use super::headers;
 use super::params::{Params, decode_path, number};
 use crate::node::{ReadOptions, Routing, WriteRequest};
-use crate::state::{self, Condition, ContentType, Guard, Key, LockName, Op, RequestId};
+use crate::state::{self, ContentType, Guard, Key, LockName, Op, RequestId};
+use crate::units;
 
 /// Returns the key of a request: the rest of its path after `prefix`, or `?key=`, but not both.
 ///
@@ -104,25 +103,15 @@ pub(super) fn read_level(params: &mut Params<'_>) -> Result<ReadLevel, Failure> 
     Ok(level.unwrap_or_default())
 }
 
-/// Parses `200ms`, `2s`, `1m`, `1h` or `1d`.
+/// Parses a duration with units.
 pub(crate) fn duration(name: &str, text: &str) -> Result<Duration, Failure> {
-    const HOUR_MS: u64 = 60 * 60 * 1_000;
-    let units = [
-        ("ms", 1),
-        ("s", 1_000),
-        ("m", 60_000),
-        ("h", HOUR_MS),
-        ("d", 24 * HOUR_MS),
-    ];
-    let found = units.iter().find_map(|(unit, ms)| {
-        let digits = text.strip_suffix(unit)?;
-        number(name, digits).ok()?.checked_mul(*ms)
-    });
-    found.map(Duration::from_millis).ok_or_else(|| {
-        Failure::invalid(format!(
-            "`{name}` is `{text}`, and not a duration such as 200ms, 2s or 1m"
-        ))
-    })
+    units::duration(text).ok_or_else(|| not_a_duration(name, text))
+}
+
+fn not_a_duration(name: &str, text: &str) -> Failure {
+    Failure::invalid(format!(
+        "`{name}` is `{text}`; expected a duration such as 200ms, 2s, 1h30m or 7d"
+    ))
 }
 
 /// Takes the time that a key lives, milliseconds: header `ttl` in seconds, or `?ttl=10s`.
@@ -143,11 +132,7 @@ pub(crate) fn ttl(headers: &HeaderMap, params: &mut Params<'_>) -> Result<Option
 
 /// Parses a key's TTL: a duration, or a number of seconds.
 pub(crate) fn lifetime(text: &str) -> Result<u64, Failure> {
-    let is_bare = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let ttl = match is_bare {
-        true => duration("ttl", &format!("{text}s"))?,
-        false => duration("ttl", text)?,
-    };
+    let ttl = units::duration_or_seconds(text).ok_or_else(|| not_a_duration("ttl", text))?;
     checked_ttl(crate::clock::millis(ttl))
 }
 
@@ -311,122 +296,12 @@ pub(crate) fn header<'h>(
     }
 }
 
-/// Takes the condition of a write from its headers (RFC 9110 §13.1) and parameters.
-///
-/// # Errors
-///
-/// 400 when two of them contradict each other or one can never be met.
-pub(crate) fn condition(
-    headers: &HeaderMap,
-    params: &mut Params<'_>,
-) -> Result<Condition, Failure> {
-    let mut wanted = Wanted::default();
-    if let Some(tag) = header(headers, &IF_MATCH)? {
-        match tag.trim() {
-            "*" => wanted.exists(true)?,
-            tag => wanted.revision(entity_tag(tag)?)?,
-        }
-    }
-    if let Some(tag) = header(headers, &IF_NONE_MATCH)? {
-        if tag.trim() != "*" {
-            return Err(Failure::invalid(
-                "`If-None-Match` of a write can only be `*`",
-            ));
-        }
-        wanted.exists(false)?;
-    }
-    match params.take_number("cas")? {
-        None => {}
-        Some(0) => wanted.exists(false)?,
-        Some(revision) => wanted.revision(revision)?,
-    }
-    if let Some(exists) = params.take("prevExist")? {
-        match &*exists {
-            "true" => wanted.exists(true)?,
-            "false" => wanted.exists(false)?,
-            other => {
-                let detail = format!("`prevExist` is `{other}`, and not true or false");
-                return Err(Failure::invalid(detail));
-            }
-        }
-    }
-    if let Some(revision) = params.take_number("prevIndex")? {
-        wanted.revision(revision)?;
-    }
-    if let Some(value) = params.take("prevValue")? {
-        wanted.0.value = Some(Bytes::from(value.into_owned()));
-    }
-    wanted.finish()
-}
-
-/// Refuses conditions where a route cannot honour them: ignoring one could overwrite data.
-pub(crate) fn no_condition(headers: &HeaderMap, params: &mut Params<'_>) -> Result<(), Failure> {
-    if condition(headers, params)?.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::invalid("this request takes no condition"))
-}
-
-#[derive(Default)]
-struct Wanted(Condition);
-
-impl Wanted {
-    fn exists(&mut self, exists: bool) -> Result<(), Failure> {
-        match self.0.exists.replace(exists) {
-            Some(other) if other != exists => Err(contradiction()),
-            _ => Ok(()),
-        }
-    }
-
-    fn revision(&mut self, revision: u64) -> Result<(), Failure> {
-        match self.0.mod_revision.replace(revision) {
-            Some(other) if other != revision => Err(contradiction()),
-            _ => Ok(()),
-        }
-    }
-
-    fn finish(self) -> Result<Condition, Failure> {
-        let Self(condition) = self;
-        let needs_record = condition.mod_revision.is_some() || condition.value.is_some();
-        if condition.exists == Some(false) && needs_record {
-            return Err(contradiction());
-        }
-        Ok(condition)
-    }
-}
-
-fn contradiction() -> Failure {
-    Failure::invalid("the conditions of this request contradict each other")
-}
-
-/// Parses `"7"`; a bare `7` is understood too. Weak tags never match strongly.
-fn entity_tag(tag: &str) -> Result<u64, Failure> {
-    let inner = tag
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'))
-        .unwrap_or(tag);
-    match number("If-Match", inner) {
-        Ok(revision) => Ok(revision),
-        Err(_) => Err(Failure::invalid(format!(
-            "`If-Match` is `{tag}`, and not `*` or one revision such as \"7\""
-        ))),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn options(query: &str) -> Result<ReadOptions, Failure> {
         read_options(&mut Params::parse(Some(query))?)
-    }
-
-    fn condition_of(pairs: &[(&'static str, &str)], query: &str) -> Result<Condition, Failure> {
-        let mut headers = HeaderMap::new();
-        for (name, value) in pairs {
-            headers.append(*name, value.parse().unwrap());
-        }
-        condition(&headers, &mut Params::parse(Some(query))?)
     }
 
     #[test]
@@ -474,57 +349,6 @@ mod tests {
         for query in wrong {
             assert!(options(query).is_err(), "{query}");
         }
-    }
-
-    #[test]
-    fn conditions_come_from_headers_and_parameters() {
-        let exists = |is| Condition {
-            exists: Some(is),
-            ..Condition::default()
-        };
-        let revision = |n| Condition {
-            mod_revision: Some(n),
-            ..Condition::default()
-        };
-        assert!(condition_of(&[], "").unwrap().is_empty());
-        assert_eq!(
-            condition_of(&[("if-match", "\"7\"")], "").unwrap(),
-            revision(7)
-        );
-        assert_eq!(
-            condition_of(&[("if-match", "7")], "cas=7&prevIndex=7").unwrap(),
-            revision(7)
-        );
-        assert_eq!(
-            condition_of(&[("if-match", "*")], "").unwrap(),
-            exists(true)
-        );
-        assert_eq!(
-            condition_of(&[("if-none-match", "*")], "cas=0").unwrap(),
-            exists(false)
-        );
-        assert_eq!(condition_of(&[], "prevExist=true").unwrap(), exists(true));
-        let value = condition_of(&[], "prevValue=a%20b").unwrap().value;
-        assert_eq!(value.as_deref(), Some(&b"a b"[..]));
-    }
-
-    #[test]
-    fn contradicting_conditions_are_refused() {
-        for query in [
-            "cas=0&prevIndex=7",
-            "cas=1&prevIndex=2",
-            "cas=0&prevValue=",
-            "prevExist",
-        ] {
-            assert!(condition_of(&[], query).is_err(), "{query}");
-        }
-        let both = [("if-match", "*"), ("if-none-match", "*")];
-        assert!(condition_of(&both, "").is_err());
-        assert!(condition_of(&[("if-match", "\"1\""), ("if-match", "\"2\"")], "").is_err());
-        for tag in ["W/\"7\"", "\"a\"", "\"1\", \"2\"", "", "\""] {
-            assert!(condition_of(&[("if-match", tag)], "").is_err(), "{tag}");
-        }
-        assert!(condition_of(&[("if-none-match", "\"7\"")], "").is_err());
     }
 
     #[test]

@@ -1,9 +1,7 @@
-//! What of a request body is the value: the body itself, or a form's `value=` field.
+//! Finds the value in a request body: the body itself, or the field `value` of a form.
 //!
-//! `curl -d` labels every body as a form. So a form body is looked into, and when it has no
-//! `value=` field it is the value, bytes unchanged. A form with `value=` may carry the same
-//! conditions as the query; any other field is refused, because storing only a part of what
-//! was sent would lose data.
+//! `curl -d` labels every body as a form, so a form without a field `value` is stored unchanged. Beside `value`, a form
+//! may carry the same conditions as the query. Any other field is refused, because dropping it would lose data.
 
 use bytes::Bytes;
 use conclave_shared::limits;
@@ -13,12 +11,16 @@ use percent_encoding::percent_decode;
 
 use crate::http::error::Failure;
 use crate::http::extract;
+use crate::http::multipart::{self, FormField};
 use crate::http::params::Params;
 use crate::http::wire::{BINARY, PLAIN};
 use crate::state::{self, ContentType};
 
 /// Form fields that mean the same as the query parameters of their name.
 const FIELDS: [&str; 5] = ["cas", "prevExist", "prevIndex", "prevValue", "ttl"];
+
+const URL_ENCODED: &str = "application/x-www-form-urlencoded";
+const MULTIPART: &str = "multipart/form-data";
 
 /// A value to be stored.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,43 +39,42 @@ pub(crate) fn submitted(
     body: Bytes,
     params: &mut Params<'_>,
 ) -> Result<Submitted, Failure> {
-    whole(headers)?;
-    let content_type = stored_content_type(headers)?;
-    let submitted = match content_type {
-        Some(content_type) if is_form(&content_type) => match form_value(&body, params)? {
-            Some(value) => Submitted {
-                value,
-                content_type: state::shared(PLAIN),
-            },
-            // The label says form, the body is none: what it is can only be told from its bytes.
-            None => Submitted {
-                content_type: guess(&body),
-                value: body,
-            },
-        },
-        Some(content_type) => Submitted {
-            value: body,
-            content_type,
-        },
-        None => Submitted {
-            content_type: guess(&body),
-            value: body,
-        },
+    let label = stored_content_type(headers)?;
+    // Forms escape their line ends. A body that ends in one is a file, sent with `--data-binary`.
+    let is_form = label
+        .as_ref()
+        .is_some_and(|label| has_type(label, URL_ENCODED))
+        && !matches!(body.last(), Some(b'\n' | b'\r'));
+    let field = match is_form && url_encoded(&body).any(|(name, _)| name == b"value") {
+        true => Some(value_field(url_encoded(&body).map(decode_field), params)?),
+        false => multipart_value(label.as_deref(), &body, params)?,
     };
-    check_size(&submitted.value)?;
-    Ok(submitted)
+    checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
 }
 
-/// Finds the value in a body that is the value whatever its label: `curl -d` calls it a form.
-pub(crate) fn raw(headers: &HeaderMap, body: Bytes) -> Result<Submitted, Failure> {
+/// As [`submitted`], for the APIs that store `value=text` as it is.
+pub(crate) fn raw(
+    headers: &HeaderMap,
+    body: Bytes,
+    params: &mut Params<'_>,
+) -> Result<Submitted, Failure> {
+    let label = stored_content_type(headers)?;
+    let field = multipart_value(label.as_deref(), &body, params)?;
+    checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
+}
+
+fn unchanged(label: Option<ContentType>, value: Bytes) -> Submitted {
+    let label = label.filter(|label| !has_type(label, URL_ENCODED));
+    Submitted {
+        content_type: label.unwrap_or_else(|| guess(&value)),
+        value,
+    }
+}
+
+fn checked(headers: &HeaderMap, submitted: Submitted) -> Result<Submitted, Failure> {
     whole(headers)?;
-    check_size(&body)?;
-    let labelled = stored_content_type(headers)?.filter(|label| !is_form(label));
-    let content_type = labelled.unwrap_or_else(|| guess(&body));
-    Ok(Submitted {
-        value: body,
-        content_type,
-    })
+    check_size(&submitted.value)?;
+    Ok(submitted)
 }
 
 /// Refuses a part of a value, as `curl -C` sends it: it would take the place of the whole (RFC 9110 §14.5).
@@ -86,7 +87,7 @@ fn whole(headers: &HeaderMap) -> Result<(), Failure> {
     Ok(())
 }
 
-fn check_size(value: &Bytes) -> Result<(), Failure> {
+pub(crate) fn check_size(value: &Bytes) -> Result<(), Failure> {
     if value.len() > limits::VALUE_BYTES {
         let detail = format!("a value of {} bytes is above the limit", value.len());
         return Err(Failure::too_large(detail, limits::VALUE_BYTES).with_count(value.len() as u64));
@@ -102,9 +103,9 @@ fn stored_content_type(headers: &HeaderMap) -> Result<Option<ContentType>, Failu
     extract::to_content_type(&text).map(Some)
 }
 
-fn is_form(content_type: &str) -> bool {
+fn has_type(content_type: &str, media_type: &str) -> bool {
     let essence = content_type.split(';').next().unwrap_or_default().trim();
-    essence.eq_ignore_ascii_case("application/x-www-form-urlencoded")
+    essence.eq_ignore_ascii_case(media_type)
 }
 
 fn guess(body: &[u8]) -> ContentType {
@@ -115,41 +116,69 @@ fn guess(body: &[u8]) -> ContentType {
     }
 }
 
-fn form_value(body: &[u8], params: &mut Params<'_>) -> Result<Option<Bytes>, Failure> {
-    let fields = || {
-        body.split(|b| *b == b'&')
-            .filter(|field| !field.is_empty())
-            .map(split_field)
-    };
-    if !fields().any(|(name, _)| name == b"value") {
+fn multipart_value(
+    label: Option<&str>,
+    body: &Bytes,
+    params: &mut Params<'_>,
+) -> Result<Option<Submitted>, Failure> {
+    let Some(label) = label.filter(|label| has_type(label, MULTIPART)) else {
         return Ok(None);
-    }
+    };
+    let fields = multipart::fields(label, body.clone())?;
+    let has_value = fields.iter().any(|field| field.name == "value");
+    has_value
+        .then(|| value_field(fields.into_iter(), params))
+        .transpose()
+}
+
+/// Returns the field `value`, and adds the other fields to the parameters.
+fn value_field(
+    fields: impl Iterator<Item = FormField>,
+    params: &mut Params<'_>,
+) -> Result<Submitted, Failure> {
     let mut value = None;
-    for (name, text) in fields() {
-        if name == b"value" {
-            if value.replace(Bytes::from(decode(text))).is_some() {
+    for FormField {
+        name,
+        content_type,
+        content,
+    } in fields
+    {
+        if name == "value" {
+            let label = content_type
+                .as_deref()
+                .map(extract::to_content_type)
+                .transpose()?;
+            if value.replace(unchanged(label, content)).is_some() {
                 return Err(Failure::invalid("the form has two fields `value`"));
             }
-            continue;
+        } else if FIELDS.contains(&&*name) {
+            let Ok(text) = String::from_utf8(content.into()) else {
+                return Err(Failure::invalid(format!(
+                    "form field `{name}` is not UTF-8"
+                )));
+            };
+            params.add(name, text);
+        } else {
+            return Err(Failure::invalid(format!(
+                "the form has a field `{name:.40}` beside `value`; to store the whole body, send it \
+                 with another Content-Type, such as text/plain"
+            )));
         }
-        let Some(known) = FIELDS.iter().find(|known| known.as_bytes() == name) else {
-            let name = String::from_utf8_lossy(name)
-                .chars()
-                .take(40)
-                .collect::<String>();
-            return Err(Failure::invalid(format!(
-                "the form has a field `{name}` beside `value`; to store a body as it is, send it \
-                 with a Content-Type of its own"
-            )));
-        };
-        let Ok(text) = String::from_utf8(decode(text)) else {
-            return Err(Failure::invalid(format!(
-                "form field `{known}` is not UTF-8"
-            )));
-        };
-        params.add((*known).to_owned(), text);
     }
-    Ok(value)
+    value.ok_or_else(|| Failure::invalid("the form has no field `value`"))
+}
+
+fn url_encoded(body: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    let fields = body.split(|byte| *byte == b'&');
+    fields.filter(|field| !field.is_empty()).map(split_field)
+}
+
+fn decode_field((name, text): (&[u8], &[u8])) -> FormField {
+    FormField {
+        name: String::from_utf8_lossy(name).into_owned(),
+        content_type: Some(PLAIN.to_owned()),
+        content: decode(text).into(),
+    }
 }
 
 fn split_field(field: &[u8]) -> (&[u8], &[u8]) {

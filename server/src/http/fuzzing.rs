@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 use tower::ServiceExt as _;
 
 use super::params::{Params, decode_path};
-use super::{Edge, HttpOptions, RequestService, body, extract, form, service};
+use super::{Edge, HttpOptions, RequestService, conditions, extract, form, json, service};
 use crate::node::listing::Cursor;
 
 /// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the body.
@@ -125,7 +125,7 @@ pub(super) fn parse(text: &str, headers: &HeaderMap, body: &Bytes) {
     let parsers: [fn(&str, &HeaderMap, &mut Params<'_>) -> bool; 6] = [
         |_, _, params| extract::read_options(params).is_ok(),
         |_, _, params| extract::limit(params).is_ok(),
-        |_, headers, params| extract::condition(headers, params).is_ok(),
+        |_, headers, params| conditions::of_write(headers, params).is_ok(),
         |_, headers, params| extract::ttl(headers, params).is_ok(),
         |_, headers, params| extract::WriteFrame::parse(headers, params).is_ok(),
         |text, _, params| extract::key(text, "/", params).is_ok(),
@@ -142,7 +142,7 @@ pub(super) fn parse(text: &str, headers: &HeaderMap, body: &Bytes) {
     if let Some(cursor) = Cursor::decode(text) {
         assert_eq!(Cursor::decode(&cursor.encode()), Some(cursor));
     }
-    let json = body::parse_json::<serde_json::Value>(text.as_bytes());
+    let json = json::parse_object::<serde_json::Value>(text.as_bytes());
     let is_object = |json: serde_json::Value| json.is_object();
     assert!(json.is_ok() == serde_json::from_str(text).is_ok_and(is_object));
     let stored = form::submitted(headers, body.clone(), &mut Params::default());

@@ -6,6 +6,8 @@
 //! requests need is done once in `service`.
 
 mod body;
+mod conditions;
+mod content_encoding;
 mod cors;
 mod cross_site;
 mod dashboard;
@@ -18,10 +20,14 @@ pub(crate) mod fuzzing;
 mod head_timer;
 mod headers;
 mod health;
+mod host_check;
 mod index;
+mod json;
 mod measure;
 mod members;
 mod multi;
+mod multipart;
+mod origin;
 mod params;
 mod serve;
 mod service;
@@ -41,6 +47,7 @@ use axum::Router;
 use axum::routing::get;
 
 pub(crate) use dashboard::UI_BUILD;
+pub use host_check::HostCheck;
 pub use serve::{HttpOptions, serve};
 pub use service::{RequestService, service};
 pub use state::{Edge, Move, Whoami};

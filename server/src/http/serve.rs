@@ -62,6 +62,8 @@ pub struct HttpOptions {
     pub stop_grace: Duration,
     /// Clients' changes are refused.
     pub read_only: bool,
+    /// `None` for a node that other machines can reach.
+    pub host_check: Option<super::HostCheck>,
 }
 
 impl Default for HttpOptions {
@@ -77,6 +79,7 @@ impl Default for HttpOptions {
             stream_comment: Duration::from_secs(5),
             stop_grace: Duration::from_secs(5),
             read_only: false,
+            host_check: None,
         }
     }
 }

@@ -78,7 +78,7 @@ impl Service<Request<Body>> for Plain {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if let Err(failure) = cross_site::check(&self.edge, request.method(), request.headers()) {
+        if let Err(failure) = check_browser(&self.edge, &request) {
             let refused = std::future::ready(Ok(failure.into_response()));
             return Either::Right(Box::pin(refused));
         }
@@ -117,6 +117,14 @@ impl Service<Request<Body>> for Plain {
             Ok(response)
         }))
     }
+}
+
+/// Refuses what a browser sends on behalf of another site.
+fn check_browser(edge: &Edge, request: &Request<Body>) -> Result<(), Failure> {
+    if let Some(hosts) = &edge.options().host_check {
+        hosts.check(request.headers())?;
+    }
+    cross_site::check(edge, request.method(), request.headers())
 }
 
 /// The answer to a known route with a method it does not have. The router adds `Allow`.

@@ -15,7 +15,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::Serialize;
 
 use super::error::Failure;
-use super::headers;
+use super::{conditions, headers};
 use crate::node::{Answer, AnswerMeta};
 use crate::state::{HeldBy, Outcome, Record, Rejection, SessionId, Stamps};
 
@@ -127,11 +127,11 @@ pub(crate) fn unmet(
     if !asked.contains_key(IF_MATCH) && !asked.contains_key(IF_NONE_MATCH) {
         return None;
     }
-    let tag = format!("\"{}\"", record.mod_revision);
-    if asked.contains_key(IF_MATCH) && !headers::names_tag(asked, &IF_MATCH, &tag) {
+    let is_named = |name| conditions::names_revision(asked, name, record.mod_revision);
+    if asked.contains_key(IF_MATCH) && !is_named(&IF_MATCH) {
         return Some(Err(precondition_failed(key, Some(record), meta.clone())));
     }
-    headers::names_tag(asked, &IF_NONE_MATCH, &tag).then(|| {
+    is_named(&IF_NONE_MATCH).then(|| {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         headers::put_with_stamps(response.headers_mut(), meta, record.stamps());

@@ -32,6 +32,7 @@ mod raft_sessions;
 mod server;
 mod sessions;
 mod snapshot_transfer;
+mod stray_http;
 mod unanswered;
 mod wire;
 

@@ -22,7 +22,7 @@ use super::wire::{
     JoinFrame, JoinReply, LocalNode, PROTOCOL, Purpose, framed, receive, receive_introduced, send,
     send_introduced, within,
 };
-use super::{Addresses, Callbacks, calls, multi, raft_sessions, snapshot_transfer};
+use super::{Addresses, Callbacks, calls, multi, raft_sessions, snapshot_transfer, stray_http};
 use crate::multi::Multi;
 use crate::node::Contact;
 use crate::node::{Invitation, PeerHandler, Stranger};
@@ -93,6 +93,8 @@ pub struct PeerServer {
     forming: Arc<ArcSwapOption<AnswerForming>>,
     /// Refusals of each node id: it tries again all the time, and a person wants to read of each once.
     refusals: Arc<Mutex<BTreeSet<(NodeId, String)>>>,
+    /// Named to HTTP clients that dial this port.
+    http_address: Arc<str>,
     sessions: Sessions,
     incoming: Incoming,
     stop: CancellationToken,
@@ -108,11 +110,12 @@ impl std::fmt::Debug for PeerServer {
 impl PeerServer {
     /// Serves the listeners, refusing everything until it is told otherwise.
     #[must_use]
-    pub fn start(listeners: Vec<TcpListener>) -> Self {
+    pub fn start(listeners: Vec<TcpListener>, http_address: &str) -> Self {
         let server = Self {
             phase: Arc::new(ArcSwap::from_pointee(Phase::Starting("it is starting"))),
             forming: Arc::default(),
             refusals: Arc::default(),
+            http_address: http_address.into(),
             sessions: Sessions::default(),
             incoming: Incoming::default(),
             stop: CancellationToken::new(),
@@ -196,6 +199,9 @@ async fn accept(server: PeerServer, listener: TcpListener, places: Arc<Semaphore
 }
 
 async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
+    if within(HANDSHAKE, stray_http::looks_like_http(&stream)).await? {
+        return within(HANDSHAKE, server.refuse_http(stream, from)).await;
+    }
     let mut connection = framed(stream)?;
     let first = within(HANDSHAKE, receive_introduced(&mut connection)).await?;
     let hello: &Hello = &first.message;
@@ -252,6 +258,19 @@ impl PeerServer {
             );
         }
         send(&mut connection, &HelloAck::Refused(reason)).await
+    }
+
+    async fn refuse_http(&self, mut stream: TcpStream, from: SocketAddr) -> io::Result<()> {
+        let Some(method) = stray_http::read_method(&mut stream).await? else {
+            return Ok(());
+        };
+        let (client, http) = (from.ip(), &self.http_address);
+        let text =
+            format!("{client} sent an HTTP request to the Raft port; the HTTP address is {http}");
+        if self.is_news(0, &text) {
+            tracing::warn!("{text}");
+        }
+        stray_http::refuse(stream, &method, http).await
     }
 
     fn is_news(&self, from: NodeId, reason: &str) -> bool {

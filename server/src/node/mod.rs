@@ -36,6 +36,7 @@ mod remote;
 mod removal;
 mod request;
 mod requests;
+mod revision_lists;
 mod round_trips;
 mod rounds;
 mod slots;
@@ -80,6 +81,7 @@ pub use removal::{ChangeRequest, Target};
 pub use request::{
     Answer, AnswerMeta, JoinRequest, Joined, ReadOptions, Routing, Timing, WriteRequest,
 };
+pub use revision_lists::RevisionList;
 pub use round_trips::RoundTrips;
 pub use standing::Standing;
 

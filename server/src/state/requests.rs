@@ -234,6 +234,14 @@ pub struct SettledRequest {
     pub settled: Settled,
 }
 
+impl SettledRequest {
+    /// Returns true when this request had the given operation and guard.
+    #[must_use]
+    pub fn is_for(&self, op: &Op, guard: Option<&super::Guard>) -> bool {
+        self.fingerprint == fingerprint(op, guard)
+    }
+}
+
 /// The table, oldest id first.
 #[derive(Debug, Clone, Default)]
 pub struct Requests {
@@ -255,7 +263,9 @@ impl Requests {
         }
         match self.get(&command.request_id) {
             Some(known) if known.settled == Settled::Withdrawn => Some(known.settled.replay()),
-            Some(known) if known.fingerprint == fingerprint(command) => {
+            Some(known)
+                if known.fingerprint == fingerprint(&command.op, command.guard.as_ref()) =>
+            {
                 Some(known.settled.replay())
             }
             Some(_) => Some(Outcome::Rejected(Rejection::KeyReused)),
@@ -283,7 +293,7 @@ impl Requests {
                 id: command.request_id.clone(),
                 index,
                 log_time_ms,
-                fingerprint: fingerprint(command),
+                fingerprint: fingerprint(&command.op, command.guard.as_ref()),
                 settled,
             });
             self.forget(log_time_ms);
@@ -421,9 +431,9 @@ fn size(entry: &SettledRequest) -> u64 {
 }
 
 /// Digest of what is asked, by its stored encoding, which never changes for a given operation.
-fn fingerprint(command: &Command) -> u64 {
+fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
     // An operation always has an encoding: its entry had one.
-    xxh3_64(&postcard::to_allocvec(&(&command.op, &command.guard)).unwrap_or_default())
+    xxh3_64(&postcard::to_allocvec(&(op, guard)).unwrap_or_default())
 }
 
 fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {

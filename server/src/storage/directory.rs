@@ -13,7 +13,7 @@ use crate::raft::{ClusterId, Member, NodeId};
 
 /// Format of the directory, which is that of its records. Another one is refused, and nothing touched.
 const FORMAT: u32 = super::codec::FORMAT as u32;
-pub(super) const IDENTITY_FILE: &str = "node.json";
+pub const IDENTITY_FILE: &str = "node.json";
 pub(super) const LOCK_FILE: &str = "LOCK";
 /// What an empty directory remembers until it has an [`IDENTITY_FILE`].
 const SEEKING_FILE: &str = "formation.json";

@@ -43,7 +43,9 @@ use openraft::RaftLogReader;
 use crate::metrics::Metrics;
 use crate::raft::{Entry, NodeId, Payload, TypeConfig};
 
-pub use directory::{DataDirectory, DirectoryError, Formation, Identity, write_seeking};
+pub use directory::{
+    DataDirectory, DirectoryError, Formation, IDENTITY_FILE, Identity, write_seeking,
+};
 pub use disk_space::{Admitted, DiskSpace, Writer};
 pub use heartbeat::take_heartbeat;
 pub use log_store::{LogStore, approximate_size};

@@ -40,6 +40,10 @@ pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<
         .map_err(|error| late(&error.to_string()))?;
     let request = Request::get(path)
         .header("host", node.to_string())
+        .header(
+            "user-agent",
+            concat!("conclave/", env!("CARGO_PKG_VERSION")),
+        )
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
     let ask = async {

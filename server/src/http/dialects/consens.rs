@@ -16,7 +16,7 @@ use crate::http::error::Failure;
 use crate::http::extract::{self, WriteFrame};
 use crate::http::params::{Params, decode_path};
 use crate::http::state::Edge;
-use crate::http::{body, form, headers, wire};
+use crate::http::{body, conditions, form, headers, wire};
 use crate::state::{Key, Op, Outcome, Put};
 
 /// First segments that are never keys, for all methods.
@@ -86,14 +86,14 @@ async fn write(edge: &Edge, key: Key, request: Request) -> Result<Response, Fail
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
-    let ttl_ms = extract::ttl(&headers, &mut params)?;
-    let condition = extract::condition(&headers, &mut params)?;
-    params.finish()?;
-    let body = body::read(body, edge.options().body_idle_timeout).await?;
+    let body = body::read(edge, &headers, body).await?;
     let form::Submitted {
         value,
         content_type,
-    } = form::raw(&headers, body)?;
+    } = form::raw(&headers, body, &mut params)?;
+    let ttl_ms = extract::ttl(&headers, &mut params)?;
+    let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
+    params.finish()?;
     let put = Put {
         key: key.clone(),
         value,
@@ -106,7 +106,7 @@ async fn write(edge: &Edge, key: Key, request: Request) -> Result<Response, Fail
         return_previous: false,
     });
     let written = async {
-        let answer = edge.node_for_write()?.write(request).await?;
+        let answer = edge.node_for_write()?.write_if(request, revisions).await?;
         let answer = wire::applied(&key, answer)?;
         let Outcome::Put { stamps, .. } = &answer.value else {
             return Err(wire::unexpected(&answer.value));

@@ -23,7 +23,7 @@ use crate::http::extract::{self, WriteFrame};
 use crate::http::params::Params;
 use crate::http::state::Edge;
 use crate::http::wire::{self, PLAIN};
-use crate::http::{body, headers, members};
+use crate::http::{body, conditions, headers, members};
 use crate::node::{AnswerMeta, JoinRequest};
 use crate::state::{Key, Op, Outcome, Put, Rejection};
 
@@ -48,10 +48,10 @@ async fn write(State(edge): State<Edge>, request: Request) -> Result<Response, F
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
-    extract::no_condition(&headers, &mut params)?;
+    conditions::refuse(&headers, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
     params.finish()?;
-    let object = body::read_json(body, edge.options().body_idle_timeout).await?;
+    let object = body::read_json(&edge, &headers, body).await?;
     let op = Op::PutMany {
         puts: puts(object, ttl_ms)?,
     };
@@ -112,6 +112,9 @@ async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Fa
     let Some(record) = answer.value else {
         return absent(&key, &answer.meta);
     };
+    if let Some(unmet) = wire::unmet(request.headers(), &key, &record, &answer.meta) {
+        return unmet;
+    }
     let Ok(text) = std::str::from_utf8(&record.value) else {
         let detail = format!("the value of `{key}` is not UTF-8; read it below `/api/keys/`");
         return Err(Failure::new(ErrorCode::NotAcceptable, detail).with_meta(answer.meta));
@@ -127,7 +130,7 @@ async fn delete(State(edge): State<Edge>, request: Request) -> Result<Response, 
     let key = extract::required_key(uri.path(), KEY, &mut params)?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
-    let condition = extract::condition(&headers, &mut params)?;
+    let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
     params.finish()?;
     let op = Op::Delete {
         key: key.clone(),
@@ -136,7 +139,7 @@ async fn delete(State(edge): State<Edge>, request: Request) -> Result<Response, 
     };
     let request = frame.request(op);
     let deleted = async {
-        let answer = edge.node_for_write()?.write(request).await?;
+        let answer = edge.node_for_write()?.write_if(request, revisions).await?;
         if answer.value == Outcome::Rejected(Rejection::KeyNotFound) {
             return absent(&key, &answer.meta);
         }
@@ -176,7 +179,7 @@ async fn join(State(edge): State<Edge>, request: Request) -> Result<Response, Fa
     let mut params = Params::parse(parts.uri.query())?;
     let replace = params.is_on("replace")?;
     params.finish()?;
-    let join: Join = body::read_json(body, edge.options().body_idle_timeout).await?;
+    let join: Join = body::read_json(&edge, &parts.headers, body).await?;
     let join = JoinRequest {
         name: join.id,
         http: join.http,
@@ -193,7 +196,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<Put>, Failure> {
-        puts(body::parse_json(text.as_bytes())?, None)
+        puts(crate::http::json::parse_object(text.as_bytes())?, None)
     }
 
     #[test]

@@ -13,14 +13,13 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use conclave_shared::ErrorCode;
 use http::{StatusCode, Uri};
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::http::error::Failure;
 use crate::http::params::Params;
 use crate::http::state::Edge;
-use crate::http::{body, extract, form, members, multi, wire};
+use crate::http::{body, extract, form, json, members, multi, wire};
 use crate::multi::{Content, context, distinct};
 use crate::node::Joined;
 use crate::state::shared;
@@ -85,13 +84,13 @@ async fn try_write(edge: &Edge, request: Request) -> Result<OfKey<String>, Failu
     let mut params = Params::parse(parts.uri.query())?;
     let key = extract::required_key(parts.uri.path(), KEYS, &mut params)?;
     let names = multi::context(&parts.headers, &key)?;
+    let body = body::read(edge, &parts.headers, body).await?;
+    let submitted = form::raw(&parts.headers, body, &mut params)?;
     multi::finish(params)?;
-    let body = body::read(body, edge.options().body_idle_timeout).await?;
-    let submitted = form::raw(&parts.headers, body)?;
-    serde_json::from_slice::<IgnoredAny>(&submitted.value)
-        .map_err(|error| Failure::invalid(format!("the body is no JSON: {error}")))?;
+    let bytes = json::validated(&submitted.value)?.into_owned().into();
+    form::check_size(&bytes)?;
     let content = Content {
-        bytes: submitted.value,
+        bytes,
         content_type: shared("application/json"),
     };
     let written = multi::write(edge, &key, names, Some(content)).await?;
@@ -147,7 +146,7 @@ async fn join(State(edge): State<Edge>, request: Request) -> Response {
 async fn try_join(edge: &Edge, request: Request) -> Result<Joined, Failure> {
     let (parts, body) = request.into_parts();
     Params::parse(parts.uri.query())?.finish()?;
-    let Join { peers } = body::read_json(body, edge.options().body_idle_timeout).await?;
+    let Join { peers } = body::read_json(edge, &parts.headers, body).await?;
     if !(1..=PEERS).contains(&peers.len()) {
         return Err(Failure::invalid(format!(
             "`Peers` has not 1 to {PEERS} addresses"

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use conclave_shared::NodeStatus;
+use conclave_shared::{ErrorCode, NodeStatus};
 use tokio::net::TcpStream;
 
-use super::Finding;
 use super::directory::Place;
 use super::network::targets;
+use super::{Finding, paths};
 use crate::clock;
-use crate::config::{Config, HostPort};
+use crate::config::{Config, Forming, HostPort};
 use crate::raft::RaftOptions;
 use crate::tools::client;
 
@@ -102,18 +102,38 @@ pub(super) async fn examine(
     let mut answered = false;
     for address in known {
         let what = format!("member {address}");
-        let asked = match address.parse() {
-            Ok(node) => ask(&node).await,
-            Err(error) => Err(format!("{error}")),
+        let Ok(node) = address.parse() else {
+            findings.push(Finding::warn(what, "the address is not host:port"));
+            continue;
         };
-        answered |= asked.is_ok();
-        findings.push(match asked {
-            Err(reason) => Finding::warn(
+        match ask(&node).await {
+            Ok(asked) => {
+                answered = true;
+                findings.push(judge(
+                    what,
+                    &asked,
+                    own.as_deref(),
+                    config.raft_options.round_trip,
+                ));
+                findings.extend(paths::examine(&node, &asked.status).await);
+            }
+            Err(reason) if reason.contains(ErrorCode::WrongPort.as_str()) => {
+                answered = true;
+                findings.push(match config.forming {
+                    Forming::List(_) => {
+                        Finding::fail(what, format!("-cluster needs HTTP addresses: {reason}"))
+                    }
+                    _ => Finding::ok(
+                        what,
+                        "a Raft port; name the HTTP address to compare clocks and versions",
+                    ),
+                });
+            }
+            Err(reason) => findings.push(Finding::warn(
                 what,
-                format!("its clock cannot be compared: {reason} (a Raft address does not tell)"),
-            ),
-            Ok(asked) => judge(what, &asked, own.as_deref(), config.raft_options.round_trip),
-        });
+                format!("its clock cannot be compared: {reason}"),
+            )),
+        }
     }
     if needs_one && !answered {
         let text = "none of -join answers over HTTP; without one of them this node cannot start";

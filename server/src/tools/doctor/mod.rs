@@ -5,6 +5,7 @@ mod disk;
 mod members;
 mod multicast;
 mod network;
+mod paths;
 
 use serde::Serialize;
 

@@ -75,7 +75,7 @@ pub(super) async fn ports(
     running: Option<&NodeStatus>,
     place: &Place,
 ) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(shared_port(config).await);
     for (flag, address) in [
         ("-haddr", &config.http_listen),
         ("-raddr", &config.raft_listen),
@@ -100,6 +100,12 @@ pub(super) async fn ports(
                     ),
                 }
             }
+            (Err(error), None) if error.kind() == io::ErrorKind::AddrInUse && place.is_in_use => {
+                Finding::warn(
+                    what,
+                    "in use, probably by the node that is starting on this data directory",
+                )
+            }
             (Err(error), _) => Finding::fail(
                 what,
                 format!("cannot be bound: {error}; end what holds it, or choose another"),
@@ -107,6 +113,27 @@ pub(super) async fn ports(
         });
     }
     findings
+}
+
+/// Finds two listeners that can each be bound alone, but not together.
+async fn shared_port(config: &Config) -> Option<Finding> {
+    let (http, raft) = (&config.http_listen, &config.raft_listen);
+    if http.port != raft.port || http.port == 0 {
+        return None;
+    }
+    // `::` takes the IPv4 addresses too.
+    let covers = |a: &SocketAddr, b: &SocketAddr| {
+        a == b || (a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4()))
+    };
+    let (first, second) = (http.resolve().await.ok()?, raft.resolve().await.ok()?);
+    let overlap = first
+        .iter()
+        .any(|a| second.iter().any(|b| covers(a, b) || covers(b, a)));
+    let text = format!(
+        "the HTTP listener ({http}) and the Raft listener ({raft}) use the same port; \
+         change -haddr or -raddr, or -hlisten or -rlisten"
+    );
+    overlap.then(|| Finding::fail(format!("port {}", http.port), text))
 }
 
 fn bind(addresses: &[SocketAddr]) -> io::Result<()> {

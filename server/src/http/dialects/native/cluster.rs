@@ -68,7 +68,7 @@ pub(crate) async fn add_member(
     let mut params = Params::parse(parts.uri.query())?;
     let replace = params.is_on("replace")?;
     params.finish()?;
-    let member: NewMember = body::read_json(body, edge.options().body_idle_timeout).await?;
+    let member: NewMember = body::read_json(&edge, &parts.headers, body).await?;
     let NewMember { name, http, raft } = member;
     let join = JoinRequest {
         name,
@@ -141,12 +141,7 @@ pub(crate) async fn transfer(
 ) -> Result<Response, Failure> {
     let (parts, body) = request.into_parts();
     Params::parse(parts.uri.query())?.finish()?;
-    let bytes = body::read(body, edge.options().body_idle_timeout).await?;
-    let transfer: Transfer = if bytes.is_empty() {
-        Transfer::default()
-    } else {
-        body::parse_json(&bytes)?
-    };
+    let transfer: Transfer = body::read_optional_json(&edge, &parts.headers, body).await?;
     if transfer
         .to
         .as_ref()

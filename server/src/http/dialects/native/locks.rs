@@ -13,13 +13,14 @@ use conclave_shared::{
     AcquireLock, LockGrant, LockInfo, LockList, LockReleased, LockWaiter, RenewLock, limits,
 };
 use futures::stream;
-use http::header::{ACCEPT, HeaderName, USER_AGENT};
+use http::header::ACCEPT;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use serde::Serialize;
 
 use crate::http::error::Failure;
 use crate::http::extract::{self, WriteFrame};
+use crate::http::origin::is_from_a_browser;
 use crate::http::params::{Params, decode_path, number};
 use crate::http::state::Edge;
 use crate::http::stream::Wishes;
@@ -110,17 +111,6 @@ fn is_claim(headers: &HeaderMap) -> bool {
     matches!(&accepted[..], [] | [b"*/*"]) && !is_from_a_browser(headers)
 }
 
-/// Browsers send Fetch Metadata only to `localhost` and over TLS; elsewhere other headers give them
-/// away, which tools such as curl do not send by themselves.
-fn is_from_a_browser(headers: &HeaderMap) -> bool {
-    let is_telling = |name: &HeaderName| {
-        let name = name.as_str();
-        name.starts_with("sec-") || matches!(name, "referer" | "origin" | "accept-language")
-    };
-    let agent = headers.get(USER_AGENT).map(HeaderValue::as_bytes);
-    headers.keys().any(is_telling) || agent.is_some_and(|name| name.starts_with(b"Mozilla/"))
-}
-
 async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> {
     let prefix = params.take("prefix")?.unwrap_or_default().into_owned();
     let start = params.take("start")?.unwrap_or_default().into_owned();
@@ -183,11 +173,7 @@ async fn acquire(State(edge): State<Edge>, request: Request) -> Result<Response,
     let frame = WriteFrame::parse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     params.finish()?;
-    let bytes = body::read(body, edge.options().body_idle_timeout).await?;
-    let wanted: AcquireLock = match bytes.is_empty() {
-        true => AcquireLock::default(),
-        false => body::parse_json(&bytes)?,
-    };
+    let wanted: AcquireLock = body::read_optional_json(&edge, &headers, body).await?;
     let claim = claim(lock.clone(), &wanted, &frame)?;
     let node = edge.node_for_write()?;
     // A node that stops lets go of those who wait: their claims stay for their TTL.
@@ -272,7 +258,7 @@ async fn renew(State(edge): State<Edge>, request: Request) -> Result<Response, F
     let lock = required_name(&uri, RENEW, &mut params)?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     params.finish()?;
-    let wanted: RenewLock = body::read_json(body, edge.options().body_idle_timeout).await?;
+    let wanted: RenewLock = body::read_json(&edge, &headers, body).await?;
     let op = Op::RenewLock {
         lock: lock.clone(),
         session: session(&wanted.session)?,

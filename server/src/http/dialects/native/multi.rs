@@ -199,7 +199,7 @@ async fn put(State(edge): State<Edge>, request: Request) -> Result<Response, Fai
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEYS, &mut params)?;
     let names = multi::context(&headers, &key)?;
-    let body = body::read(body, edge.options().body_idle_timeout).await?;
+    let body = body::read(&edge, &headers, body).await?;
     let submitted = form::submitted(&headers, body, &mut params)?;
     multi::finish(params)?;
     let content = Content {

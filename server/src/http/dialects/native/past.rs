@@ -65,7 +65,11 @@ pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<Past>, Failure> {
 
 /// Parses a time (RFC 3339). An unescaped `+` has become a space on the way.
 fn wall_time(text: &str) -> Result<u64, Failure> {
-    let parsed: Result<Timestamp, _> = text.replace(' ', "+").parse();
+    // `date --rfc-3339` also puts a space between date and time.
+    let parsed: Result<Timestamp, _> = text.parse().or_else(|_invalid| {
+        let (time, offset) = text.rsplit_once(' ').unwrap_or_default();
+        format!("{time}+{offset}").parse()
+    });
     let ms = parsed.ok().map(|time| time.as_millisecond());
     ms.and_then(|ms| u64::try_from(ms).ok()).ok_or_else(|| {
         Failure::invalid(format!(
@@ -107,7 +111,11 @@ mod tests {
         assert_eq!(moment("at=2026-01-01T00:00:00.5Z").unwrap(), time);
         assert_eq!(moment("at=2026-01-01T01:00:00.5+01:00").unwrap(), time);
         assert_eq!(moment("at=2026-01-01T01:00:00.5%2B01:00").unwrap(), time);
+        assert_eq!(moment("at=2026-01-01%2001:00:00.5%2B01:00").unwrap(), time);
+        assert_eq!(moment("at=2026-01-01+01:00:00.5+01:00").unwrap(), time);
+        assert_eq!(moment("at=2025-12-31%2019:00:00.5-05:00").unwrap(), time);
         for wrong in [
+            "at=2026-01-01%2001:00:00",
             "revision=x",
             "revision=-1",
             "at=yesterday",

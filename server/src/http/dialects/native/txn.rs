@@ -15,7 +15,7 @@ use crate::http::extract::{self, WriteFrame};
 use crate::http::params::Params;
 use crate::http::state::Edge;
 use crate::http::wire::{BINARY, PLAIN};
-use crate::http::{body, wire};
+use crate::http::{body, conditions, wire};
 use crate::node::{Answer, AnswerMeta};
 use crate::state::{Condition, Op, Outcome, Put, Transaction, TxnCondition, TxnOp, TxnResult};
 
@@ -32,10 +32,10 @@ pub(crate) async fn transact(
     let mut params = Params::parse(uri.query())?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     let is_dry_run = params.is_on("dry_run")?;
-    extract::no_condition(&headers, &mut params)?;
+    conditions::refuse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     params.finish()?;
-    let wanted: txn::Transaction = body::read_json(body, edge.options().body_idle_timeout).await?;
+    let wanted: txn::Transaction = body::read_json(&edge, &headers, body).await?;
     let op = Op::Transaction(transaction(&wanted)?);
     let request = frame.request(op);
     let answer = match is_dry_run {
@@ -303,7 +303,7 @@ mod tests {
     use super::*;
 
     fn parse(json: &str) -> Result<Transaction, Failure> {
-        transaction(&body::parse_json(json.as_bytes())?)
+        transaction(&crate::http::json::parse_object(json.as_bytes())?)
     }
 
     #[test]

@@ -12,8 +12,8 @@ use crate::http::error::Failure;
 use crate::http::extract::{self, WriteFrame};
 use crate::http::params::Params;
 use crate::http::state::Edge;
-use crate::http::{body, form, wire};
-use crate::node::ReadOptions;
+use crate::http::{body, conditions, form, wire};
+use crate::node::{ReadOptions, RevisionList};
 use crate::state::{Key, Op, Outcome, Put, listing};
 
 /// `PUT|POST /api/keys/{key}`.
@@ -26,19 +26,19 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
     let frame = WriteFrame::parse(&headers, &mut params)?;
     if let Some(revision) = params.take("restore")? {
         extract::no_ttl(&headers)?;
-        let condition = extract::condition(&headers, &mut params)?;
+        let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
         params.finish()?;
         let op = Op::Put {
             put: past::to_restore(&edge, &key, &revision).await?,
             condition,
             return_previous,
         };
-        return write_put(&edge, &frame, &key, op).await;
+        return write_put(&edge, &frame, &key, op, revisions).await;
     }
-    let body = body::read(body, edge.options().body_idle_timeout).await?;
+    let body = body::read(&edge, &headers, body).await?;
     let submitted = form::submitted(&headers, body, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
-    let condition = extract::condition(&headers, &mut params)?;
+    let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
     params.finish()?;
     let put = Put {
         key: key.clone(),
@@ -51,7 +51,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         condition,
         return_previous,
     };
-    write_put(&edge, &frame, &key, op).await
+    write_put(&edge, &frame, &key, op, revisions).await
 }
 
 async fn write_put(
@@ -59,8 +59,12 @@ async fn write_put(
     frame: &WriteFrame,
     key: &Key,
     op: Op,
+    revisions: Option<RevisionList>,
 ) -> Result<Response, Failure> {
-    let answer = edge.node_for_write()?.write(frame.request(op)).await?;
+    let answer = edge
+        .node_for_write()?
+        .write_if(frame.request(op), revisions)
+        .await?;
     let answer = wire::applied(key, answer)?;
     let Outcome::Put { stamps, previous } = &answer.value else {
         return Err(wire::unexpected(&answer.value));
@@ -97,9 +101,9 @@ pub(crate) async fn delete(
     let is_recursive = params.is_on("recursive")?;
     let is_dry_run = params.is_on("dry_run")?;
     let return_previous = params.is_on("prev")?;
-    let condition = extract::condition(&headers, &mut params)?;
+    let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
     params.finish()?;
-    if is_recursive && (return_previous || !condition.is_empty()) {
+    if is_recursive && (return_previous || !condition.is_empty() || revisions.is_some()) {
         return Err(Failure::invalid(
             "a recursive delete takes no condition and no `prev`",
         ));
@@ -114,7 +118,7 @@ pub(crate) async fn delete(
                 condition,
                 return_previous,
             };
-            delete_key(&edge, &frame, &key, op).await
+            delete_key(&edge, &frame, &key, op, revisions).await
         }
     }
 }
@@ -145,8 +149,12 @@ async fn delete_key(
     frame: &WriteFrame,
     key: &Key,
     op: Op,
+    revisions: Option<RevisionList>,
 ) -> Result<Response, Failure> {
-    let answer = edge.node_for_write()?.write(frame.request(op)).await?;
+    let answer = edge
+        .node_for_write()?
+        .write_if(frame.request(op), revisions)
+        .await?;
     let answer = wire::applied(key, answer)?;
     let Outcome::Deleted { revision, previous } = &answer.value else {
         return Err(wire::unexpected(&answer.value));
