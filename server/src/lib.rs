@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! client ─ HTTP ─► http/                listener, limits, extractors, request id
-//!                   └► http/dialects/x  wire shape ⇄ domain request; translates, never decides
+//!                   └► http/api, compat wire shape ⇄ domain request; translates, never decides
 //!                          ▼
 //!                  node/                validate · read level · local or forward
 //!                   ├ read  ──────────► wait until the level's promise holds ──► frozen state

@@ -4,26 +4,18 @@
 //! consensus library, and it builds for wasm. Compatibility: fields may be added, never renamed or
 //! given another meaning; readers ignore fields they do not know.
 
-pub mod cluster;
-pub mod error;
-pub mod kv;
+pub mod api;
 pub mod limits;
-pub mod listing;
-pub mod lock;
-pub mod metrics;
 pub mod read_level;
-pub mod requests;
-pub mod stream;
-pub mod txn;
 
-pub use cluster::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
-pub use error::{Applied, ErrorCode, ErrorScope, Problem};
-pub use kv::{Envelope, KeyHistory, KeyVersion, WriteResult};
-pub use listing::{Folder, KeyPage};
-pub use lock::{
+pub use api::cluster::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
+pub use api::error::{Applied, ErrorCode, ErrorScope, Problem};
+pub use api::keys::{Envelope, KeyHistory, KeyVersion, WriteResult};
+pub use api::listing::{Folder, KeyPage};
+pub use api::lock::{
     AcquireLock, LockGrant, LockHolder, LockInfo, LockList, LockProblem, LockReleased, LockWaiter,
     RenewLock,
 };
-pub use metrics::{Mark, MarkKind, MetricsSeries, SeriesName};
+pub use api::metrics::{Mark, MarkKind, MetricsSeries, SeriesName};
+pub use api::requests::{FirstOutcome, RequestOutcome, RequestStatus};
 pub use read_level::ReadLevel;
-pub use requests::{FirstOutcome, RequestOutcome, RequestStatus};

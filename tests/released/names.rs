@@ -13,7 +13,7 @@ use crate::recording::{self, Facts};
 
 const COMMANDS: [&str; 6] = ["", "config", "doctor", "backup", "restore", "recover"];
 /// The table of error codes, from the root of the repository.
-const ERRORS: &str = "shared/src/error.rs";
+const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a value that is not its default, as it stands in a configuration file.
 const SETTINGS: [(&str, &str); 24] = [
@@ -173,13 +173,14 @@ fn error_codes() -> Value {
     let text = match recording::target() {
         None => fs::read_to_string(root.join(ERRORS)).expect(ERRORS),
         Some((_, commit)) => {
-            let file = format!("{commit}:{ERRORS}");
+            // The file was in another folder in 0.1.0.
+            let file = "shared/src/*error.rs";
             let git = Command::new("git")
                 .current_dir(root)
-                .args(["show", &file])
+                .args(["grep", "-h", "", &commit, "--", file])
                 .output();
             let git = git.expect("git");
-            assert!(git.status.success(), "git show {file}: {git:?}");
+            assert!(git.status.success(), "git grep {file}: {git:?}");
             String::from_utf8(git.stdout).expect("a text")
         }
     };
@@ -188,12 +189,15 @@ fn error_codes() -> Value {
     codes.into()
 }
 
-/// Reads lines such as `KeyNotFound = "key_not_found", 404;`.
+/// Reads lines such as `KeyNotFound = "key_not_found", 404, …;`.
 fn read_error_codes(text: &str) -> Map<String, Value> {
     let lines = text.lines().filter_map(|line| {
         let (_, rest) = line.trim().split_once(" = \"")?;
         let (code, status) = rest.strip_suffix(';')?.split_once("\", ")?;
-        Some((code.to_owned(), status.parse::<u16>().ok()?.into()))
+        Some((
+            code.to_owned(),
+            status.split(',').next()?.parse::<u16>().ok()?.into(),
+        ))
     });
     lines.collect()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 
 use crate::config::Config;
 use crate::runtime;

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 use tokio::sync::mpsc;
 
 use super::form::member;

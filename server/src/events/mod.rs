@@ -29,7 +29,7 @@ use crate::runtime;
 use crate::state::ChangeSet;
 
 pub use filter::{Filter, Kind};
-pub use ring::Entry;
+pub use ring::{Entry, Rendering};
 pub use selection::Selection;
 
 use ring::Ring;

@@ -15,8 +15,15 @@ const ENTRIES: usize = 16_384;
 /// What waits for the archive at most, bytes, before applying waits for it.
 const OVERFULL_BYTES: usize = 64 << 20;
 
-/// Forms in which an entry is shown to readers; the reader's side says what each is.
-pub(super) const FORMS: usize = 3;
+/// The ways in which streams render an entry. Streams with the same rendering share its bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rendering {
+    WithValues,
+    WithoutValues,
+    Tansu,
+}
+
+pub(super) const FORMS: usize = Rendering::Tansu as usize + 1;
 
 /// One revision's changes, with the bytes that readers are sent for them.
 #[derive(Debug)]
@@ -51,12 +58,10 @@ impl Entry {
     }
 
     /// Returns the entry in a form, which `make` makes the first time.
-    ///
-    /// # Panics
-    ///
-    /// There is no such form: a bug.
-    pub fn form(&self, form: usize, make: impl FnOnce(&ChangeSet) -> Bytes) -> Bytes {
-        self.forms[form].get_or_init(|| make(&self.set)).clone()
+    pub fn form(&self, form: Rendering, make: impl FnOnce(&ChangeSet) -> Bytes) -> Bytes {
+        self.forms[form as usize]
+            .get_or_init(|| make(&self.set))
+            .clone()
     }
 
     /// Returns its size without the forms, bytes.

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::filter::Filter;
-use super::ring::{Entry, FORMS};
+use super::ring::{Entry, FORMS, Rendering};
 
 /// Selections that are kept for further readers.
 const KEPT: usize = 16;
@@ -79,12 +79,10 @@ impl Selection {
     }
 
     /// Returns what readers are sent for it in a form, which `make` makes the first time.
-    ///
-    /// # Panics
-    ///
-    /// There is no such form: a bug.
-    pub fn form(&self, form: usize, make: impl FnOnce(&Self) -> Vec<Bytes>) -> Arc<[Bytes]> {
-        self.forms[form].get_or_init(|| make(self).into()).clone()
+    pub fn form(&self, form: Rendering, make: impl FnOnce(&Self) -> Vec<Bytes>) -> Arc<[Bytes]> {
+        self.forms[form as usize]
+            .get_or_init(|| make(self).into())
+            .clone()
     }
 }
 

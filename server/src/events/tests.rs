@@ -267,8 +267,8 @@ fn the_tail_of_a_snapshot_is_bounded_but_for_what_nobody_else_has() {
 #[test]
 fn a_form_is_made_once() {
     let entry = Entry::new(set(1, 1));
-    let first = entry.form(0, |_| Bytes::from_static(b"made"));
-    let second = entry.form(0, |_| unreachable!("it is there"));
+    let first = entry.form(Rendering::Tansu, |_| Bytes::from_static(b"made"));
+    let second = entry.form(Rendering::Tansu, |_| unreachable!("it is there"));
     assert_eq!(first, second);
 }
 
@@ -354,8 +354,8 @@ async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
         let size = selection.entries().len();
         vec![Bytes::from(vec![0; size])]
     };
-    let pieces = first.form(0, made);
-    let shared = again.form(0, |_| panic!("it was made"));
+    let pieces = first.form(Rendering::Tansu, made);
+    let shared = again.form(Rendering::Tansu, |_| panic!("it was made"));
     assert!(Arc::ptr_eq(&pieces, &shared));
     events.publish(vec![set(9, 1)], 10);
     let later = selected(&events, &all, None).await;

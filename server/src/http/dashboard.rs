@@ -10,26 +10,24 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::Read as _;
 
 use axum::{
-    Router,
     body::Body,
     extract::State,
     response::{IntoResponse, Response},
-    routing::any,
 };
 use bytes::Bytes;
 use conclave_shared::ErrorCode;
 use flate2::read::GzDecoder;
 use http::{
-    HeaderMap, HeaderValue, Method, StatusCode, Uri,
+    HeaderMap, HeaderValue, StatusCode, Uri,
     header::{
         ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
         ETAG, HeaderName, IF_NONE_MATCH, LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
     },
 };
 
+use super::edge::Edge;
 use super::error::Failure;
 use super::headers::names_tag;
-use super::state::Edge;
 
 /// Build of the embedded dashboard: a digest of its files.
 pub(crate) const UI_BUILD: &str = EMBEDDED.build;
@@ -69,30 +67,17 @@ struct File {
     gzip: Option<&'static [u8]>,
 }
 
-/// Routes of the dashboard, to be merged into the node's.
-pub(crate) fn router() -> Router<Edge> {
-    Router::new()
-        .route("/ui", any(serve))
-        .route("/ui/", any(serve))
-        .route("/ui/{*path}", any(serve))
-}
-
 #[expect(
     clippy::needless_pass_by_value,
     reason = "axum hands a handler its own values"
 )]
-fn serve(
-    State(edge): State<Edge>,
-    method: Method,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Ready<Response> {
+pub(crate) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> Ready<Response> {
     let members = edge
         .node()
         .map(|node| node.status().members)
         .unwrap_or_default();
     let members = sources(members.iter().map(|member| member.http.as_str()));
-    ready(EMBEDDED_FILES.answer(&method, uri.path(), &headers, &members))
+    ready(EMBEDDED_FILES.answer(uri.path(), &headers, &members))
 }
 
 /// Returns the source expressions of members, each after a space.
@@ -123,15 +108,10 @@ fn is_source(address: &str) -> bool {
 }
 
 impl Embedded {
-    /// Answers a request for a path below `/ui`. The body of an answer to HEAD is cut off by axum.
+    /// Answers a request for a path below `/ui`. The body of an answer to HEAD is cut off by the router.
     /// `members` are the sources that a page may ask beside its own.
-    fn answer(&self, method: &Method, path: &str, headers: &HeaderMap, members: &str) -> Response {
-        let mut response = if method != Method::GET && method != Method::HEAD {
-            let detail = "the dashboard is read with GET and HEAD only";
-            Failure::new(ErrorCode::MethodNotAllowed, detail)
-                .with_allow(HeaderValue::from_static("GET, HEAD"))
-                .into_response()
-        } else if let Some(name) = path.strip_prefix(PREFIX) {
+    fn answer(&self, path: &str, headers: &HeaderMap, members: &str) -> Response {
+        let mut response = if let Some(name) = path.strip_prefix(PREFIX) {
             self.file_or_page(name, headers, members)
         } else {
             redirect()
@@ -362,7 +342,7 @@ mod tests {
             .iter()
             .map(|(name, value)| (name.clone(), HeaderValue::from_static(value)))
             .collect();
-        embedded.answer(&Method::GET, path, &headers, "")
+        embedded.answer(path, &headers, "")
     }
 
     fn header(response: &Response, name: HeaderName) -> &str {
@@ -439,22 +419,14 @@ mod tests {
         assert_eq!(header(&missing, CONTENT_TYPE), "application/problem+json");
     }
 
-    #[test]
-    fn only_get_and_head_are_answered() {
-        let refused = BUILT.answer(&Method::POST, "/ui/", &HeaderMap::new(), "");
-        assert_eq!(refused.status(), StatusCode::METHOD_NOT_ALLOWED);
-        assert_eq!(header(&refused, ALLOW), "GET, HEAD");
-        let head = BUILT.answer(&Method::HEAD, "/ui/", &HeaderMap::new(), "");
-        assert_eq!(head.status(), StatusCode::OK);
-    }
-
     #[tokio::test]
     async fn the_routes_answer_head_with_the_length_and_without_the_body() {
         let request = http::Request::head("/ui/").body(Body::empty()).unwrap();
         let edge = Edge::new(crate::http::HttpOptions::default(), "localhost:11000");
-        let answer = tower::ServiceExt::oneshot(router().with_state(edge), request)
+        let answer = tower::ServiceExt::oneshot(crate::http::service(edge), request)
             .await
-            .unwrap();
+            .unwrap()
+            .map(Body::new);
         assert_eq!(answer.status(), StatusCode::OK);
         assert_ne!(header(&answer, http::header::CONTENT_LENGTH), "");
         assert_eq!(body(answer).await, "");
@@ -488,7 +460,7 @@ mod tests {
         let page = |members: &str, known: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(IF_NONE_MATCH, known.parse().unwrap());
-            BUILT.answer(&Method::GET, "/ui/nodes", &headers, members)
+            BUILT.answer("/ui/nodes", &headers, members)
         };
         let two = sources(["n1:1", "n2.example:2"].into_iter());
         let first = page(&two, "\"none\"");
@@ -501,7 +473,7 @@ mod tests {
         assert!(header(&again, CONTENT_SECURITY_POLICY).contains(wanted));
         let one = sources(["n1:1"].into_iter());
         assert_eq!(page(&one, tag).status(), StatusCode::OK);
-        let file = BUILT.answer(&Method::GET, WASM, &HeaderMap::new(), &two);
+        let file = BUILT.answer(WASM, &HeaderMap::new(), &two);
         assert_eq!(header(&file, ETAG), "\"aa\"", "its name has its digest");
     }
 

@@ -59,13 +59,6 @@ impl Failure {
         Self::new(ErrorCode::InvalidArgument, detail)
     }
 
-    pub(crate) fn not_built(what: &str) -> Self {
-        Self::new(
-            ErrorCode::NotBuilt,
-            format!("{what}: known, but not built yet"),
-        )
-    }
-
     pub(crate) fn too_large(detail: impl Into<Cow<'static, str>>, limit: usize) -> Self {
         let mut failure = Self::new(ErrorCode::TooLarge, detail);
         failure.more().limit = Some(limit as u64);

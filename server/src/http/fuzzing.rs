@@ -11,8 +11,9 @@ use http_body_util::BodyExt as _;
 use tokio::runtime::{Builder, Runtime};
 use tower::ServiceExt as _;
 
-use super::params::{Params, decode_path};
-use super::{Edge, HttpOptions, RequestService, conditions, extract, form, json, service};
+use super::request::params::{Params, decode_path};
+use super::request::{conditions, extract, form, json};
+use super::{Edge, HttpOptions, RequestService, service};
 use crate::node::listing::Cursor;
 
 /// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the body.

@@ -8,10 +8,10 @@ use conclave_shared::{NodeStatus, ReadLevel, Role};
 use http::header::RETRY_AFTER;
 use http::{HeaderValue, StatusCode, Uri};
 
+use super::edge::Edge;
 use super::error::Failure;
-use super::extract::read_level;
-use super::params::Params;
-use super::state::Edge;
+use super::request::extract::read_level;
+use super::request::params::Params;
 use super::wire;
 use crate::metrics::CONTENT_TYPE;
 

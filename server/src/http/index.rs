@@ -1,23 +1,39 @@
-//! `GET /`: browsers go to the dashboard, others get a short text.
+//! The routes that describe the API: a list as text, and the `OpenAPI` document.
+
+use std::sync::LazyLock;
 
 use axum::response::{IntoResponse as _, Response};
 use http::header::{ACCEPT, LOCATION, VARY};
 use http::{HeaderMap, HeaderValue, StatusCode};
 
+use super::routes::ROUTER;
+use super::routing::openapi;
 use super::wire;
 
-const INDEX: &str = "\
-Conclave, a distributed key-value and lock store.
+/// Lists every route with its summary.
+fn route_list() -> String {
+    let mut text = String::from(
+        "Conclave, a distributed key-value and lock store. The dashboard is at /ui/.\n\n",
+    );
+    for route in ROUTER.routes() {
+        text += &format!(
+            "  {:<8}{:<37}{}\n",
+            route.method.as_str(),
+            route.template(),
+            route.summary
+        );
+    }
+    text
+}
 
-  /ui/          dashboard
-  /api/keys     keys and values: GET, PUT, POST, DELETE /api/keys/{key}
-  /api/status   this node
-  /api/cluster  every member, as this node sees it
-  /key          the API of raftdb and keyval
-  /{key}        the API of consens: PUT, GET
-  /livez /readyz /metrics
-";
+/// `GET /openapi.json`.
+pub(crate) async fn openapi() -> Response {
+    static DOCUMENT: LazyLock<String> =
+        LazyLock::new(|| openapi::document(ROUTER.routes()).to_string());
+    wire::json_bytes(DOCUMENT.clone().into_bytes())
+}
 
+/// `GET /`: browsers are sent to the dashboard.
 pub(crate) async fn index(headers: HeaderMap) -> Response {
     let mut accepts = headers
         .get_all(ACCEPT)
@@ -27,7 +43,7 @@ pub(crate) async fn index(headers: HeaderMap) -> Response {
         let location = [(LOCATION, HeaderValue::from_static("/ui/"))];
         (StatusCode::TEMPORARY_REDIRECT, location).into_response()
     } else {
-        wire::text(StatusCode::OK, INDEX)
+        wire::text(StatusCode::OK, route_list())
     };
     response
         .headers_mut()

@@ -1,9 +1,24 @@
 //! Checks what a join request says before the node is asked; shared by the dialects that join.
 
+use conclave_shared::api::cluster::JoinResult;
 use conclave_shared::limits;
 
 use super::error::Failure;
-use crate::node::JoinRequest;
+use crate::node::{JoinRequest, Joined};
+
+pub(crate) fn join_result(
+    Joined {
+        id,
+        cluster_id,
+        leader,
+    }: Joined,
+) -> JoinResult {
+    JoinResult {
+        id,
+        cluster_id,
+        leader,
+    }
+}
 
 /// Checks a join request.
 ///

@@ -4,11 +4,12 @@ use conclave_shared::ErrorCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Response};
 
+use super::edge::Edge;
 use super::error::Failure;
 use super::headers::{self, IDEMPOTENCY_KEY, LOCK, TTL};
-use super::params::Params;
-use super::state::Edge;
-use super::{extract, wire};
+use super::request::extract;
+use super::request::params::Params;
+use super::wire;
 use crate::multi::{self, Content, Error, Name, State, Value, Write, Written, distinct};
 use crate::state::Key;
 

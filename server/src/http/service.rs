@@ -3,29 +3,23 @@
 
 use std::any::Any;
 use std::convert::Infallible;
-use std::fmt;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::future::RouteFuture;
-use conclave_shared::ErrorCode;
-use futures::future::{BoxFuture, Either};
 use http::header::LOCATION;
 use http::{HeaderValue, Method, Request, Uri};
 use tower::{Layer as _, Service};
 use tower_http::catch_panic::{CatchPanic, CatchPanicLayer};
 use tracing::Level;
 
-use super::cors::Reader;
-use super::cross_site;
-use super::dialects::native;
+use super::browser::cors::Reader;
+use super::browser::cross_site;
+use super::edge::Edge;
 use super::error::{Failure, LeaderLocation};
-use super::router;
-use super::state::Edge;
+use super::routes::ROUTER;
+use super::routing::ResponseFuture;
 use crate::clock;
 use crate::metrics::Metrics;
 
@@ -33,9 +27,8 @@ use crate::metrics::Metrics;
 const LOCATION_BYTES: usize = 16 << 10;
 
 /// Answers requests; cheap to clone.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Plain {
-    router: Router,
     edge: Edge,
 }
 
@@ -45,10 +38,7 @@ pub type RequestService = CatchPanic<Plain, fn(Box<dyn Any + Send>) -> Response>
 /// Returns the service that answers all HTTP requests of a node.
 #[must_use]
 pub fn service(edge: Edge) -> RequestService {
-    let plain = Plain {
-        router: router(edge.clone()),
-        edge,
-    };
+    let plain = Plain { edge };
     CatchPanicLayer::custom(on_panic as fn(Box<dyn Any + Send>) -> Response).layer(plain)
 }
 
@@ -59,34 +49,26 @@ impl Plain {
     }
 }
 
-impl fmt::Debug for Plain {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Plain")
-            .field("edge", &self.edge)
-            .finish_non_exhaustive()
-    }
-}
-
 impl Service<Request<Body>> for Plain {
     type Response = Response;
     type Error = Infallible;
-    /// The plain way is not boxed: it is the way of nearly all requests.
-    type Future = Either<RouteFuture<Infallible>, BoxFuture<'static, Result<Response, Infallible>>>;
+    type Future = ResponseFuture;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        ROUTER.remove_extra_slashes(request.uri_mut());
         if let Err(failure) = check_browser(&self.edge, &request) {
             let refused = std::future::ready(Ok(failure.into_response()));
-            return Either::Right(Box::pin(refused));
+            return Box::pin(refused);
         }
         let reader = Reader::of(&self.edge, &request);
         let reader = match reader {
             Some(reader) if request.method() == Method::OPTIONS => {
                 let told = std::future::ready(Ok(reader.preflight()));
-                return Either::Right(Box::pin(told));
+                return Box::pin(told);
             }
             reader => reader,
         };
@@ -96,16 +78,11 @@ impl Service<Request<Body>> for Plain {
             .is_some_and(|query| query.contains("redirect") || query.contains('%'));
         let is_logged = tracing::enabled!(Level::DEBUG);
         if !is_redirectable && !is_logged && reader.is_none() {
-            // The way of most requests, of whose processor time the router would take 7 %.
-            if native::is_read_of_key(&request) {
-                let read = native::read(State(self.edge.clone()), request);
-                return Either::Right(Box::pin(async { Ok(read.await.into_response()) }));
-            }
-            return Either::Left(self.router.call(request));
+            return ROUTER.dispatch(self.edge.clone(), request);
         }
         let (method, uri) = (request.method().clone(), request.uri().clone());
-        let (start, answer) = (clock::now(), self.router.call(request));
-        Either::Right(Box::pin(async move {
+        let (start, answer) = (clock::now(), ROUTER.dispatch(self.edge.clone(), request));
+        Box::pin(async move {
             let mut response = answer.await?;
             if let Some(LeaderLocation(leader)) = response.extensions_mut().remove() {
                 response = redirected(response, &leader, &uri);
@@ -115,7 +92,7 @@ impl Service<Request<Body>> for Plain {
             }
             log(&method, &uri, &response, start);
             Ok(response)
-        }))
+        })
     }
 }
 
@@ -125,12 +102,6 @@ fn check_browser(edge: &Edge, request: &Request<Body>) -> Result<(), Failure> {
         hosts.check(request.headers())?;
     }
     cross_site::check(edge, request.method(), request.headers())
-}
-
-/// The answer to a known route with a method it does not have. The router adds `Allow`.
-pub(crate) async fn method_not_allowed(method: Method) -> Failure {
-    let detail = format!("this route does not take the method `{method}`");
-    Failure::new(ErrorCode::MethodNotAllowed, detail)
 }
 
 fn redirected(mut response: Response, leader: &str, uri: &Uri) -> Response {

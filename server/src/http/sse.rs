@@ -9,17 +9,18 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::{BufMut, Bytes, BytesMut};
+use conclave_shared::api::events::Lagged;
 use futures::{Stream, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
 
+use super::edge::Edge;
 use super::error::Failure;
-use super::extract;
-use super::params::number;
-use super::state::Edge;
+use super::request::extract;
+use super::request::params::number;
 use super::waiting::Patience;
-use crate::events::{Entry, Filter, Selection};
+use crate::events::{Entry, Filter, Rendering, Selection};
 use crate::node::watch::{Watch, WatchEvent, WatchRequest};
 use crate::state::{Change, ChangeSet};
 
@@ -86,11 +87,6 @@ fn write_id(out: &mut BytesMut, id: u64) {
 
 /// Says that a client has read too slowly; the stream ends then.
 pub(crate) fn lagged(out: &mut BytesMut, resume: u64, oldest: u64) {
-    #[derive(Serialize)]
-    struct Lagged {
-        revision: u64,
-        oldest: u64,
-    }
     let data = Lagged {
         revision: resume,
         oldest,
@@ -101,7 +97,7 @@ pub(crate) fn lagged(out: &mut BytesMut, resume: u64, oldest: u64) {
 /// How a dialect shows what a watcher is told.
 pub(crate) trait Shape: Send + Sync + 'static {
     /// The form under which entries keep what this shape makes of all their changes.
-    fn form(&self) -> usize;
+    fn form(&self) -> Rendering;
 
     /// Appends one change.
     fn write_change(&self, out: &mut BytesMut, set: &ChangeSet, change: &Change, id: Option<u64>);

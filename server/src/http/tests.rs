@@ -12,8 +12,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use super::dialects::consens::RESERVED;
-use super::{Edge, HttpOptions, Threads, serve, service};
+use super::compat::consens::RESERVED;
+use super::connection::listener;
+use super::{Edge, HttpOptions, Threads, service};
 
 struct Answer {
     status: StatusCode,
@@ -194,12 +195,6 @@ async fn the_seeds_commands_reach_the_node() {
         let answer = ask(method, target, &[form], body).await;
         assert_eq!(answer.code(), ErrorCode::Starting, "{method} {target}");
     }
-}
-
-#[tokio::test]
-async fn what_is_not_built_says_so_and_is_no_key() {
-    let answer = ask("GET", "/openapi.json", &[], "").await;
-    assert_eq!(answer.code(), ErrorCode::NotBuilt);
 }
 
 #[tokio::test]

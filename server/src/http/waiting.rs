@@ -16,9 +16,9 @@ use http::HeaderMap;
 use http::header::ACCEPT;
 use tokio::time::Instant;
 
+use super::edge::Edge;
 use super::error::Failure;
 use super::sse;
-use super::state::Edge;
 use crate::clock;
 
 const EVENT_STREAM: &str = "text/event-stream";

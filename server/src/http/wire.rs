@@ -15,33 +15,14 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::Serialize;
 
 use super::error::Failure;
-use super::{conditions, headers};
+use super::headers;
+use super::request::conditions;
 use crate::node::{Answer, AnswerMeta};
 use crate::state::{HeldBy, Outcome, Record, Rejection, SessionId, Stamps};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 pub(crate) const PLAIN: &str = "text/plain";
 pub(crate) const BINARY: &str = "application/octet-stream";
-
-/// [`Envelope`] without copies of key and value.
-#[derive(Debug, Serialize)]
-pub(crate) struct EnvelopeRef<'a> {
-    key: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
-    /// Size of the value; only where the value itself was not asked for.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_bytes: Option<usize>,
-    content_type: &'a str,
-    create_revision: u64,
-    mod_revision: u64,
-    version: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    ttl_ms: Option<u64>,
-    origin: &'a str,
-}
 
 /// What a listing shows of each key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,37 +33,41 @@ pub(crate) enum Show {
     KeysOnly,
 }
 
-impl<'a> EnvelopeRef<'a> {
-    /// Shows a record as it is at log time `now_ms`.
-    pub(crate) fn new(key: &'a str, record: &'a Record, show: Show, now_ms: u64) -> Self {
-        let text = std::str::from_utf8(&record.value);
-        let (value, value_base64, value_bytes) = match (show, text) {
-            (Show::KeysOnly, _) => (None, None, Some(record.value.len())),
-            (Show::Values, Ok(text)) => (Some(text), None, None),
-            (Show::Values, Err(_)) => (None, Some(BASE64_STANDARD.encode(&record.value)), None),
-        };
-        Self {
-            key,
-            value,
-            value_base64,
-            value_bytes,
-            content_type: &record.content_type,
-            create_revision: record.create_revision,
-            mod_revision: record.mod_revision,
-            version: record.version,
-            ttl_ms: record.ttl_ms(now_ms),
-            origin: &record.origin,
-        }
+/// Shows a record as it is at log time `now_ms`.
+pub(crate) fn envelope_ref<'a>(
+    key: &'a str,
+    record: &'a Record,
+    show: Show,
+    now_ms: u64,
+) -> Envelope<&'a str> {
+    let text = std::str::from_utf8(&record.value);
+    let (value, value_base64, value_bytes) = match (show, text) {
+        (Show::KeysOnly, _) => (None, None, Some(record.value.len() as u64)),
+        (Show::Values, Ok(text)) => (Some(text), None, None),
+        (Show::Values, Err(_)) => (None, Some(BASE64_STANDARD.encode(&record.value)), None),
+    };
+    Envelope {
+        key,
+        value,
+        value_base64,
+        value_bytes,
+        content_type: &record.content_type,
+        create_revision: record.create_revision,
+        mod_revision: record.mod_revision,
+        version: record.version,
+        ttl_ms: record.ttl_ms(now_ms),
+        origin: &record.origin,
     }
 }
 
 /// Returns a record as the wire shows it at log time `now_ms`.
 pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
-    let shown = EnvelopeRef::new(key, record, Show::Values, now_ms);
+    let shown = envelope_ref(key, record, Show::Values, now_ms);
     Envelope {
         key: key.to_owned(),
         value: shown.value.map(str::to_owned),
         value_base64: shown.value_base64,
+        value_bytes: None,
         content_type: record.content_type.to_string(),
         create_revision: record.create_revision,
         mod_revision: record.mod_revision,
@@ -411,13 +396,13 @@ pub(crate) mod tests {
     fn envelopes_read_back_as_the_shared_type() {
         for value in [&b"text"[..], b"\xff\x00", b""] {
             let record = record(value, "x/y");
-            let shown = EnvelopeRef::new("a/b", &record, Show::Values, 0);
+            let shown = envelope_ref("a/b", &record, Show::Values, 0);
             let read: Envelope =
                 serde_json::from_str(&serde_json::to_string(&shown).unwrap()).unwrap();
             assert_eq!(read, envelope("a/b", &record, 0));
         }
         let record = record(b"text", "x/y");
-        let keys = serde_json::to_value(EnvelopeRef::new("k", &record, Show::KeysOnly, 0)).unwrap();
+        let keys = serde_json::to_value(envelope_ref("k", &record, Show::KeysOnly, 0)).unwrap();
         assert_eq!((keys.get("value"), &keys["value_bytes"]), (None, &4.into()));
     }
 

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::atomic::Ordering;
 
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{NodeStatus, Role};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use conclave_shared::cluster::FollowerProgress;
+use conclave_shared::api::cluster::FollowerProgress;
 use conclave_shared::{MarkKind, MetricsSeries, NodeStatus};
 use parking_lot::Mutex;
 

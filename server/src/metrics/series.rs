@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use conclave_shared::metrics::{Aggregation, Points, RANGE_S};
+use conclave_shared::api::metrics::{Aggregation, Points, RANGE_S};
 use conclave_shared::{Mark, MarkKind, MetricsSeries, NodeStatus, SeriesName};
 
 use super::histogram::Counts;
@@ -303,7 +303,7 @@ fn rates(values: &mut [f64; SERIES], before: &Moment, now: &Moment) {
 #[cfg(test)]
 mod tests {
     use conclave_shared::Role;
-    use conclave_shared::cluster::{FollowerProgress, StateHash};
+    use conclave_shared::api::cluster::{FollowerProgress, StateHash};
 
     use super::*;
 

@@ -23,7 +23,7 @@ use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 use futures::{SinkExt, StreamExt};
 use openraft::raft::AppendEntriesResponse;
 use parking_lot::Mutex;

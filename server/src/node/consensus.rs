@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{ReadLevel, Role};
 use futures::{StreamExt, stream};
 use openraft::errors::{

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use conclave_shared::cluster::ForeignPeer;
+use conclave_shared::api::cluster::ForeignPeer;
 use parking_lot::Mutex;
 
 use crate::clock;

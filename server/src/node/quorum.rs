@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use conclave_shared::cluster::QuorumStatus;
+use conclave_shared::api::cluster::QuorumStatus;
 
 use super::Node;
 use super::consensus::{Facts, Follower};

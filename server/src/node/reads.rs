@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use conclave_shared::cluster::DiskState;
+use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{ReadLevel, limits};
 
 use super::consensus::{Consensus, Facts, Leader, ReadError};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use conclave_shared::cluster::{MemberAction, MemberPlan, QuorumStatus};
+use conclave_shared::api::cluster::{MemberAction, MemberPlan, QuorumStatus};
 use conclave_shared::{ReadLevel, limits};
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use conclave_shared::cluster::{FollowerProgress, MemberState, StateHash};
+use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
 
 use super::consensus::Facts;

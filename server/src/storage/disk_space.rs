@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fmt, io};
 
-use conclave_shared::cluster::{DiskState, DiskStatus};
+use conclave_shared::api::cluster::{DiskState, DiskStatus};
 use parking_lot::Mutex;
 use rustix::fs::statvfs;
 

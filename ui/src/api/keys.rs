@@ -1,11 +1,8 @@
 //! Listings of keys, as the serving node has them.
 
 use super::http::Request;
-use crate::model::{
-    address::escape,
-    failure::Failure,
-    keys::{Page, tree::Wanted},
-};
+use crate::model::{address::escape, failure::Failure, keys::tree::Wanted};
+use conclave_shared::KeyPage;
 
 /// Entries of a level's first page: enough for any window, and soon there.
 const FIRST_ENTRIES: usize = 500;
@@ -14,7 +11,7 @@ const ENTRIES: usize = 1_000;
 
 /// Reads a page of a level. All pages come from the serving node's own state, which is the one that its
 /// news are about, and which is there without a leader too.
-pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<Page, Failure> {
+pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<KeyPage, Failure> {
     let limit = if wanted.is_first {
         FIRST_ENTRIES
     } else {
@@ -31,7 +28,7 @@ pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<Page, Failu
 }
 
 /// Reads the first keys, in folders or not, that start with a prefix, and counts all of them.
-pub(crate) async fn first(prefix: &str, delimiter: &str, limit: usize) -> Result<Page, Failure> {
+pub(crate) async fn first(prefix: &str, delimiter: &str, limit: usize) -> Result<KeyPage, Failure> {
     Request::get(format!(
         "/api/keys?stale&keys=true&count=true&prefix={}&delimiter={}&limit={limit}",
         escape(prefix),
@@ -42,7 +39,7 @@ pub(crate) async fn first(prefix: &str, delimiter: &str, limit: usize) -> Result
 }
 
 /// Reads keys from a name on, in no folders, as the leader has them.
-pub(crate) async fn from(prefix: &str, start: &str) -> Result<Page, Failure> {
+pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, Failure> {
     Request::get(format!(
         "/api/keys?keys=true&prefix={}&start={}&limit={ENTRIES}",
         escape(prefix),

@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
-use conclave_shared::{ClusterStatus, NodeStatus, stream::LeaderChange};
+use conclave_shared::{ClusterStatus, NodeStatus, api::events::LeaderChange};
 use leptos::prelude::{
     GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, StoredValue, With, WithUntracked,
     document, on_cleanup, provide_context, request_animation_frame, untrack, use_context, window,

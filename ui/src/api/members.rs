@@ -5,11 +5,14 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{MetricsSeries, NodeStatus, cluster::MemberPlan};
+use conclave_shared::{
+    MetricsSeries, NodeStatus,
+    api::cluster::{MemberPlan, NewMember, TransferRequest, TransferResult},
+};
 use gloo_net::http::Method;
-use wasm_bindgen::JsValue;
+use serde::Serialize;
 
-use super::http::{Answer, Request};
+use super::http::Request;
 use crate::{
     dom::{monotonic_ms, now_ms},
     model::{
@@ -105,10 +108,12 @@ pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, Failure> {
 ///
 /// When nobody takes over.
 pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, Failure> {
-    let body = to.map_or_else(String::new, |to| format!("{{\"to\":{}}}", quoted(to)));
+    let body = to_json(&TransferRequest {
+        to: to.map(str::to_owned),
+    });
     let request = Request::new(Method::POST, "/api/cluster/transfer").timeout(CHANGE_MS);
     let answer = request.text(&body).send().await?;
-    Ok(text_of(&answer, "leader"))
+    Ok(answer.json::<TransferResult>()?.leader)
 }
 
 /// Adds a node that waits to be joined.
@@ -117,12 +122,11 @@ pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, Failure> {
 ///
 /// When it does not wait, or its name is in use.
 pub(crate) async fn add(name: &str, http: &str, raft: &str) -> Result<(), Failure> {
-    let body = format!(
-        "{{\"name\":{},\"http\":{},\"raft\":{}}}",
-        quoted(name),
-        quoted(http),
-        quoted(raft)
-    );
+    let body = to_json(&NewMember {
+        name: name.to_owned(),
+        http: http.to_owned(),
+        raft: raft.to_owned(),
+    });
     let request = Request::new(Method::POST, "/api/cluster/members").timeout(CHANGE_MS);
     request.text(&body).send().await.map(drop)
 }
@@ -162,15 +166,6 @@ fn offset(node_ms: u64, browser_ms: f64) -> i64 {
     (node_ms as f64 - browser_ms) as i64
 }
 
-fn quoted(text: &str) -> String {
-    serde_json::to_string(text).unwrap_or_default()
-}
-
-/// Returns a text of an answer's object, without a type for it.
-fn text_of(answer: &Answer, name: &str) -> String {
-    let text = String::from_utf8_lossy(&answer.body);
-    let value = js_sys::JSON::parse(&text)
-        .and_then(|object| js_sys::Reflect::get(&object, &JsValue::from_str(name)));
-    let value = value.ok().and_then(|value| value.as_string());
-    value.unwrap_or_default()
+fn to_json(body: &impl Serialize) -> String {
+    serde_json::to_string(body).unwrap_or_default()
 }

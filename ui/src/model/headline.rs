@@ -2,7 +2,7 @@
 
 use conclave_shared::{
     ClusterStatus,
-    cluster::{MemberStatus, NodeStatus, Role},
+    api::cluster::{MemberStatus, NodeStatus, Role},
 };
 
 use super::{

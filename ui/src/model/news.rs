@@ -1,6 +1,6 @@
 //! What the event stream brings, as the pages take it.
 
-use conclave_shared::stream::{KeyChange, LeaderChange, LockChange, MemberChange};
+use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
 
 /// What became of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

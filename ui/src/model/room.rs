@@ -2,7 +2,7 @@
 
 use conclave_shared::{
     ClusterStatus, NodeStatus,
-    cluster::{DiskState, Role},
+    api::cluster::{DiskState, Role},
 };
 
 /// What full disks mean for the cluster.
@@ -53,7 +53,7 @@ fn state(node: &NodeStatus) -> DiskState {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::cluster::DiskStatus;
+    use conclave_shared::api::cluster::DiskStatus;
 
     use super::*;
     use crate::model::{overview::seen::tests::cluster, seats::tests::status};

@@ -3,12 +3,10 @@
 //! A node's own status says for certain what that node is and whom it takes for the leader. What it
 //! cannot know stays [`Seat::Unknown`]; nothing is guessed.
 
-use conclave_shared::cluster::{MemberAddress, NodeStatus, Role};
+use conclave_shared::api::cluster::{MemberAddress, NodeStatus, Role};
 
 use crate::model::order::sort;
 
-/// Age of a quorum's answer above which a leader no longer counts as confirmed.
-pub const UNCONFIRMED_AFTER_MS: u64 = 2_000;
 /// Age of a peer's last word above which it counts as unreachable.
 pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
 
@@ -108,10 +106,7 @@ pub fn rows(status: &NodeStatus) -> Vec<Row> {
 
 fn leads_unconfirmed(status: &NodeStatus) -> bool {
     let alone = status.members.iter().filter(|member| member.voter).count() <= 1;
-    !alone
-        && status
-            .quorum_ack_age_ms
-            .is_none_or(|age| age > UNCONFIRMED_AFTER_MS)
+    !alone && !status.has_quorum()
 }
 
 fn row(status: &NodeStatus, member: &MemberAddress) -> Row {
@@ -148,7 +143,7 @@ fn row(status: &NodeStatus, member: &MemberAddress) -> Row {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use conclave_shared::cluster::{FollowerProgress, StateHash};
+    use conclave_shared::api::cluster::{FollowerProgress, StateHash};
 
     use super::*;
 
@@ -232,7 +227,7 @@ pub(crate) mod tests {
     #[test]
     fn a_leader_without_a_recent_quorum_is_unconfirmed() {
         let mut status = status(Role::Leader, 3);
-        status.quorum_ack_age_ms = Some(UNCONFIRMED_AFTER_MS + 1);
+        status.quorum_ack_age_ms = Some(1_000);
         assert_eq!(own_seat(&status), Seat::Unconfirmed);
     }
 

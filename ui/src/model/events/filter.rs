@@ -67,7 +67,7 @@ impl Filter {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::stream::LeaderChange;
+    use conclave_shared::api::events::LeaderChange;
 
     use super::{super::row::tests::put, *};
 

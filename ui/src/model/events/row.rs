@@ -1,6 +1,6 @@
 //! One row of the log: a piece of news, when it was heard, and its words.
 
-use conclave_shared::stream::{KeyChange, LeaderChange, LockChange, MemberChange};
+use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
 
 use crate::model::{
     news::{KeyEvent, News},

@@ -1,8 +1,8 @@
 //! Deleting all keys below a prefix: in one request where the node takes that, else in parts.
 
+use conclave_shared::Envelope;
 use conclave_shared::limits::{OPS_PER_REQUEST, RECURSIVE_DELETE_KEYS};
 
-use super::KeyLine;
 use crate::model::text::grouped;
 
 /// Failures that are listed; more are only counted.
@@ -75,14 +75,14 @@ pub fn counted(keys: u64) -> String {
 }
 
 /// Splits listed keys into what one transaction takes.
-pub fn parts(keys: &[KeyLine]) -> impl Iterator<Item = &[KeyLine]> {
+pub fn parts(keys: &[Envelope]) -> impl Iterator<Item = &[Envelope]> {
     keys.chunks(OPS_PER_REQUEST)
 }
 
 /// The body of a transaction that deletes these keys if all of them are as they were listed. Written by
 /// hand: the types of transactions would be a tenth of this screen.
 #[must_use]
-pub fn transaction(keys: &[KeyLine]) -> String {
+pub fn transaction(keys: &[Envelope]) -> String {
     let (mut conditions, mut operations) = (Vec::new(), Vec::new());
     for line in keys {
         let key = serde_json::Value::from(line.key.as_str());
@@ -96,15 +96,15 @@ pub fn transaction(keys: &[KeyLine]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::txn::{Condition, Operation, Transaction};
+    use conclave_shared::api::txn::{Condition, Operation, Transaction};
 
     use super::*;
 
-    fn lines(count: usize) -> Vec<KeyLine> {
-        let line = |at: usize| KeyLine {
+    fn lines(count: usize) -> Vec<Envelope> {
+        let line = |at: usize| Envelope {
             key: format!("k{at}"),
             mod_revision: at as u64,
-            value_bytes: 1,
+            ..Envelope::default()
         };
         (0..count).map(line).collect()
     }
@@ -112,17 +112,17 @@ mod tests {
     #[test]
     fn a_part_is_what_a_transaction_takes_and_depends_on_what_was_listed() {
         let keys = lines(300);
-        let sizes: Vec<usize> = parts(&keys).map(<[KeyLine]>::len).collect();
+        let sizes: Vec<usize> = parts(&keys).map(<[Envelope]>::len).collect();
         assert_eq!(sizes, [128, 128, 44]);
         let mut keys = keys[..2].to_vec();
         keys[0].key = "\"\\\n🗝\u{1}".to_owned();
         let read: Transaction = serde_json::from_str(&transaction(&keys)).unwrap();
-        let condition = |line: &KeyLine| Condition {
+        let condition = |line: &Envelope| Condition {
             key: Some(line.key.clone()),
             revision: Some(line.mod_revision),
             ..Condition::default()
         };
-        let delete = |line: &KeyLine| Operation::Delete {
+        let delete = |line: &Envelope| Operation::Delete {
             key: line.key.clone(),
             prev: false,
         };

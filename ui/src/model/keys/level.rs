@@ -5,9 +5,10 @@
 //! changes are applied and earlier ones ignored. Invariant: between two requests the entries before
 //! `Level::edge` are those of the node at the revision of the last news.
 
+use conclave_shared::KeyPage;
 use std::{collections::BTreeMap, mem};
 
-use super::{Change, Page};
+use super::Change;
 
 /// Up to so many changes are worth an insertion each; more are merged in one walk.
 const FEW: usize = 8;
@@ -181,7 +182,7 @@ impl Level {
     }
 
     /// Takes the page that was asked for with [`Level::begin`]; none that nobody waits for any more.
-    pub fn put_page(&mut self, number: u64, page: Page) {
+    pub fn put_page(&mut self, number: u64, page: KeyPage) {
         let (Some((asked, _)), Some(start)) = (&self.meanwhile, self.next.clone()) else {
             return;
         };
@@ -425,14 +426,14 @@ fn folder_after(now: Option<What>, change: &Change) -> Option<What> {
 }
 
 /// Joins the two sequences of a page: each is in byte order.
-fn entries_of(page: Page) -> Vec<Entry> {
+fn entries_of(page: KeyPage) -> Vec<Entry> {
     let at = page.revision;
     let mut entries: Vec<Entry> = Vec::with_capacity(page.keys.len() + page.folders.len());
     entries.extend(page.keys.into_iter().map(|line| Entry {
         name: line.key,
         what: What::Key {
             revision: line.mod_revision,
-            bytes: line.value_bytes,
+            bytes: line.value_bytes.unwrap_or(0),
         },
     }));
     entries.extend(page.folders.into_iter().map(|folder| Entry {

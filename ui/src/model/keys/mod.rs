@@ -12,33 +12,7 @@ pub mod row;
 pub mod tree;
 pub mod window;
 
-use conclave_shared::listing::Folder;
-use serde::Deserialize;
-
 use super::news::{KeyEvent, News};
-
-/// One page of `GET /api/keys?keys=true`, as far as the list needs it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-pub struct Page {
-    /// State revision that it was read at.
-    pub revision: u64,
-    pub keys: Vec<KeyLine>,
-    pub folders: Vec<Folder>,
-    /// All keys that start with the prefix, when they were counted.
-    pub count: Option<u64>,
-    /// None at the end. Where the next page starts is told by the last entry instead, so that
-    /// it can be read at any later revision.
-    pub next: Option<String>,
-}
-
-/// A key of a page.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct KeyLine {
-    pub key: String,
-    pub mod_revision: u64,
-    #[serde(default)]
-    pub value_bytes: u64,
-}
 
 /// What the news say of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{
-    Change, KeyLine, Page,
+    Change,
     row::{Kind, Row},
     tree::{Tree, Wanted},
 };
-use conclave_shared::listing::Folder;
+use conclave_shared::api::listing::Folder;
+use conclave_shared::{Envelope, KeyPage};
 
 /// Keys of a node with their revisions and sizes.
 #[derive(Default, Clone)]
@@ -51,11 +52,11 @@ impl Node {
     }
 
     /// A page as the server makes it.
-    fn page(&self, prefix: &str, delimiter: &str, start: &str) -> Page {
-        let mut page = Page {
+    fn page(&self, prefix: &str, delimiter: &str, start: &str) -> KeyPage {
+        let mut page = KeyPage {
             revision: self.revision,
             count: Some(self.count(prefix)),
-            ..Page::default()
+            ..KeyPage::default()
         };
         for (key, (revision, bytes)) in &self.keys {
             if !key.starts_with(prefix) {
@@ -86,10 +87,11 @@ impl Node {
                     capped: count > CAP,
                 });
             } else {
-                page.keys.push(KeyLine {
+                page.keys.push(Envelope {
                     key: key.clone(),
                     mod_revision: *revision,
-                    value_bytes: *bytes,
+                    value_bytes: Some(*bytes),
+                    ..Envelope::default()
                 });
             }
         }
@@ -290,7 +292,7 @@ struct Story {
     /// Changes that the tree has not heard yet.
     news: VecDeque<Change>,
     asked: Vec<Wanted>,
-    answers: Vec<(Wanted, Page)>,
+    answers: Vec<(Wanted, KeyPage)>,
     counts: Vec<(String, u64, u64)>,
 }
 

@@ -3,13 +3,14 @@
 //! A row is found by its place without making the others: a level of 100,000 keys costs as much as
 //! one of ten. What is open is the reader's choice and changes by nothing else.
 
+use conclave_shared::KeyPage;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
 };
 
 use super::{
-    Change, Page,
+    Change,
     level::{Entry, Level, Touched, What},
     name::{label_from, split},
     row::{Kind, Mark, Row},
@@ -143,7 +144,7 @@ impl Tree {
     }
 
     /// Takes a page.
-    pub fn put_page(&mut self, level: &str, number: u64, page: Page) {
+    pub fn put_page(&mut self, level: &str, number: u64, page: KeyPage) {
         if let Some(level) = self.levels.get_mut(level) {
             level.put_page(number, page);
         }

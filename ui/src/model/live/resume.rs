@@ -6,7 +6,7 @@
 //! together and only the last of them has an id: they are kept back until the id is there, and the
 //! next connection asks for what comes after the last id.
 
-use conclave_shared::stream::{Heartbeat, Lagged, Progress};
+use conclave_shared::api::events::{Heartbeat, Lagged, Progress};
 use serde::de::DeserializeOwned;
 
 use super::sse::Message;

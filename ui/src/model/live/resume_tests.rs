@@ -4,8 +4,8 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 
 use conclave_shared::{
     ClusterStatus, NodeStatus, Role,
-    cluster::QuorumStatus,
-    stream::{Heartbeat, KeyChange},
+    api::cluster::QuorumStatus,
+    api::events::{Heartbeat, KeyChange},
 };
 
 use super::*;

@@ -1,7 +1,7 @@
 //! What a node's status means for the page: whether one can write, and what a change of leader makes
 //! of it before the node says so itself.
 
-use conclave_shared::{NodeStatus, Role, stream::LeaderChange};
+use conclave_shared::{NodeStatus, Role, api::events::LeaderChange};
 
 use crate::model::{
     connection::Connection,

@@ -5,7 +5,7 @@
 //! from the moment *before* the request left, which is before the node began to count. Whoever breaks
 //! a lock by force can still make it wrong for the time that the news takes; only the token protects.
 
-use conclave_shared::stream::LockChange;
+use conclave_shared::api::events::LockChange;
 
 use crate::model::text::age;
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use conclave_shared::metrics::{Aggregation, MetricsSeries, SeriesName};
+use conclave_shared::api::metrics::{Aggregation, MetricsSeries, SeriesName};
 
 use super::unit::Unit;
 

@@ -1,6 +1,6 @@
 //! A chart as a table: a row for some seconds, newest first.
 
-use conclave_shared::metrics::Aggregation;
+use conclave_shared::api::metrics::Aggregation;
 
 /// Rows of a table, whatever the range.
 pub const ROWS: usize = 30;

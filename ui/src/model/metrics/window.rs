@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_shared::metrics::{MetricsSeries, Points};
+use conclave_shared::api::metrics::{MetricsSeries, Points};
 
 /// Appends what `newer` has to `held` and keeps the newest `keep` points. Where both have a point, the
 /// newer one is right: the newest step was still growing. False when the two do not fit together, by
@@ -21,7 +21,7 @@ pub fn append(held: &mut MetricsSeries, newer: MetricsSeries, keep: usize) -> bo
     merge(&mut held.follower_lag, newer.follower_lag, start, length);
     for mark in newer.marks {
         // Times are counted back from a clock that is set now and then: one mark may come as two.
-        let is_known = |known: &conclave_shared::metrics::Mark| {
+        let is_known = |known: &conclave_shared::api::metrics::Mark| {
             known.text == mark.text && known.time_ms.abs_diff(mark.time_ms) < held.step_ms
         };
         if !held.marks.iter().any(is_known) {
@@ -89,7 +89,7 @@ fn forget(held: &mut MetricsSeries, surplus: usize) {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use conclave_shared::metrics::{Mark, MarkKind};
+    use conclave_shared::api::metrics::{Mark, MarkKind};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use conclave_shared::{
     ErrorCode,
-    cluster::{MemberPlan, QuorumStatus},
+    api::cluster::{MemberPlan, QuorumStatus},
 };
 
 use super::Row;
@@ -141,7 +141,7 @@ pub fn refusal(plan: &MemberPlan) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::cluster::MemberAction;
+    use conclave_shared::api::cluster::MemberAction;
 
     use super::*;
 

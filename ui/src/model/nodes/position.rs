@@ -104,7 +104,7 @@ fn entries(count: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::cluster::Role;
+    use conclave_shared::api::cluster::Role;
 
     use super::*;
     use crate::model::seats::tests::status;

@@ -108,7 +108,7 @@ pub fn millis(micros: u64) -> String {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use conclave_shared::cluster::Role;
+    use conclave_shared::api::cluster::Role;
 
     use super::*;
     use crate::model::seats::tests::status;

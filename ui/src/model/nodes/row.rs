@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_shared::{
     ClusterStatus, MemberAddress, MemberStatus, NodeStatus,
-    cluster::{MemberState, Role},
+    api::cluster::{MemberState, Role},
 };
 
 use super::{
@@ -407,7 +407,7 @@ mod tests {
         ClusterStatus {
             leader: status.leader.clone(),
             term: status.term,
-            quorum: conclave_shared::cluster::QuorumStatus {
+            quorum: conclave_shared::api::cluster::QuorumStatus {
                 voters: 3,
                 healthy: 3,
                 can_lose: 1,

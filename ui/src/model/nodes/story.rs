@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use conclave_shared::{ClusterStatus, NodeStatus, cluster::Role, stream::MemberChange};
+use conclave_shared::{ClusterStatus, NodeStatus, api::cluster::Role, api::events::MemberChange};
 
 /// Changes kept of each member.
 pub const CHANGES: usize = 20;
@@ -203,7 +203,7 @@ fn push(member: &mut Member, at_ms: u64, text: String) {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::stream::OneMember;
+    use conclave_shared::api::events::OneMember;
 
     use super::*;
     use crate::model::seats::tests::status;

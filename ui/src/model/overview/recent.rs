@@ -83,7 +83,7 @@ pub fn line(number: u64, news: &News) -> Line {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::stream::{KeyChange, LeaderChange};
+    use conclave_shared::api::events::{KeyChange, LeaderChange};
 
     use super::*;
 

@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 
 use conclave_shared::{
     ClusterStatus, NodeStatus,
-    cluster::{MemberStatus, Role},
-    metrics::{Mark, MarkKind},
+    api::cluster::{MemberStatus, Role},
+    api::metrics::{Mark, MarkKind},
 };
 
 use crate::model::order::sort;
@@ -368,14 +368,14 @@ fn behind(samples: &VecDeque<(u64, u64)>, applied: u64, now: u64) -> Option<Span
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use conclave_shared::cluster::{MemberState, QuorumStatus};
+    use conclave_shared::api::cluster::{MemberState, QuorumStatus};
 
     use super::*;
     use crate::model::seats::tests::status;
 
     /// What `node0` says of a cluster that it leads.
     pub(crate) fn cluster(status: &NodeStatus) -> ClusterStatus {
-        let member = |address: &conclave_shared::cluster::MemberAddress| {
+        let member = |address: &conclave_shared::api::cluster::MemberAddress| {
             let mut own = status.clone();
             own.node.clone_from(&address.node);
             if address.node != status.node {

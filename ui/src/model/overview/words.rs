@@ -160,7 +160,7 @@ pub fn picture(headline: &str, seen: &Seen, now: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::cluster::Role;
+    use conclave_shared::api::cluster::Role;
 
     use super::*;
     use crate::model::{overview::seen::tests::cluster, seats::tests::status};

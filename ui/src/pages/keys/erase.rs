@@ -1,10 +1,11 @@
 //! Deleting all keys below a prefix: first what that would be, then the prefix typed by hand, then how
 //! far it is and what it came to.
 
-use conclave_shared::{ErrorCode, lock::LockList};
+use conclave_shared::Envelope;
+use conclave_shared::api::keys::PrefixDeleted;
+use conclave_shared::{ErrorCode, api::lock::LockList};
 use gloo_net::http::Method;
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, Update, With, WithUntracked, untrack};
-use serde::Deserialize;
 
 use super::state::Keys;
 use crate::{
@@ -17,10 +18,7 @@ use crate::{
     model::{
         address::escape,
         failure::Failure,
-        keys::{
-            KeyLine,
-            erase::{Progress, counted, is_one_request, parts, transaction},
-        },
+        keys::erase::{Progress, counted, is_one_request, parts, transaction},
         text::grouped,
     },
     parts::{self, toast},
@@ -28,13 +26,6 @@ use crate::{
 
 /// Keys that are named before they are deleted.
 const NAMED: usize = 20;
-
-/// What a deletion counted or did.
-#[derive(Deserialize)]
-struct Counted {
-    #[serde(default)]
-    count: u64,
-}
 
 /// One deletion, from the question to its result.
 #[derive(Clone, Copy)]
@@ -89,7 +80,7 @@ impl Plan {
                 escape(&prefix)
             ),
         )
-        .json::<Counted>()
+        .json::<PrefixDeleted>()
         .await;
         match count {
             Ok(counted) => self.count.set(Some(counted.count)),
@@ -101,7 +92,7 @@ impl Plan {
         }
         let locks = Request::get(format!("/api/locks?prefix={}", escape(&prefix)));
         if let Ok(list) = locks.json::<LockList>().await {
-            let held = |lock: conclave_shared::lock::LockInfo| match lock.holder {
+            let held = |lock: conclave_shared::api::lock::LockInfo| match lock.holder {
                 Some(holder) => format!("{} is held by {}", lock.name, holder.owner),
                 None => lock.name,
             };
@@ -294,7 +285,9 @@ impl Erase {
         match write.send(|_: Phase| ()).await {
             Ok(answer) => {
                 // An answer that was lost and had again has no count: what was counted before is near.
-                let count = answer.json::<Counted>().map_or(0, |counted| counted.count);
+                let count = answer
+                    .json::<PrefixDeleted>()
+                    .map_or(0, |counted| counted.count);
                 self.progress.update(|progress| {
                     progress.deleted = if count > 0 { count } else { progress.keys };
                 });
@@ -341,7 +334,7 @@ impl Erase {
     }
 
     /// Deletes some keys together. Returns false when there is no sense in going on.
-    async fn part(self, keys: &[KeyLine]) -> bool {
+    async fn part(self, keys: &[Envelope]) -> bool {
         let write = Write::of(Method::POST, "/api/txn")
             .content_type("application/json")
             .body_text(&transaction(keys));
@@ -367,7 +360,7 @@ impl Erase {
     }
 
     /// Deletes keys of which some were changed since they were listed: these stay.
-    async fn one_by_one(self, keys: &[KeyLine]) -> bool {
+    async fn one_by_one(self, keys: &[Envelope]) -> bool {
         for line in keys {
             let write = Write::delete(&line.key).cas(line.mod_revision);
             let result = write.send(|_: Phase| ()).await;

@@ -102,7 +102,7 @@ fn words(state: State) -> String {
             Some(_) => format!("Held at {clock}"),
             None => format!("Values at {clock}, {ago} ago"),
         };
-        let near = |mark: &&conclave_shared::metrics::Mark| {
+        let near = |mark: &&conclave_shared::api::metrics::Mark| {
             mark.time_ms.abs_diff(time) <= near_ms(data.times.len())
         };
         for mark in data.marks.iter().filter(near).take(2) {

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use conclave_shared::metrics::{MarkKind, MetricsSeries};
+use conclave_shared::api::metrics::{MarkKind, MetricsSeries};
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement};
 

@@ -1,6 +1,6 @@
 //! What the charts share: the figures, the crosshair, and asking for more once a second.
 
-use conclave_shared::metrics::{MetricsSeries, RANGE_S};
+use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
 use leptos::prelude::{
     Get, GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, SetValue, StoredValue, Update,
     UpdateValue, With, WithValue, document, untrack,

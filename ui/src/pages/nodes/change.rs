@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{ErrorCode, cluster::MemberPlan};
+use conclave_shared::{ErrorCode, api::cluster::MemberPlan};
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, untrack};
 
 use crate::{
@@ -145,8 +145,8 @@ fn planned(state: State, ask: Ask) -> View {
 
 fn done_sentence(plan: &MemberPlan) -> String {
     let verb = match plan.action {
-        conclave_shared::cluster::MemberAction::Remove => "was removed",
-        conclave_shared::cluster::MemberAction::Promote => "is a voter",
+        conclave_shared::api::cluster::MemberAction::Remove => "was removed",
+        conclave_shared::api::cluster::MemberAction::Promote => "is a voter",
     };
     format!("{} {verb}: {}.", plan.node, change::quorum(&plan.after))
 }

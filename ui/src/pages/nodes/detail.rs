@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use conclave_shared::{
     NodeStatus,
-    metrics::{Mark, MarkKind},
+    api::metrics::{Mark, MarkKind},
 };
 use leptos::prelude::{Memo, RwSignal, Set, With, document, untrack};
 

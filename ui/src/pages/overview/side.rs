@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use conclave_shared::metrics::{MetricsSeries, SeriesName};
+use conclave_shared::api::metrics::{MetricsSeries, SeriesName};
 use leptos::prelude::{Get, RwSignal, Set, Update, With, WithUntracked, document};
 
 use super::Shared;

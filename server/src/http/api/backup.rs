@@ -1,0 +1,92 @@
+//! Each key space as a file, for `conclave backup`.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use conclave_shared::ReadLevel;
+use futures::stream;
+use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use http::{HeaderValue, Method};
+
+use crate::http::browser::cross_site;
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::http::headers;
+use crate::http::request::params::Params;
+use crate::multi::state_file;
+use crate::node::Answer;
+use crate::node::backup::Backup;
+
+/// `GET /api/cluster/snapshot?level=`: builds a snapshot that has everything a read of the level
+/// sees, and streams it. Here the level is `consistent` where none is named.
+pub(crate) async fn download(
+    State(edge): State<Edge>,
+    request: Request,
+) -> Result<Response, Failure> {
+    // It costs a node more than a read does: no page of another site may ask for it.
+    cross_site::check_claim(&edge, request.headers())?;
+    let mut params = Params::parse(request.uri().query())?;
+    let level = match params.take("level")? {
+        None => ReadLevel::Consistent,
+        Some(word) => word
+            .parse()
+            .map_err(|error| Failure::invalid(format!("{error}")))?,
+    };
+    params.finish()?;
+    let Answer {
+        value: backup,
+        meta,
+    } = edge.node()?.backup(level).await?;
+    let length = backup.bytes();
+    let body = match *request.method() == Method::HEAD {
+        true => Body::empty(),
+        false => stream(backup),
+    };
+    let mut response = attachment(body, "attachment; filename=\"conclave.snap\"");
+    headers::put(response.headers_mut(), &meta);
+    response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    Ok(response)
+}
+
+/// `GET /api/multi/snapshot`: streams this node's multi-master keys as a state file.
+pub(crate) async fn download_multi(
+    State(edge): State<Edge>,
+    request: Request,
+) -> Result<Response, Failure> {
+    cross_site::check_claim(&edge, request.headers())?;
+    Params::parse(request.uri().query())?.finish()?;
+    let (state, permit) = edge.multi()?.backup().await?;
+    let records = (state_file::records(state), permit);
+    let body = stream::try_unfold(records, |(mut records, permit)| async move {
+        let next = tokio::task::spawn_blocking(move || (records.next(), records));
+        let (record, records) = next.await?;
+        Ok::<_, std::io::Error>(
+            record
+                .transpose()?
+                .map(|record| (record, (records, permit))),
+        )
+    });
+    let disposition = "attachment; filename=\"conclave.snap.multi\"";
+    Ok(attachment(Body::from_stream(body), disposition))
+}
+
+fn attachment(body: Body, disposition: &'static str) -> Response {
+    let mut response = Response::new(body);
+    let head = response.headers_mut();
+    head.insert(CACHE_CONTROL, headers::NO_STORE);
+    head.insert(
+        CONTENT_TYPE,
+        HeaderValue::from_static(crate::http::wire::BINARY),
+    );
+    head.insert(CONTENT_DISPOSITION, HeaderValue::from_static(disposition));
+    response
+}
+
+/// A chunk is read when the client has taken the one before. A disk that fails cuts the answer off.
+fn stream(backup: Backup) -> Body {
+    Body::from_stream(stream::try_unfold((backup, 0), |(backup, at)| async move {
+        let chunk = backup.read(at).await?;
+        let next = at + chunk.len() as u64;
+        Ok::<_, std::io::Error>((!chunk.is_empty()).then_some((chunk, (backup, next))))
+    }))
+}

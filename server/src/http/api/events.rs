@@ -1,0 +1,366 @@
+//! `GET /api/events`: the change stream.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::response::Response;
+use bytes::BytesMut;
+use conclave_shared::api::events;
+use conclave_shared::{MemberAddress, limits};
+
+use crate::events::{Filter, Kind, Rendering};
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::http::request::extract;
+use crate::http::request::params::Params;
+use crate::http::sse;
+use crate::http::waiting::Patience;
+use crate::http::wire::{Show, envelope_ref};
+use crate::node::heartbeat::HEARTBEAT;
+use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
+use crate::state::{Change, ChangeSet, Lock, LockChange, LockChangeKind, LockName};
+
+/// Prefixes of one stream.
+const PREFIXES: usize = 32;
+/// Intervals of heartbeats that a stream may ask for.
+const HEARTBEATS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
+
+/// `GET /api/events?prefix=&types=&since=&values=&heartbeat=&on_compacted=snapshot`.
+pub(crate) async fn events(
+    State(edge): State<Edge>,
+    request: Request,
+) -> Result<Response, Failure> {
+    let patience = Patience::of(request.headers());
+    let (request, shape) = watch_request(&request)?;
+    let open = sse::open(edge.clone(), patience, request, shape);
+    patience.answer(edge, open).await
+}
+
+/// Reads what is to be watched, and how changes are shown.
+fn watch_request(request: &Request) -> Result<(WatchRequest, Native), Failure> {
+    let mut params = Params::parse(request.uri().query())?;
+    let (kinds, leader) = types(params.take("types")?.as_deref())?;
+    let prefixes = prefixes(&mut params)?;
+    let since = params.take_number("since")?;
+    let with_values = params.take_switch("values")?.unwrap_or(true);
+    let heartbeat = heartbeat(
+        params
+            .take_bare("heartbeat")?
+            .as_ref()
+            .map(Option::as_deref),
+    )?;
+    let reset_when_gone = match params.take("on_compacted")?.as_deref() {
+        None => false,
+        Some("snapshot") => true,
+        Some(other) => {
+            return Err(Failure::invalid(format!(
+                "`on_compacted` is `{other}`, and not snapshot"
+            )));
+        }
+    };
+    params.finish()?;
+    let request = WatchRequest {
+        filter: Filter::prefixes(kinds, prefixes),
+        since: sse::resume_point(request.headers(), since)?,
+        reset_when_gone,
+        leader,
+        heartbeat,
+    };
+    let show = if with_values {
+        Show::Values
+    } else {
+        Show::KeysOnly
+    };
+    Ok((request, Native { show }))
+}
+
+fn types(text: Option<&str>) -> Result<(Vec<Kind>, bool), Failure> {
+    let Some(text) = text else {
+        return Ok((Kind::ALL.to_vec(), true));
+    };
+    let (mut kinds, mut leader) = (Vec::new(), false);
+    for word in text.split(',') {
+        match Kind::ALL.into_iter().find(|kind| kind.as_str() == word) {
+            Some(kind) => kinds.push(kind),
+            None if word == "leader" => leader = true,
+            None => {
+                return Err(Failure::invalid(format!(
+                    "`types` names `{word}`, and not put, delete, expire, lock, member or leader"
+                )));
+            }
+        }
+    }
+    Ok((kinds, leader))
+}
+
+/// `heartbeat=true` asks for the usual interval, `heartbeat=1s` for its own.
+fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
+    match given {
+        None | Some(Some("false")) => Ok(None),
+        Some(None | Some("true")) => Ok(Some(HEARTBEAT)),
+        Some(Some(text)) => {
+            let interval = extract::duration("heartbeat", text)?;
+            if !HEARTBEATS.contains(&interval) {
+                return Err(Failure::invalid("`heartbeat` is not within 500ms and 60s"));
+            }
+            Ok(Some(interval))
+        }
+    }
+}
+
+fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
+    let prefixes = params.take_all("prefix")?;
+    if prefixes.len() > PREFIXES {
+        return Err(Failure::invalid(format!(
+            "more than {PREFIXES} prefixes in one stream"
+        )));
+    }
+    if prefixes
+        .iter()
+        .any(|prefix| prefix.len() > limits::KEY_BYTES)
+    {
+        let most = limits::KEY_BYTES;
+        return Err(Failure::invalid(format!(
+            "a `prefix` is above {most} bytes, the longest key"
+        )));
+    }
+    Ok(prefixes.into_iter().map(Into::into).collect())
+}
+
+/// How the native API shows changes.
+#[derive(Debug, Clone, Copy)]
+struct Native {
+    show: Show,
+}
+
+impl sse::Shape for Native {
+    fn form(&self) -> Rendering {
+        match self.show {
+            Show::Values => Rendering::WithValues,
+            Show::KeysOnly => Rendering::WithoutValues,
+        }
+    }
+
+    fn write_change(&self, out: &mut BytesMut, set: &ChangeSet, change: &Change, id: Option<u64>) {
+        let name = Kind::of(change).as_str();
+        let (key, record, previous) = match change {
+            Change::Put {
+                key,
+                record,
+                previous,
+            } => (key, Some(&**record), previous.as_deref()),
+            Change::Delete { key, previous } | Change::Expire { key, previous } => {
+                (key, None, Some(&**previous))
+            }
+            Change::Lock(change) => return sse::event(out, name, id, &lock_event(change, set)),
+            Change::Members { before, after } => {
+                let data = events::MemberChange {
+                    revision: set.revision,
+                    wall_time_ms: set.wall_time_ms,
+                    members: after.to_vec(),
+                    changes: member_changes(before, after),
+                };
+                return sse::event(out, name, id, &data);
+            }
+        };
+        let change = events::KeyChange::<&str> {
+            key,
+            revision: set.revision,
+            origin: &set.origin,
+            client: set.client.as_deref(),
+            wall_time_ms: set.wall_time_ms,
+            bytes: record.map(|record| record.value.len() as u64),
+            previous_bytes: previous.map(|record| record.value.len() as u64),
+            previous_revision: previous.map(|record| record.mod_revision),
+        };
+        if self.show == Show::KeysOnly {
+            return sse::event(out, name, id, &change);
+        }
+        let envelope = |record| envelope_ref(key, record, Show::Values, set.log_time_ms);
+        let data = events::KeyChangeWithValues {
+            change,
+            record: record.map(envelope),
+            previous: previous.map(envelope),
+        };
+        sse::event(out, name, id, &data);
+    }
+
+    fn write_event(&self, out: &mut BytesMut, event: &WatchEvent) {
+        match event {
+            WatchEvent::Changes(_) => {}
+            WatchEvent::Hello(hello) => {
+                let data = events::Hello {
+                    node: hello.node.to_string(),
+                    leader: hello.leader.as_deref().map(str::to_owned),
+                    term: hello.term,
+                    revision: hello.revision,
+                    oldest: hello.oldest,
+                };
+                sse::event(out, "hello", Some(hello.place), &data);
+            }
+            &WatchEvent::Progress(revision) => sse::event(
+                out,
+                "progress",
+                Some(revision),
+                &events::Progress { revision },
+            ),
+            &WatchEvent::Reset { revision, oldest } => sse::event(
+                out,
+                "reset",
+                None,
+                &events::StreamReset { revision, oldest },
+            ),
+            WatchEvent::State(part) => write_state(out, part, self.show),
+            &WatchEvent::Synced(revision) => sse::event(
+                out,
+                "synced",
+                Some(revision),
+                &events::Progress { revision },
+            ),
+            WatchEvent::Leader { leader, term } => {
+                let data = events::LeaderChange {
+                    leader: leader.as_deref().map(str::to_owned),
+                    term: *term,
+                };
+                sse::event(out, "leader", None, &data);
+            }
+            WatchEvent::Heartbeat(status, heartbeat) => {
+                let cluster = &heartbeat.cluster;
+                sse::event(out, "hb", None, &events::Heartbeat { status, cluster });
+            }
+            WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
+        }
+    }
+}
+
+fn write_state(out: &mut BytesMut, part: &StatePart, show: Show) {
+    for (key, record) in &part.keys {
+        let data = events::SnapshotKey::<&str> {
+            key,
+            revision: record.mod_revision,
+            origin: &record.origin,
+            snapshot: true,
+            record: envelope_ref(key, record, show, part.log_time_ms),
+        };
+        sse::event(out, Kind::Put.as_str(), None, &data);
+    }
+    for (name, lock) in &part.locks {
+        let data = events::SnapshotLock {
+            event: held_lock(name, lock),
+            snapshot: true,
+        };
+        sse::event(out, Kind::Lock.as_str(), None, &data);
+    }
+}
+
+fn lock_event(change: &LockChange, set: &ChangeSet) -> events::LockChange {
+    let kind = match change.kind {
+        LockChangeKind::Granted => "granted",
+        LockChangeKind::Queued => "queued",
+        LockChangeKind::Released => "released",
+        LockChangeKind::Expired => "expired",
+        LockChangeKind::Broken => "broken",
+        LockChangeKind::Left => "left",
+    };
+    events::LockChange {
+        lock: change.lock.to_string(),
+        change: kind.to_owned(),
+        session: change.session.to_string(),
+        owner: change.owner.to_string(),
+        node: change.node.to_string(),
+        token: change.token,
+        waiters: change.waiters,
+        revision: set.revision,
+        wall_time_ms: Some(set.wall_time_ms),
+    }
+}
+
+fn held_lock(name: &LockName, lock: &Lock) -> events::LockChange {
+    events::LockChange {
+        lock: name.to_string(),
+        change: "granted".to_owned(),
+        session: lock.holder.session.to_string(),
+        owner: lock.holder.owner.to_string(),
+        node: lock.holder.node.to_string(),
+        token: Some(lock.token),
+        waiters: lock.waiters.len() as u64,
+        revision: lock.token,
+        wall_time_ms: None,
+    }
+}
+
+fn member_changes<'a>(
+    before: &'a [MemberAddress],
+    after: &'a [MemberAddress],
+) -> Vec<events::OneMember> {
+    let find = |all: &'a [MemberAddress], id| all.iter().find(|member| member.id == id);
+    let change = |member: &'a MemberAddress, change: &str| events::OneMember {
+        node: member.node.clone(),
+        id: member.id,
+        change: change.to_owned(),
+    };
+    let mut changes = Vec::new();
+    for now in after {
+        match find(before, now.id) {
+            None => changes.push(change(now, "added")),
+            Some(old) => {
+                if now.voter != old.voter {
+                    changes.push(change(now, if now.voter { "promoted" } else { "demoted" }));
+                }
+                let address = |m: &MemberAddress| (m.node.clone(), m.http.clone(), m.raft.clone());
+                if address(now) != address(old) {
+                    changes.push(change(now, "updated"));
+                }
+            }
+        }
+    }
+    let gone = before.iter().filter(|old| find(after, old.id).is_none());
+    changes.extend(gone.map(|old| change(old, "removed")));
+    changes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn types_are_words_and_all_without_any() {
+        assert_eq!(types(None).unwrap(), (Kind::ALL.to_vec(), true));
+        let some = types(Some("put,leader")).unwrap();
+        assert_eq!(some, (vec![Kind::Put], true));
+        for wrong in ["", "set", "put,,delete", "PUT"] {
+            assert!(types(Some(wrong)).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn changes_of_the_membership_are_named() {
+        let member = |id, voter, http: &str| MemberAddress {
+            node: format!("n{id}"),
+            id,
+            http: http.to_owned(),
+            raft: String::new(),
+            voter,
+        };
+        let before = [
+            member(1, true, "a"),
+            member(2, false, "b"),
+            member(3, true, "c"),
+        ];
+        let after = [
+            member(1, true, "x"),
+            member(2, true, "b"),
+            member(4, false, "d"),
+        ];
+        let changes = member_changes(&before, &after);
+        let found: Vec<_> = changes.iter().map(|c| (&*c.node, &*c.change)).collect();
+        let wanted = [
+            ("n1", "updated"),
+            ("n2", "promoted"),
+            ("n4", "added"),
+            ("n3", "removed"),
+        ];
+        assert_eq!(found, wanted);
+    }
+}

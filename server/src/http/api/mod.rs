@@ -1,0 +1,17 @@
+//! Conclave's own API below `/api`, one file per resource.
+
+pub(super) mod backup;
+pub(super) mod cluster;
+pub(super) mod events;
+mod history;
+pub(super) mod keys;
+mod list;
+pub(super) mod locks;
+pub(super) mod multi;
+pub(super) mod requests;
+pub(super) mod series;
+pub(super) mod txn;
+pub(super) mod write;
+
+/// Prefix of the routes that have their key in the path.
+const KEYS: &str = "/api/keys/";

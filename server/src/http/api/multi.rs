@@ -1,0 +1,254 @@
+//! `/api/multi`: keys that every node reads and writes alone.
+
+use std::ops::Bound;
+
+use axum::extract::{Request, State};
+use axum::response::Response;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use conclave_shared::api::multi::{
+    MultiDeleted, MultiKey, MultiPeer, MultiStatus, MultiValue, MultiWritten,
+};
+use conclave_shared::limits;
+use http::header::LINK;
+use http::request::Parts;
+use http::{HeaderValue, StatusCode, Uri};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::clock;
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::http::request::params::Params;
+use crate::http::request::{body, extract, form};
+use crate::http::{multi, wire};
+use crate::multi::{Contact, Content, Error, Value, context, distinct};
+
+/// Prefix of the routes that have their key in the path.
+const KEYS: &str = "/api/multi/keys/";
+/// Most bytes of keys and values of a page.
+const PAGE_BYTES: usize = 8 << 20;
+
+fn envelope<'a>(key: &'a str, values: &'a [Value]) -> MultiKey<&'a str> {
+    let value = |value: &'a Value| {
+        let text = std::str::from_utf8(&value.content.bytes).ok();
+        MultiValue {
+            value: text,
+            value_base64: (text.is_none()).then(|| BASE64_STANDARD.encode(&value.content.bytes)),
+            content_type: &*value.content.content_type,
+            written_ms: value.written_ms,
+        }
+    };
+    MultiKey {
+        key,
+        context: multi::context_of(key, values),
+        values: distinct(values).map(value).collect(),
+    }
+}
+
+/// `GET|HEAD /api/multi/keys/{key}`, or `?key=`; without either a listing.
+pub(crate) async fn read(State(edge): State<Edge>, uri: Uri) -> Response {
+    let read = try_read(&edge, &uri).await;
+    read.unwrap_or_else(|failure| multi::absent(&edge, failure))
+}
+
+async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
+    let mut params = Params::parse(uri.query())?;
+    let Some(key) = extract::key(uri.path(), KEYS, &mut params)? else {
+        return list(edge, params).await;
+    };
+    let is_json = match params.take("format")?.as_deref() {
+        None | Some("raw") => false,
+        Some("json") => true,
+        Some(other) => {
+            let detail = format!("`format` is `{other}`, and not raw or json");
+            return Err(Failure::invalid(detail));
+        }
+    };
+    multi::finish(params)?;
+    let state = multi::state(edge).await?;
+    let values = state.values(&key);
+    let shown = values.first().ok_or_else(|| multi::not_found(&key))?;
+    if !is_json {
+        return Ok(multi::raw(edge, &key, values, shown));
+    }
+    let envelope = envelope(&key, values);
+    let response = wire::json(StatusCode::OK, &envelope)?;
+    let (context, count) = (&envelope.context, envelope.values.len());
+    Ok(multi::put_headers(edge, response, context, count))
+}
+
+/// What a listing was asked for.
+#[derive(Debug)]
+struct Listing {
+    prefix: String,
+    after: String,
+    limit: usize,
+    is_of_conflicts: bool,
+}
+
+impl Listing {
+    /// Renders a page; returns its last key, too, when there are more.
+    fn page(&self, state: &crate::multi::State) -> Result<(Vec<u8>, Option<String>), Failure> {
+        let from = match self.after.as_str() < self.prefix.as_str() {
+            true => Bound::Included(self.prefix.as_str()),
+            false => Bound::Excluded(self.after.as_str()),
+        };
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        let mut last = None;
+        let found = state.range(from);
+        let found = found.take_while(|(key, _)| key.starts_with(&self.prefix));
+        let found =
+            found.filter(|(_, values)| !self.is_of_conflicts || distinct(values).nth(1).is_some());
+        for (key, values) in found {
+            let size = |value: &Value| value.content.bytes.len();
+            let size = key.len() + distinct(values).map(size).sum::<usize>();
+            let is_full = page.len() >= self.limit || bytes + size > PAGE_BYTES;
+            if is_full && !page.is_empty() {
+                let body = serde_json::to_vec(&page).map_err(|error| Failure::internal(&error))?;
+                return Ok((body, last));
+            }
+            bytes += size;
+            last = Some(key.to_string());
+            page.push(envelope(key, values));
+        }
+        let body = serde_json::to_vec(&page).map_err(|error| Failure::internal(&error))?;
+        Ok((body, None))
+    }
+
+    /// Returns the address of the page after a key.
+    fn link(&self, after: &str) -> String {
+        let escaped = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
+        let (prefix, after, limit) = (escaped(&self.prefix), escaped(after), self.limit);
+        let conflicts = if self.is_of_conflicts {
+            "&conflicts=true"
+        } else {
+            ""
+        };
+        format!(
+            "</api/multi/keys?prefix={prefix}&after={after}&limit={limit}{conflicts}>; rel=\"next\""
+        )
+    }
+}
+
+async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> {
+    let text = |text: Option<std::borrow::Cow<'_, str>>| text.unwrap_or_default().into_owned();
+    let listing = Listing {
+        prefix: text(params.take("prefix")?),
+        after: text(params.take("after")?),
+        limit: extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
+        is_of_conflicts: params.is_on("conflicts")?,
+    };
+    multi::finish(params)?;
+    let state = multi::state(edge).await?;
+    // A page may walk many keys: not on a thread that other requests wait for.
+    let rendered = tokio::task::spawn_blocking(move || {
+        let (body, last) = listing.page(&state)?;
+        Ok::<_, Failure>((body, last.map(|last| listing.link(&last))))
+    });
+    let (body, next) = rendered
+        .await
+        .map_err(|error| Failure::internal(&error))??;
+    let mut response = wire::json_bytes(body);
+    if let Some(next) = next {
+        let next = HeaderValue::from_str(&next).map_err(|error| Failure::internal(&error))?;
+        response.headers_mut().insert(LINK, next);
+    }
+    Ok(response)
+}
+
+/// `PUT /api/multi/keys/{key}`.
+pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
+    let (Parts { uri, headers, .. }, body) = request.into_parts();
+    let mut params = Params::parse(uri.query())?;
+    let key = extract::required_key(uri.path(), KEYS, &mut params)?;
+    let names = multi::context(&headers, &key)?;
+    let body = body::read(&edge, &headers, body).await?;
+    let submitted = form::submitted(&headers, body, &mut params)?;
+    multi::finish(params)?;
+    let content = Content {
+        bytes: submitted.value,
+        content_type: submitted.content_type,
+    };
+    let written = multi::write(&edge, &key, names, Some(content)).await?;
+    let status = match written.had_value {
+        true => StatusCode::OK,
+        false => StatusCode::CREATED,
+    };
+    // No others: the client was not told of them.
+    let context = context(&key, [written.name]);
+    let put = MultiWritten {
+        key: &*key,
+        context: &*context,
+    };
+    let response = wire::json(status, &put)?;
+    Ok(multi::put_headers(
+        &edge,
+        response,
+        &context,
+        written.values,
+    ))
+}
+
+/// `DELETE /api/multi/keys/{key}`.
+pub(crate) async fn delete(State(edge): State<Edge>, request: Request) -> Response {
+    let deleted = try_delete(&edge, request).await;
+    deleted.unwrap_or_else(|failure| multi::absent(&edge, failure))
+}
+
+async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> {
+    let (Parts { uri, headers, .. }, _) = request.into_parts();
+    let mut params = Params::parse(uri.query())?;
+    let key = extract::required_key(uri.path(), KEYS, &mut params)?;
+    let names = multi::context(&headers, &key)?;
+    multi::finish(params)?;
+    let written = multi::write(edge, &key, names, None).await?;
+    let response = wire::json(StatusCode::OK, &MultiDeleted { key: &*key })?;
+    Ok(multi::put_headers(edge, response, "none", written.values))
+}
+
+/// `GET /api/multi`.
+pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
+    multi::finish(Params::parse(uri.query())?)?;
+    let multi = edge.multi()?;
+    let (found, standing) = (multi.state_now(), multi.standing());
+    let (state, reason) = match &found {
+        Ok(_) => ("open", None),
+        Err(error @ Error::Starting) => ("starting", Some(error.to_string())),
+        Err(error) => ("closed", Some(error.to_string())),
+    };
+    let known = found.unwrap_or_default();
+    let member = |contact: Contact| MultiPeer {
+        node: contact.node,
+        last_contact_ms: contact.age.map(clock::millis),
+    };
+    let status = MultiStatus {
+        state: state.to_owned(),
+        reason,
+        keys: known.keys() as u64,
+        bytes: known.bytes(),
+        conflicts: known.conflicts(),
+        hash: format!("{:016x}", known.hash()),
+        missing: standing.missing,
+        unsent: standing.unsent,
+        members: multi.contacts().into_iter().map(member).collect(),
+    };
+    wire::json(StatusCode::OK, &status)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_link_is_escaped() {
+        let listing = Listing {
+            prefix: "a b".to_owned(),
+            after: String::new(),
+            limit: 2,
+            is_of_conflicts: true,
+        };
+        let link = listing.link("a b/é");
+        let wanted = "</api/multi/keys?prefix=a%20b&after=a%20b%2F%C3%A9&limit=2&conflicts=true>; rel=\"next\"";
+        assert_eq!(link, wanted);
+    }
+}

@@ -1,0 +1,52 @@
+//! Protects a node on `localhost` from DNS rebinding.
+//!
+//! A site can point its own name at 127.0.0.1. Its pages are then same-origin with the node, and only the `Host`
+//! header gives them away.
+
+use std::net::IpAddr;
+
+use conclave_shared::ErrorCode;
+use http::HeaderMap;
+
+use super::origin::{self, Authority};
+use crate::http::error::Failure;
+
+/// The names under which browsers may reach a node that listens on loopback addresses only.
+#[derive(Debug, Clone)]
+pub struct HostCheck {
+    /// The listener's port. A `Host` with another port has come through a proxy, and is not checked.
+    pub port: u16,
+    /// Entries of `-hosts`, in lower case.
+    pub names: Vec<String>,
+}
+
+impl HostCheck {
+    /// Refuses a browser's request under an unknown name.
+    pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
+        if !origin::is_from_a_browser(headers) {
+            return Ok(());
+        }
+        let Some(Authority { host, port }) = Authority::of(origin::host(headers), "80") else {
+            return Ok(());
+        };
+        let name = host.trim_end_matches('.').to_ascii_lowercase();
+        if port.parse() != Ok(self.port) || self.allows(&name) {
+            return Ok(());
+        }
+        let detail = format!(
+            "browsers may not reach this node as `{name:.255}`; use localhost, or start the node with -hosts {name:.255}"
+        );
+        Err(Failure::new(ErrorCode::UnknownHost, detail))
+    }
+
+    fn allows(&self, name: &str) -> bool {
+        let matches = |entry: &String| match entry.strip_prefix('*') {
+            Some(suffix) => name.ends_with(suffix),
+            None => name == entry,
+        };
+        !name.contains('.')
+            || name.ends_with(".localhost")
+            || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+            || self.names.iter().any(matches)
+    }
+}

@@ -1,0 +1,76 @@
+//! The API of consens: any path is a key.
+//!
+//! Origin: `PUT /{key}` with a raw body answers 201 and `created`, `GET /{key}` answers the body.
+//!
+//! Deviations: first path segments that other routes live below are never keys here;
+//! reach such keys as `/api/keys/{key}`. Without a majority the answer is 503 and not 410. There is
+//! no `?key=`, because there is no path without a key.
+
+use axum::extract::{Request, State};
+use axum::response::Response;
+use http::request::Parts;
+use http::{StatusCode, Uri};
+
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::http::request::extract::{self, WriteFrame};
+use crate::http::request::params::{Params, decode_path};
+use crate::http::request::{body, conditions, form};
+use crate::http::{headers, wire};
+use crate::state::{Key, Op, Outcome, Put};
+
+/// Returns the key that a path names.
+fn key(uri: &Uri) -> Result<Key, Failure> {
+    let path = uri.path();
+    extract::to_key(&decode_path(path.strip_prefix('/').unwrap_or(path))?)
+}
+
+/// `GET /{key}`.
+pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
+    let (key, headers) = (&key(request.uri())?, request.headers());
+    let options = extract::read_options(&mut Params::parse(request.uri().query())?)?;
+    let answer = edge.node()?.get(&options, key).await?;
+    match answer.value {
+        Some(record) => wire::unmet(headers, key, &record, &answer.meta)
+            .unwrap_or_else(|| Ok(wire::raw_value(&record, &answer.meta))),
+        None => Err(wire::key_not_found(key, answer.meta)),
+    }
+}
+
+/// `PUT /{key}`.
+pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
+    let key = key(request.uri())?;
+    let (Parts { uri, headers, .. }, body) = request.into_parts();
+    let mut params = Params::parse(uri.query())?;
+    let frame = WriteFrame::parse(&headers, &mut params)?;
+    let body = body::read(&edge, &headers, body).await?;
+    let form::Submitted {
+        value,
+        content_type,
+    } = form::raw(&headers, body, &mut params)?;
+    let ttl_ms = extract::ttl(&headers, &mut params)?;
+    let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
+    params.finish()?;
+    let put = Put {
+        key: key.clone(),
+        value,
+        content_type,
+        ttl_ms,
+    };
+    let request = frame.request(Op::Put {
+        put,
+        condition,
+        return_previous: false,
+    });
+    let written = async {
+        let answer = edge.node_for_write()?.write_if(request, revisions).await?;
+        let answer = wire::applied(&key, answer)?;
+        let Outcome::Put { stamps, .. } = &answer.value else {
+            return Err(wire::unexpected(&answer.value));
+        };
+        let mut response = wire::text(StatusCode::CREATED, "created\n");
+        headers::put_with_stamps(response.headers_mut(), &answer.meta, *stamps);
+        Ok(response)
+    };
+    written.await
+}

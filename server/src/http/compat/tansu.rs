@@ -1,0 +1,186 @@
+//! Tansu's API, as far as it is not the native one already.
+//!
+//! Origin: `/api/keys/{k}` with `-d value=…` (native), `/api/keys/{k}?stream=true[&children=true]` and
+//! `/api/info` (here), `/api/locks/{l}` (native).
+//!
+//! Deviations: a key that expires is `deleted`, with `"expired":true`; a stream resumes by
+//! `Last-Event-ID`; the id is the node's name; `connections` lists the other members; no `applications`,
+//! which were the parts of an Erlang release; DELETE of a key is never recursive by itself.
+
+use std::borrow::Cow;
+
+use axum::extract::State;
+use axum::response::Response;
+use bytes::BytesMut;
+use conclave_shared::NodeStatus;
+use conclave_shared::api::compat::{
+    TansuConnection, TansuConsensus, TansuDeleted, TansuInfo, TansuLeader, TansuSet, TansuVersion,
+};
+use http::{HeaderMap, StatusCode};
+use serde::Serialize;
+
+use crate::events::{Filter, Rendering};
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::http::request::params::Params;
+use crate::http::waiting::Patience;
+use crate::http::{sse, wire};
+use crate::node::watch::{Hello, WatchEvent, WatchRequest};
+use crate::state::{Change, ChangeSet, Key, Record};
+
+/// `GET /api/info`.
+pub(crate) async fn info(State(edge): State<Edge>) -> Result<Response, Failure> {
+    let status = edge.node()?.status();
+    wire::json(StatusCode::OK, &render(&status))
+}
+
+fn render(status: &NodeStatus) -> TansuInfo<'_> {
+    let others = status
+        .members
+        .iter()
+        .filter(|member| member.node != status.node);
+    let connections = others.map(|member| {
+        let (host, port) = member.http.rsplit_once(':').unwrap_or((&member.http, ""));
+        (
+            &*member.node,
+            TansuConnection {
+                host,
+                port: port.parse().unwrap_or(0),
+            },
+        )
+    });
+    TansuInfo {
+        consensus: TansuConsensus {
+            id: &status.node,
+            role: status.role,
+            term: status.term,
+            commit_index: status.commit_index,
+            last_applied: status.applied_index,
+            leader: status.leader.as_deref().map(|id| TansuLeader { id }),
+            cluster: &status.cluster_id,
+            env: &status.env,
+            connections: connections.collect(),
+        },
+        version: version(&status.version),
+    }
+}
+
+/// `GET /api/keys/{k}?stream=true[&children=true]`: the changes of a key, and of what lies
+/// immediately below it.
+pub(crate) async fn stream(
+    edge: &Edge,
+    headers: &HeaderMap,
+    key: &Key,
+    mut params: Params<'_>,
+) -> Result<Response, Failure> {
+    let children = params.is_on("children")?;
+    let since = params.take_number("since")?;
+    params.finish()?;
+    let request = WatchRequest {
+        filter: Filter::key(key.to_string(), children),
+        since: sse::resume_point(headers, since)?,
+        reset_when_gone: false,
+        leader: false,
+        heartbeat: None,
+    };
+    let patience = Patience::of(headers);
+    let open = sse::open(edge.clone(), patience, request, Tansu);
+    patience.answer(edge.clone(), open).await
+}
+
+/// How this dialect shows changes.
+#[derive(Debug, Clone, Copy)]
+struct Tansu;
+
+impl sse::Shape for Tansu {
+    fn form(&self) -> Rendering {
+        Rendering::Tansu
+    }
+
+    fn write_change(&self, out: &mut BytesMut, set: &ChangeSet, change: &Change, id: Option<u64>) {
+        match change {
+            Change::Put { key, record, .. } => {
+                let data = TansuSet {
+                    category: "user",
+                    key: format!("/{key}"),
+                    value: value(record),
+                };
+                sse::event(out, "set", id, &data);
+            }
+            Change::Delete { key, previous } | Change::Expire { key, previous } => {
+                let data = TansuDeleted {
+                    category: "user",
+                    deleted: value(previous),
+                    key: format!("/{key}"),
+                    expired: matches!(change, Change::Expire { .. }).then_some(true),
+                };
+                sse::event(out, "deleted", id, &data);
+            }
+            Change::Lock(_) | Change::Members { .. } => {
+                debug_assert!(false, "{} was not asked for", set.revision);
+            }
+        }
+    }
+
+    fn write_event(&self, out: &mut BytesMut, event: &WatchEvent) {
+        match event {
+            // Events that the origin does not know; but a client must know where to resume.
+            WatchEvent::Hello(Hello { place, .. }) | WatchEvent::Progress(place) => {
+                sse::place(out, *place);
+            }
+            WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
+            WatchEvent::Changes(_)
+            | WatchEvent::Reset { .. }
+            | WatchEvent::State(_)
+            | WatchEvent::Synced(_)
+            | WatchEvent::Leader { .. }
+            | WatchEvent::Heartbeat(..) => {}
+        }
+    }
+}
+
+/// A value as the origin shows it: JSON as JSON, anything else as text.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum Value<'a> {
+    Json(serde_json::Value),
+    Text(Cow<'a, str>),
+}
+
+fn value(record: &Record) -> Value<'_> {
+    if &*record.content_type == "application/json"
+        && let Ok(json) = serde_json::from_slice(&record.value)
+    {
+        return Value::Json(json);
+    }
+    Value::Text(String::from_utf8_lossy(&record.value))
+}
+
+fn version(text: &str) -> TansuVersion {
+    let core = text.split(['-', '+']).next().unwrap_or_default();
+    let mut numbers = core.split('.').map(|part| part.parse().unwrap_or(0));
+    let mut next = || numbers.next().unwrap_or(0);
+    TansuVersion {
+        major: next(),
+        minor: next(),
+        patch: next(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_is_three_numbers() {
+        assert_eq!(
+            version("1.22.3-alpha.4+build"),
+            TansuVersion {
+                major: 1,
+                minor: 22,
+                patch: 3
+            }
+        );
+        assert_eq!(version("x"), TansuVersion::default());
+    }
+}

@@ -1,0 +1,51 @@
+//! Settings of the HTTP port.
+
+use std::time::Duration;
+
+use crate::http::browser::host_check::HostCheck;
+
+/// Limits of the listener and its connections.
+#[derive(Debug, Clone)]
+pub struct HttpOptions {
+    /// Connections at a time, from all clients; further ones wait to be accepted.
+    pub max_connections: usize,
+    /// Longest time from the start of waiting for a request to the end of its head. It ends idle
+    /// connections too.
+    pub header_timeout: Duration,
+    /// Largest head of a request, bytes; 431 above it.
+    pub max_header_bytes: usize,
+    /// Longest time without a byte of a request's body; 408 after it.
+    pub body_idle_timeout: Duration,
+    /// Longest time that a client accepts no byte of an answer.
+    pub write_idle_timeout: Duration,
+    /// Longest time that a request for a stream waits for a node that is starting.
+    pub starting_wait: Duration,
+    /// Longest time that an open event stream waits for a node or a leader, before it ends.
+    pub stream_wait: Duration,
+    /// Time between two comments on a stream that waits. Proxies close what is silent for 30 to 60 s.
+    pub stream_comment: Duration,
+    /// Time that running requests get to finish when the node stops.
+    pub stop_grace: Duration,
+    /// Clients' changes are refused.
+    pub read_only: bool,
+    /// `None` for a node that other machines can reach.
+    pub host_check: Option<HostCheck>,
+}
+
+impl Default for HttpOptions {
+    fn default() -> Self {
+        Self {
+            max_connections: 4_096,
+            header_timeout: Duration::from_secs(10),
+            max_header_bytes: 64 << 10,
+            body_idle_timeout: Duration::from_secs(30),
+            write_idle_timeout: Duration::from_secs(30),
+            starting_wait: Duration::from_secs(20),
+            stream_wait: Duration::from_secs(600),
+            stream_comment: Duration::from_secs(5),
+            stop_grace: Duration::from_secs(5),
+            read_only: false,
+            host_check: None,
+        }
+    }
+}

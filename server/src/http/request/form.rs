@@ -1,0 +1,275 @@
+//! Finds the value in a request body: the body itself, or the field `value` of a form.
+//!
+//! `curl -d` labels every body as a form, so a form without a field `value` is stored unchanged. Beside `value`, a form
+//! may carry the same conditions as the query. Any other field is refused, because dropping it would lose data.
+
+use bytes::Bytes;
+use conclave_shared::limits;
+use http::HeaderMap;
+use http::header::{CONTENT_RANGE, CONTENT_TYPE};
+use percent_encoding::percent_decode;
+
+use super::extract;
+use super::multipart::{self, FormField};
+use super::params::Params;
+use crate::http::error::Failure;
+use crate::http::wire::{BINARY, PLAIN};
+use crate::state::{self, ContentType};
+
+/// Form fields that mean the same as the query parameters of their name.
+const FIELDS: [&str; 5] = ["cas", "prevExist", "prevIndex", "prevValue", "ttl"];
+
+const URL_ENCODED: &str = "application/x-www-form-urlencoded";
+const MULTIPART: &str = "multipart/form-data";
+
+/// A value to be stored.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Submitted {
+    pub(crate) value: Bytes,
+    pub(crate) content_type: ContentType,
+}
+
+/// Finds the value in a body, and adds a form's other fields to the parameters.
+///
+/// # Errors
+///
+/// 400 for an unusable content type or an unknown field beside `value=`; 413 above the limit.
+pub(crate) fn submitted(
+    headers: &HeaderMap,
+    body: Bytes,
+    params: &mut Params<'_>,
+) -> Result<Submitted, Failure> {
+    let label = stored_content_type(headers)?;
+    // Forms escape their line ends. A body that ends in one is a file, sent with `--data-binary`.
+    let is_form = label
+        .as_ref()
+        .is_some_and(|label| has_type(label, URL_ENCODED))
+        && !matches!(body.last(), Some(b'\n' | b'\r'));
+    let field = match is_form && url_encoded(&body).any(|(name, _)| name == b"value") {
+        true => Some(value_field(url_encoded(&body).map(decode_field), params)?),
+        false => multipart_value(label.as_deref(), &body, params)?,
+    };
+    checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
+}
+
+/// As [`submitted`], for the APIs that store `value=text` as it is.
+pub(crate) fn raw(
+    headers: &HeaderMap,
+    body: Bytes,
+    params: &mut Params<'_>,
+) -> Result<Submitted, Failure> {
+    let label = stored_content_type(headers)?;
+    let field = multipart_value(label.as_deref(), &body, params)?;
+    checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
+}
+
+fn unchanged(label: Option<ContentType>, value: Bytes) -> Submitted {
+    let label = label.filter(|label| !has_type(label, URL_ENCODED));
+    Submitted {
+        content_type: label.unwrap_or_else(|| guess(&value)),
+        value,
+    }
+}
+
+fn checked(headers: &HeaderMap, submitted: Submitted) -> Result<Submitted, Failure> {
+    whole(headers)?;
+    check_size(&submitted.value)?;
+    Ok(submitted)
+}
+
+/// Refuses a part of a value, as `curl -C` sends it: it would take the place of the whole (RFC 9110 §14.5).
+fn whole(headers: &HeaderMap) -> Result<(), Failure> {
+    if headers.contains_key(CONTENT_RANGE) {
+        return Err(Failure::invalid(
+            "`Content-Range`: a value is only stored whole",
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_size(value: &Bytes) -> Result<(), Failure> {
+    if value.len() > limits::VALUE_BYTES {
+        let detail = format!("a value of {} bytes is above the limit", value.len());
+        return Err(Failure::too_large(detail, limits::VALUE_BYTES).with_count(value.len() as u64));
+    }
+    Ok(())
+}
+
+fn stored_content_type(headers: &HeaderMap) -> Result<Option<ContentType>, Failure> {
+    let Some(text) = extract::header(headers, &CONTENT_TYPE)?.filter(|text| !text.is_empty())
+    else {
+        return Ok(None);
+    };
+    extract::to_content_type(&text).map(Some)
+}
+
+fn has_type(content_type: &str, media_type: &str) -> bool {
+    let essence = content_type.split(';').next().unwrap_or_default().trim();
+    essence.eq_ignore_ascii_case(media_type)
+}
+
+fn guess(body: &[u8]) -> ContentType {
+    if std::str::from_utf8(body).is_ok() {
+        state::shared(PLAIN)
+    } else {
+        state::shared(BINARY)
+    }
+}
+
+fn multipart_value(
+    label: Option<&str>,
+    body: &Bytes,
+    params: &mut Params<'_>,
+) -> Result<Option<Submitted>, Failure> {
+    let Some(label) = label.filter(|label| has_type(label, MULTIPART)) else {
+        return Ok(None);
+    };
+    let fields = multipart::fields(label, body.clone())?;
+    let has_value = fields.iter().any(|field| field.name == "value");
+    has_value
+        .then(|| value_field(fields.into_iter(), params))
+        .transpose()
+}
+
+/// Returns the field `value`, and adds the other fields to the parameters.
+fn value_field(
+    fields: impl Iterator<Item = FormField>,
+    params: &mut Params<'_>,
+) -> Result<Submitted, Failure> {
+    let mut value = None;
+    for FormField {
+        name,
+        content_type,
+        content,
+    } in fields
+    {
+        if name == "value" {
+            let label = content_type
+                .as_deref()
+                .map(extract::to_content_type)
+                .transpose()?;
+            if value.replace(unchanged(label, content)).is_some() {
+                return Err(Failure::invalid("the form has two fields `value`"));
+            }
+        } else if FIELDS.contains(&&*name) {
+            let Ok(text) = String::from_utf8(content.into()) else {
+                return Err(Failure::invalid(format!(
+                    "form field `{name}` is not UTF-8"
+                )));
+            };
+            params.add(name, text);
+        } else {
+            return Err(Failure::invalid(format!(
+                "the form has a field `{name:.40}` beside `value`; to store the whole body, send it \
+                 with another Content-Type, such as text/plain"
+            )));
+        }
+    }
+    value.ok_or_else(|| Failure::invalid("the form has no field `value`"))
+}
+
+fn url_encoded(body: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    let fields = body.split(|byte| *byte == b'&');
+    fields.filter(|field| !field.is_empty()).map(split_field)
+}
+
+fn decode_field((name, text): (&[u8], &[u8])) -> FormField {
+    FormField {
+        name: String::from_utf8_lossy(name).into_owned(),
+        content_type: Some(PLAIN.to_owned()),
+        content: decode(text).into(),
+    }
+}
+
+fn split_field(field: &[u8]) -> (&[u8], &[u8]) {
+    match field.iter().position(|b| *b == b'=') {
+        Some(at) => (&field[..at], &field[at + 1..]),
+        // A name without `=` carries no value: it is some other text.
+        None => (b"", field),
+    }
+}
+
+/// Decodes as browsers do: a broken escape stands for itself.
+fn decode(text: &[u8]) -> Vec<u8> {
+    let spaced: Vec<u8> = text
+        .iter()
+        .map(|b| if *b == b'+' { b' ' } else { *b })
+        .collect();
+    percent_decode(&spaced).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FORM: &str = "application/x-www-form-urlencoded";
+
+    fn submit(label: Option<&str>, body: &[u8]) -> Result<(Vec<u8>, String), Failure> {
+        let mut headers = HeaderMap::new();
+        if let Some(label) = label {
+            headers.insert(CONTENT_TYPE, label.parse().unwrap());
+        }
+        let mut params = Params::default();
+        let found = submitted(&headers, Bytes::copy_from_slice(body), &mut params)?;
+        Ok((found.value.to_vec(), found.content_type.to_string()))
+    }
+
+    #[test]
+    fn the_seeds_curl_commands_store_what_they_mean() {
+        let plain = |value: &str| (value.as_bytes().to_vec(), "text/plain".to_owned());
+        assert_eq!(submit(Some(FORM), b"value=world").unwrap(), plain("world"));
+        assert_eq!(submit(Some(FORM), b"mydata").unwrap(), plain("mydata"));
+        assert_eq!(
+            submit(Some(FORM), b"value=a+b%20%zz=1").unwrap(),
+            plain("a b %zz=1")
+        );
+        assert_eq!(submit(Some(FORM), b"value=").unwrap(), plain(""));
+        assert_eq!(submit(Some(FORM), b"a=1&b=2").unwrap(), plain("a=1&b=2"));
+        assert_eq!(submit(Some(FORM), b"value").unwrap(), plain("value"));
+        assert_eq!(submit(None, b"").unwrap(), plain(""));
+        let json = submit(Some("application/json"), b"value=1").unwrap();
+        assert_eq!(json, (b"value=1".to_vec(), "application/json".to_owned()));
+    }
+
+    #[test]
+    fn bytes_that_are_no_text_keep_their_bytes() {
+        let binary = (b"\xff\x00".to_vec(), "application/octet-stream".to_owned());
+        assert_eq!(submit(Some(FORM), b"\xff\x00").unwrap(), binary);
+        assert_eq!(submit(None, b"\xff\x00").unwrap(), binary);
+        assert_eq!(submit(Some(FORM), b"value=%FF%00").unwrap().0, b"\xff\x00");
+    }
+
+    #[test]
+    fn a_form_is_stored_whole_or_refused() {
+        for body in [
+            "value=a&b=c",
+            "b=c&value=a",
+            "value=a&value=b",
+            "value=a&stray",
+        ] {
+            assert!(submit(Some(FORM), body.as_bytes()).is_err(), "{body}");
+        }
+        let mut headers = HeaderMap::new();
+        headers.insert(CONTENT_TYPE, FORM.parse().unwrap());
+        let mut params = Params::default();
+        submitted(
+            &headers,
+            Bytes::from_static(b"prevExist=false&value=a"),
+            &mut params,
+        )
+        .unwrap();
+        assert_eq!(params.take("prevExist").unwrap().as_deref(), Some("false"));
+    }
+
+    #[test]
+    fn values_have_a_limit_of_their_own() {
+        let (most, above) = (
+            vec![b'x'; limits::VALUE_BYTES],
+            vec![b'x'; limits::VALUE_BYTES + 1],
+        );
+        assert!(submit(None, &most).is_ok());
+        assert!(submit(None, &above).is_err());
+        assert!(submit(Some(FORM), &[b"value=", &most[..]].concat()).is_ok());
+        assert!(submit(Some(FORM), &[b"value=", &above[..]].concat()).is_err());
+    }
+}

@@ -1,0 +1,56 @@
+//! Splits a `multipart/form-data` body into its fields (RFC 7578).
+
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use futures::{FutureExt as _, stream};
+
+use crate::http::error::Failure;
+
+/// Most fields of one form.
+const FIELDS: usize = 1_000;
+
+/// One field of a form.
+#[derive(Debug)]
+pub(super) struct FormField {
+    pub(super) name: String,
+    pub(super) content_type: Option<String>,
+    pub(super) content: Bytes,
+}
+
+/// Returns the fields of a complete body.
+///
+/// # Errors
+///
+/// 400 when the body is no such form, or has too many fields.
+pub(super) fn fields(content_type: &str, body: Bytes) -> Result<Vec<FormField>, Failure> {
+    // The whole body is in memory, so the parser never waits.
+    let parsed = parse(content_type, body).now_or_never();
+    let fields = parsed.unwrap_or(Err(multer::Error::IncompleteStream)).map_err(|error| {
+        Failure::invalid(format!(
+            "the multipart form cannot be read: {error}; let the client set Content-Type and its boundary"
+        ))
+    })?;
+    if fields.len() > FIELDS {
+        return Err(Failure::invalid(format!(
+            "the form has more than {FIELDS} fields"
+        )));
+    }
+    Ok(fields)
+}
+
+async fn parse(content_type: &str, body: Bytes) -> multer::Result<Vec<FormField>> {
+    let boundary = multer::parse_boundary(content_type)?;
+    let mut form = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
+    let mut fields = Vec::new();
+    while fields.len() <= FIELDS
+        && let Some(field) = form.next_field().await?
+    {
+        fields.push(FormField {
+            name: field.name().unwrap_or_default().to_owned(),
+            content_type: field.content_type().map(ToString::to_string),
+            content: field.bytes().await?,
+        });
+    }
+    Ok(fields)
+}

@@ -1,0 +1,385 @@
+//! The route table: one row per method and path.
+//!
+//! Everything that depends on the routes is derived from it: the router, `Allow`, reserved path segments, metrics
+//! classes, CORS, the list at `/` and `/openapi.json`.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use conclave_shared::ErrorScope::{
+    Compat, History, Key, Listing, Lock, Members, Multi, Read, Snapshot, Stream, Transaction, Write,
+};
+use conclave_shared::api::{
+    cluster, compat, events, keys, listing, lock, metrics, multi, requests, txn,
+};
+use serde_json::Value;
+
+use super::compat::{consens, raftdb, tansu, yzma};
+use super::routing::{
+    Media, RouteRow, Router, delete, get, json, options, parameters as p, post, put,
+};
+use super::{api, dashboard, health, index, wire};
+use crate::metrics::Route::{
+    Cluster, Consens, Dashboard, Events, Keys, Locks, Other, Probes, Raftdb, Requests, Txn,
+};
+
+const TEXT: Media = Media::Other(wire::PLAIN);
+const FILE: Media = Media::Other(wire::BINARY);
+const PAIRS: Media = json::<BTreeMap<String, String>>();
+
+pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
+    let groups = [
+        key_routes(),
+        lock_routes(),
+        multi_master_routes(),
+        cluster_routes(),
+        node_routes(),
+        compatibility_routes(),
+        yzma_routes(),
+    ];
+    // Browsers, crawlers and clients of other stores request these paths. They are never keys.
+    let also_reserved = [
+        ("favicon.ico", Dashboard),
+        ("robots.txt", Dashboard),
+        ("healthz", Probes),
+        ("v1", Other),
+    ];
+    Router::new(groups.into_iter().flatten().collect(), &also_reserved)
+});
+
+fn key_routes() -> Vec<RouteRow> {
+    vec![
+        reading_a_key(get("/api/keys/{*key}", api::keys::read).about(Keys, "Read a key")),
+        reading_a_key(get("/api/keys", api::keys::read).about(Keys, "List keys"))
+            .takes(&[p::KEY, p::PREFIX, p::START, p::KEY_LIST])
+            .returns(200, Media::lines::<keys::Envelope>())
+            .errors(&[Listing]),
+        writing_a_key(put("/api/keys/{*key}", api::write::put).about(Keys, "Write a key")),
+        writing_a_key(
+            post("/api/keys/{*key}", api::write::put).about(Keys, "Write a key, as PUT does"),
+        ),
+        delete("/api/keys/{*key}", api::write::delete)
+            .about(Keys, "Delete a key or a prefix")
+            .or_by_query()
+            .takes(&[
+                p::WRITE,
+                p::TAGS,
+                p::CAS,
+                p::PREV,
+                p::KEY_DELETE,
+                p::DRY_RUN,
+            ])
+            .returns(200, json::<keys::KeyDeleted>())
+            .returns(200, json::<keys::PrefixDeleted>())
+            .errors(&[Write, Key]),
+        post("/api/txn", api::txn::transact)
+            .about(Txn, "Run a transaction")
+            .takes(&[p::WRITE, p::DRY_RUN])
+            .body(json::<txn::Transaction>())
+            .returns(200, json::<txn::TransactionResult>())
+            .errors(&[Write, Transaction]),
+        get("/api/events", api::events::events)
+            .about(Events, "Stream changes")
+            .takes(&[p::EVENTS, p::RESUME])
+            .returns(200, Media::events::<events::EventData>())
+            .errors(&[Read, Stream]),
+        get("/api/requests/{id}", api::requests::look_up)
+            .about(Requests, "Look up the outcome of a write")
+            .returns(200, json::<requests::RequestOutcome>())
+            .errors(&[Read]),
+        delete("/api/requests/{id}", api::requests::settle)
+            .about(Requests, "Withdraw a write unless it was applied")
+            .takes(&[p::ROUTING])
+            .returns(200, json::<requests::RequestOutcome>())
+            .errors(&[Write]),
+    ]
+}
+
+fn lock_routes() -> Vec<RouteRow> {
+    vec![
+        reading_a_lock(get("/api/locks", api::locks::read).about(Locks, "List held locks"))
+            .takes(&[p::LOCK_NAME, p::PREFIX, p::START, p::LIMIT])
+            .returns(200, json::<lock::LockList>()),
+        reading_a_lock(get("/api/locks/{name}", api::locks::read).about(
+            Locks,
+            "Hold a lock while connected; with Accept: application/json, show it",
+        )),
+        post("/api/locks/{name}", api::locks::acquire)
+            .about(Locks, "Take a lock")
+            .or_by_query()
+            .takes(&[p::WRITE])
+            .body(Media::optional_json::<lock::AcquireLock>())
+            .returns(200, json::<lock::LockGrant>())
+            .errors(&[Write, Lock]),
+        delete("/api/locks/{name}", api::locks::release)
+            .about(Locks, "Release or break a lock")
+            .or_by_query()
+            .takes(&[p::WRITE, p::LOCK_RELEASE])
+            .returns(200, json::<lock::LockReleased>())
+            .errors(&[Write, Lock]),
+        post("/api/locks/{name}/renew", api::locks::renew)
+            .about(Locks, "Renew a lock")
+            .takes(&[p::WRITE])
+            .body(json::<lock::RenewLock>())
+            .returns(200, json::<lock::LockGrant>())
+            .errors(&[Write, Lock]),
+    ]
+}
+
+fn multi_master_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/multi", api::multi::status)
+            .about(Other, "Show the state of the multi-master keys")
+            .cors()
+            .returns(200, json::<multi::MultiStatus>()),
+        get("/api/multi/keys", api::multi::read)
+            .about(Other, "List multi-master keys")
+            .takes(&[p::KEY, p::FORMAT, p::PREFIX, p::LIMIT, p::MULTI_LIST])
+            .returns(200, json::<Vec<multi::MultiKey>>())
+            .returns(200, json::<multi::MultiKey>())
+            .returns(200, Media::Stored)
+            .errors(&[Multi]),
+        get("/api/multi/keys/{*key}", api::multi::read)
+            .about(Other, "Read a multi-master key")
+            .takes(&[p::FORMAT])
+            .returns(200, json::<multi::MultiKey>())
+            .returns(200, Media::Stored)
+            .errors(&[Multi]),
+        put("/api/multi/keys/{*key}", api::multi::put)
+            .about(Other, "Write a multi-master key")
+            .or_by_query()
+            .takes(&[p::CONTEXT])
+            .body(Media::Stored)
+            .returns(200, json::<multi::MultiWritten>())
+            .returns(201, json::<multi::MultiWritten>())
+            .errors(&[Multi]),
+        delete("/api/multi/keys/{*key}", api::multi::delete)
+            .about(Other, "Delete a multi-master key")
+            .or_by_query()
+            .takes(&[p::CONTEXT])
+            .returns(200, json::<multi::MultiDeleted>())
+            .errors(&[Multi]),
+        get("/api/multi/snapshot", api::backup::download_multi)
+            .about(Other, "Download a backup of the multi-master keys")
+            .returns(200, FILE)
+            .errors(&[Multi]),
+    ]
+}
+
+fn cluster_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/status", api::cluster::status)
+            .about(Cluster, "Show this node")
+            .cors()
+            .returns(200, json::<cluster::NodeStatus>()),
+        get("/api/cluster", api::cluster::cluster)
+            .about(Cluster, "Show all members")
+            .cors()
+            .returns(200, json::<cluster::ClusterStatus>()),
+        get("/api/cluster/here", api::cluster::here)
+            .about(Cluster, "Show this node's addresses, also while it starts")
+            .returns(200, json::<cluster::NodeInfo>()),
+        post("/api/cluster/members", api::cluster::add_member)
+            .about(Cluster, "Add a member")
+            .takes(&[p::REPLACE])
+            .body(json::<cluster::NewMember>())
+            .returns(201, json::<cluster::JoinResult>())
+            .errors(&[Members]),
+        delete("/api/cluster/members/{name}", api::cluster::remove)
+            .about(Cluster, "Remove a member")
+            .takes(&[p::DRY_RUN, p::FORCE])
+            .returns(200, json::<cluster::MemberPlan>())
+            .errors(&[Members]),
+        post("/api/cluster/members/{name}/promote", api::cluster::promote)
+            .about(Cluster, "Make a learner a voter")
+            .takes(&[p::DRY_RUN])
+            .returns(200, json::<cluster::MemberPlan>())
+            .errors(&[Members]),
+        post("/api/cluster/transfer", api::cluster::transfer)
+            .about(Cluster, "Transfer leadership")
+            .body(Media::optional_json::<cluster::TransferRequest>())
+            .returns(200, json::<cluster::TransferResult>())
+            .errors(&[Members]),
+        get("/api/cluster/snapshot", api::backup::download)
+            .about(Cluster, "Download a backup")
+            .takes(&[p::BACKUP])
+            .returns(200, FILE)
+            .errors(&[Read, Snapshot]),
+        post("/api/cluster/snapshot", api::cluster::snapshot)
+            .about(Cluster, "Take a snapshot on this node")
+            .returns(200, json::<cluster::SnapshotResult>())
+            .errors(&[Snapshot]),
+    ]
+}
+
+fn node_routes() -> Vec<RouteRow> {
+    vec![
+        get("/livez", health::livez)
+            .about(Probes, "Liveness probe")
+            .cors()
+            .takes(&[p::VERBOSE])
+            .returns(200, TEXT),
+        options("/livez", health::livez)
+            .about(Probes, "Liveness probe without a body")
+            .returns(204, Media::Empty),
+        get("/readyz", health::readyz)
+            .about(Probes, "Readiness probe")
+            .cors()
+            .takes(&[p::VERBOSE, p::READY])
+            .returns(200, TEXT)
+            .returns(503, TEXT),
+        options("/readyz", health::readyz)
+            .about(Probes, "Readiness probe without a body")
+            .takes(&[p::READY])
+            .returns(204, Media::Empty)
+            .returns(503, TEXT),
+        get("/metrics", health::metrics)
+            .about(Probes, "Metrics for Prometheus")
+            .returns(200, Media::Other("application/openmetrics-text")),
+        get("/api/metrics/series", api::series::series)
+            .about(Probes, "Recent metrics for charts")
+            .cors()
+            .takes(&[p::SERIES])
+            .returns(200, json::<metrics::MetricsSeries>()),
+        get("/openapi.json", index::openapi)
+            .about(Other, "OpenAPI document")
+            .returns(200, json::<Value>()),
+        get("/", index::index)
+            .about(Dashboard, "List all routes")
+            .returns(200, TEXT)
+            .returns(307, Media::Empty),
+        options("/", health::livez)
+            .about(Dashboard, "Liveness probe, as HAProxy sends it by default")
+            .returns(204, Media::Empty),
+        get("/ui", dashboard::serve)
+            .about(Dashboard, "Redirect to the dashboard")
+            .returns(308, Media::Empty),
+        get("/ui/", dashboard::serve)
+            .about(Dashboard, "Dashboard")
+            .returns(200, Media::Other("text/html"))
+            .returns(304, Media::Empty),
+        get("/ui/{*path}", dashboard::serve)
+            .about(Dashboard, "Pages and files of the dashboard")
+            .returns(200, Media::Other("*/*"))
+            .returns(304, Media::Empty),
+    ]
+}
+
+fn compatibility_routes() -> Vec<RouteRow> {
+    vec![
+        get("/key/{*key}", raftdb::read)
+            .about(Raftdb, "raftdb, keyval: read a key")
+            .or_by_query()
+            .takes(&[p::READ, p::TAGS])
+            .returns(200, PAIRS)
+            .returns(304, Media::Empty)
+            .returns(404, PAIRS)
+            .errors(&[Read, Key, Compat]),
+        post("/key", raftdb::write)
+            .about(Raftdb, "raftdb, keyval: write keys")
+            .takes(&[p::WRITE, p::TTL])
+            .body(PAIRS)
+            .returns(200, json::<compat::RaftdbWritten>())
+            .errors(&[Write]),
+        delete("/key/{*key}", raftdb::delete)
+            .about(Raftdb, "raftdb, keyval: delete a key")
+            .or_by_query()
+            .takes(&[p::WRITE, p::TAGS, p::CAS])
+            .returns(200, json::<compat::RaftdbWritten>())
+            .returns(404, PAIRS)
+            .errors(&[Write, Key]),
+        post("/join", raftdb::join)
+            .about(Cluster, "raftdb, keyval: add a member")
+            .takes(&[p::REPLACE])
+            .body(json::<compat::RaftdbJoin>())
+            .returns(200, json::<cluster::JoinResult>())
+            .errors(&[Members]),
+        get("/api/info", tansu::info)
+            .about(Cluster, "Tansu: show this node")
+            .returns(200, json::<compat::TansuInfo<'_>>()),
+        get("/{*key}", consens::read)
+            .about(Consens, "consens: read a key")
+            .takes(&[p::READ, p::TAGS])
+            .returns(200, Media::Stored)
+            .returns(304, Media::Empty)
+            .errors(&[Read, Key]),
+        put("/{*key}", consens::write)
+            .about(Consens, "consens: write a key")
+            .takes(&[p::WRITE, p::TAGS, p::CAS, p::TTL])
+            .body(Media::Stored)
+            .returns(201, TEXT)
+            .errors(&[Write, Key]),
+    ]
+}
+
+fn yzma_routes() -> Vec<RouteRow> {
+    vec![
+        get("/keys/{*key}", yzma::read)
+            .about(Other, "YzmaDB: read a multi-master key")
+            .or_by_query()
+            .returns(200, json::<compat::YzmaResponse<Value>>())
+            .errors(&[Multi, Compat])
+            .error_body(json::<compat::YzmaResponse<()>>()),
+        post("/keys/{*key}", yzma::write)
+            .about(Other, "YzmaDB: write a multi-master key")
+            .or_by_query()
+            .takes(&[p::CONTEXT])
+            .body(json::<Value>())
+            .returns(200, json::<compat::YzmaResponse<String>>())
+            .errors(&[Multi])
+            .error_body(json::<compat::YzmaResponse<()>>()),
+        delete("/keys/{*key}", yzma::delete)
+            .about(Other, "YzmaDB: delete a multi-master key")
+            .or_by_query()
+            .takes(&[p::CONTEXT])
+            .returns(200, json::<compat::YzmaResponse<String>>())
+            .errors(&[Multi])
+            .error_body(json::<compat::YzmaResponse<()>>()),
+        post("/cluster/join", yzma::join)
+            .about(Cluster, "YzmaDB: move this node to another cluster")
+            .body(json::<compat::YzmaJoin>())
+            .returns(200, json::<compat::YzmaResponse<cluster::JoinResult>>())
+            .errors(&[Members])
+            .error_body(json::<compat::YzmaResponse<()>>()),
+        post("/cluster/leave", yzma::leave)
+            .about(Cluster, "YzmaDB: leave the cluster")
+            .returns(200, json::<compat::YzmaResponse<cluster::MemberPlan>>())
+            .errors(&[Members])
+            .error_body(json::<compat::YzmaResponse<()>>()),
+    ]
+}
+
+fn reading_a_key(row: RouteRow) -> RouteRow {
+    row.cors()
+        .takes(&[
+            p::READ,
+            p::TAGS,
+            p::FORMAT,
+            p::KEY_READ,
+            p::LIMIT,
+            p::RESUME,
+        ])
+        .returns(200, json::<keys::Envelope>())
+        .returns(200, json::<keys::KeyHistory>())
+        .returns(200, json::<listing::KeyPage>())
+        .returns(200, Media::Stored)
+        .returns(200, Media::events::<compat::TansuEventData<Value>>())
+        .returns(304, Media::Empty)
+        .errors(&[Read, Key, History, Stream])
+}
+
+fn writing_a_key(row: RouteRow) -> RouteRow {
+    row.or_by_query()
+        .takes(&[p::WRITE, p::TAGS, p::CAS, p::TTL, p::PREV, p::KEY_PUT])
+        .body(Media::Stored)
+        .returns(200, json::<keys::WriteResult>())
+        .returns(201, json::<keys::WriteResult>())
+        .errors(&[Write, Key, History])
+}
+
+fn reading_a_lock(row: RouteRow) -> RouteRow {
+    row.takes(&[p::READ, p::LOCK_HOLD])
+        .returns(200, json::<lock::LockInfo>())
+        .returns(200, Media::events::<lock::HoldEventData>())
+        .errors(&[Read, Write, Stream])
+}

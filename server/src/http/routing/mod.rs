@@ -1,0 +1,10 @@
+//! What a row of the route table holds, and what is built from the table: the router and the `OpenAPI` document.
+
+pub(super) mod openapi;
+pub(super) mod parameters;
+mod router;
+mod row;
+mod typos;
+
+pub(super) use router::Router;
+pub(super) use row::{Media, ResponseFuture, RouteRow, delete, get, json, options, post, put};

@@ -1,0 +1,313 @@
+//! Builds the `OpenAPI` 3.1 document from the route table and the types of `conclave_shared::api`.
+
+use std::collections::BTreeMap;
+
+use conclave_shared::{ErrorCode, ErrorScope, Problem, ReadLevel, limits};
+use http::{Method, StatusCode};
+use schemars::SchemaGenerator;
+use schemars::generate::SchemaSettings;
+use serde_json::{Value, json};
+
+use super::parameters::{self, Parameter, ParameterType};
+use super::row::{Media, RouteRow};
+
+const JSON: &str = "application/json";
+const DESCRIPTION: &str = "A distributed key-value and lock store. Every node takes every request. \
+    Errors are `application/problem+json`: decide by `code` and `applied`. Later versions may add fields and codes.";
+
+/// Returns the whole document.
+pub(crate) fn document(rows: &[RouteRow]) -> Value {
+    let mut settings = SchemaSettings::draft2020_12();
+    settings.definitions_path = "/components/schemas".into();
+    let mut builder = DocumentBuilder {
+        requests: settings.clone().for_deserialize().into_generator(),
+        responses: settings.for_serialize().into_generator(),
+    };
+    let mut paths = json!({});
+    for row in rows {
+        let by_query = row.query_path.map(|path| (path.to_owned(), "query"));
+        for (path, location) in by_query.into_iter().chain([(row.template(), "path")]) {
+            let operation = builder.operation(row, location);
+            let head = (row.method == Method::GET)
+                .then(|| (Method::HEAD, without_content(operation.clone())));
+            for (method, mut operation) in head.into_iter().chain([(row.method.clone(), operation)])
+            {
+                let method = method.as_str().to_ascii_lowercase();
+                operation["operationId"] = operation_id(&method, &path).into();
+                paths[&path][method] = operation;
+            }
+        }
+    }
+    let mut schemas = builder.requests.take_definitions(true);
+    schemas.extend(builder.responses.take_definitions(true));
+    json!({
+        "openapi": "3.1.0",
+        "info": {"title": "Conclave", "version": env!("CARGO_PKG_VERSION"), "description": DESCRIPTION},
+        "paths": paths,
+        "components": {"schemas": schemas},
+    })
+}
+
+/// Collects schemas. Fields with a default are optional in requests and required in responses.
+struct DocumentBuilder {
+    requests: SchemaGenerator,
+    responses: SchemaGenerator,
+}
+
+impl DocumentBuilder {
+    /// `location` says where the parameter of the row's path is sent: `path` or `query`.
+    fn operation(&mut self, row: &RouteRow, location: &str) -> Value {
+        let optional = row
+            .parameters
+            .iter()
+            .copied()
+            .chain(row.body.map(|_| &parameters::ENCODING));
+        let parameters: Vec<_> = path_parameter(row, location)
+            .into_iter()
+            .chain(optional.map(parameter))
+            .collect();
+        let mut operation = json!({
+            "summary": row.summary,
+            "tags": [tag(row)],
+            "parameters": parameters,
+            "responses": self.responses(row),
+        });
+        if let Some(media) = row.body {
+            operation["requestBody"] = json!({
+                "required": matches!(media, Media::Json(_)),
+                "content": content(&[media], &mut self.requests),
+            });
+        }
+        operation
+    }
+
+    fn responses(&mut self, row: &RouteRow) -> Value {
+        let mut statuses = BTreeMap::<u16, (Vec<Media>, Vec<ErrorCode>)>::new();
+        for (status, media) in &row.responses {
+            statuses.entry(*status).or_default().0.push(*media);
+        }
+        if row
+            .parameters
+            .iter()
+            .any(|one| one.name == parameters::REDIRECT.name)
+        {
+            statuses.entry(307).or_default();
+        }
+        for code in ErrorCode::ALL {
+            if code.scopes().iter().any(|scope| row.scopes.contains(scope)) {
+                statuses.entry(code.status()).or_default().1.push(*code);
+            }
+        }
+        let response = |(status, (media, codes)): (u16, (Vec<_>, Vec<_>))| {
+            let response = match codes.is_empty() {
+                true => self.success(row, status, &media),
+                false => self.error(&codes, &[&media, row.error_body.as_slice()].concat()),
+            };
+            (status.to_string(), response)
+        };
+        statuses.into_iter().map(response).collect()
+    }
+
+    fn success(&mut self, row: &RouteRow, status: u16, media: &[Media]) -> Value {
+        let has = |scope| row.scopes.contains(&scope);
+        let headers = if has(ErrorScope::Read) || has(ErrorScope::Write) {
+            parameters::FRESHNESS
+        } else if has(ErrorScope::Multi) {
+            parameters::MULTI_VALUES
+        } else {
+            &[]
+        };
+        let headers = headers.iter().filter(|_| status != 307);
+        json!({
+            "description": StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()),
+            "headers": headers.map(|header| (header.name, described(header))).collect::<Value>(),
+            "content": content(media, &mut self.responses),
+        })
+    }
+
+    fn error(&mut self, codes: &[ErrorCode], other_bodies: &[Media]) -> Value {
+        let lines: Vec<_> = codes
+            .iter()
+            .map(|code| format!("- `{code}`: {}", code.meaning()))
+            .collect();
+        let mut content = content(other_bodies, &mut self.responses);
+        let problem = self.responses.subschema_for::<Problem>();
+        content["application/problem+json"]["schema"] =
+            json!({"allOf": [problem, {"properties": {"code": {"enum": codes}}}]});
+        json!({"description": lines.join("\n"), "content": content})
+    }
+}
+
+/// Describes the possible bodies by media type.
+fn content(bodies: &[Media], generator: &mut SchemaGenerator) -> Value {
+    let mut types = BTreeMap::<&str, Vec<Value>>::new();
+    let mut add = |name, schema| types.entry(name).or_default().push(schema);
+    for media in bodies {
+        match media {
+            Media::Empty => {}
+            Media::Json(schema) | Media::OptionalJson(schema) => {
+                add(JSON, schema(generator).into())
+            }
+            Media::Lines(schema) => add("application/x-ndjson", schema(generator).into()),
+            Media::Events(schema) => add(
+                "text/event-stream",
+                json!({
+                    "description": "One event of the stream.",
+                    "type": "object",
+                    "properties": {
+                        "event": {"type": "string"},
+                        "id": {"type": "string"},
+                        "data": {"type": "string", "contentMediaType": JSON, "contentSchema": schema(generator)},
+                    },
+                }),
+            ),
+            Media::Stored => {
+                let description =
+                    "A value of at most 1 MiB, with the content type that it was written with.";
+                add(JSON, json!({"description": description}));
+                for name in ["text/plain", "*/*"] {
+                    add(name, json!({"type": "string", "description": description}));
+                }
+            }
+            Media::Other(name) => add(name, json!({"type": "string"})),
+        }
+    }
+    let described = types.into_iter().map(|(name, schemas)| match &schemas[..] {
+        [schema] => (name, json!({"schema": schema})),
+        _ => (name, json!({"schema": {"anyOf": schemas}})),
+    });
+    described.collect()
+}
+
+fn without_content(mut operation: Value) -> Value {
+    let responses = operation["responses"].as_object_mut();
+    for response in responses.into_iter().flat_map(|all| all.values_mut()) {
+        response["content"] = json!({});
+    }
+    operation
+}
+
+fn path_parameter(row: &RouteRow, location: &str) -> Option<Value> {
+    let (name, _) = row.path.split_once('{')?.1.split_once('}')?;
+    let description = match name.starts_with('*') {
+        true => "May contain `/`, but must not start with it.",
+        false => "Write `/` as `%2F`.",
+    };
+    Some(json!({
+        "name": name.trim_start_matches('*'),
+        "in": location,
+        "required": true,
+        "description": description,
+        "schema": {"type": "string", "minLength": 1},
+    }))
+}
+
+fn parameter(parameter: &Parameter) -> Value {
+    let mut object = described(parameter);
+    object["name"] = parameter.name.into();
+    object["in"] = parameter.location.into();
+    object
+}
+
+fn described(parameter: &Parameter) -> Value {
+    let schema = match parameter.kind {
+        ParameterType::Text => json!({"type": "string"}),
+        ParameterType::Texts => json!({"type": "array", "items": {"type": "string"}}),
+        ParameterType::Number => json!({"type": "integer", "minimum": 0}),
+        ParameterType::PageSize => json!({
+            "type": "integer", "minimum": 1, "maximum": limits::PAGE_ENTRIES, "default": limits::PAGE_ENTRIES_DEFAULT,
+        }),
+        ParameterType::Switch => json!({"type": "boolean"}),
+        ParameterType::Duration => json!({"type": "string", "examples": ["2s"]}),
+        ParameterType::Level => json!({"type": "string", "enum": ReadLevel::ALL}),
+        ParameterType::OneOf(words) => json!({"type": "string", "enum": words}),
+    };
+    json!({"description": parameter.description, "schema": schema})
+}
+
+/// Groups the routes below `/api` by their second segment.
+fn tag(row: &RouteRow) -> &'static str {
+    use crate::metrics::Route::{Dashboard, Probes};
+    match (row.path.strip_prefix("/api/"), row.class) {
+        (Some(rest), _) => rest.split('/').next().unwrap_or(rest),
+        (None, Probes | Dashboard) => "node",
+        (None, _) if row.path == "/openapi.json" => "node",
+        (None, _) => "compatibility",
+    }
+}
+
+/// `get` and `/api/keys/{key}` become `get_api_keys_by_key`.
+fn operation_id(method: &str, path: &str) -> String {
+    let index = if path.ends_with('/') { "index" } else { "" };
+    let path = path
+        .replace('{', "by_")
+        .replace('}', "")
+        .replace(['/', '.'], "_");
+    format!("{method}{path}{index}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::*;
+    use crate::http::routes::ROUTER;
+
+    /// Returns the text between each `start` and the next double quote.
+    fn quoted_after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
+        text.split(start)
+            .skip(1)
+            .filter_map(|rest| rest.split('"').next())
+    }
+
+    #[test]
+    fn references_resolve_ids_are_unique_and_every_code_has_a_route() {
+        let document = document(ROUTER.routes());
+        let text = document.to_string();
+        for target in quoted_after(&text, "\"$ref\":\"#") {
+            assert!(document.pointer(target).is_some(), "{target}");
+        }
+        let mut ids = BTreeSet::new();
+        for id in quoted_after(&text, "\"operationId\":\"") {
+            assert!(ids.insert(id), "{id}");
+        }
+        assert!(ids.contains("get_api_keys_by_key"));
+        for code in ErrorCode::ALL {
+            assert!(text.contains(&format!("- `{code}`")), "{code}");
+        }
+    }
+
+    #[test]
+    fn every_parameter_that_a_handler_reads_is_described() {
+        let rows = ROUTER.routes().iter();
+        let described: BTreeSet<_> = rows
+            .flat_map(|row| &row.parameters)
+            .map(|one| one.name)
+            .collect();
+        let mut checked = 0;
+        for folder in ["api", "compat", "request"] {
+            let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join("src/http")
+                .join(folder);
+            for file in folder.read_dir().unwrap() {
+                let source = std::fs::read_to_string(file.unwrap().path()).unwrap();
+                let code = source.split("#[cfg(test)]").next().unwrap();
+                for call in [
+                    "take",
+                    "take_all",
+                    "take_bare",
+                    "take_number",
+                    "take_switch",
+                    "is_on",
+                ] {
+                    for name in quoted_after(code, &format!(".{call}(\"")) {
+                        assert!(described.contains(name), "{name}");
+                        checked += 1;
+                    }
+                }
+            }
+        }
+        assert!(checked > 40, "only {checked} parameters were found");
+    }
+}

@@ -1,0 +1,381 @@
+//! Descriptions of query parameters and headers, in the groups that rows of the route table name.
+
+use ParameterType::{Duration, Level, Number, OneOf, PageSize, Switch, Text, Texts};
+
+/// A query parameter or a header.
+#[derive(Debug)]
+pub(crate) struct Parameter {
+    pub(super) name: &'static str,
+    /// `query` or `header`.
+    pub(super) location: &'static str,
+    pub(super) kind: ParameterType,
+    pub(super) description: &'static str,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ParameterType {
+    Text,
+    /// A text that may be given several times.
+    Texts,
+    Number,
+    PageSize,
+    Switch,
+    Duration,
+    Level,
+    OneOf(&'static [&'static str]),
+}
+
+const fn query(name: &'static str, kind: ParameterType, description: &'static str) -> Parameter {
+    Parameter {
+        name,
+        location: "query",
+        kind,
+        description,
+    }
+}
+
+const fn header(name: &'static str, kind: ParameterType, description: &'static str) -> Parameter {
+    Parameter {
+        location: "header",
+        ..query(name, kind, description)
+    }
+}
+
+pub(super) const REDIRECT: Parameter = query(
+    "redirect",
+    Switch,
+    "Answer 307 with the leader's address instead of forwarding the request.",
+);
+
+/// Taken by every route with a body.
+pub(super) const ENCODING: Parameter = header(
+    "Content-Encoding",
+    Text,
+    "Compression of the body: gzip, deflate or br.",
+);
+
+pub(crate) const READ: &[Parameter] = &[
+    query("level", Level, "How fresh the answer must be."),
+    query("stale", Switch, "Short for `level=stale`."),
+    query("consistent", Switch, "Short for `level=consistent`."),
+    query(
+        "max_stale",
+        Duration,
+        "With `level=stale`: ask the leader when this node's state is older.",
+    ),
+    query(
+        "min_revision",
+        Number,
+        "Wait until the node has applied this revision.",
+    ),
+    query(
+        "wait",
+        Duration,
+        "Longest wait for `min_revision`: 1s by default, at most 30s.",
+    ),
+    REDIRECT,
+];
+
+pub(crate) const WRITE: &[Parameter] = &[
+    header(
+        "Idempotency-Key",
+        Text,
+        "Request id of 1 to 64 visible ASCII characters. A repetition gets the first outcome.",
+    ),
+    header(
+        "Conclave-Client",
+        Text,
+        "Label of the client, at most 64 bytes. Shown in history and events.",
+    ),
+    header(
+        "Conclave-Lock",
+        Text,
+        "`NAME;token=N`: apply the write only while the lock is held under this fencing token.",
+    ),
+    REDIRECT,
+];
+
+pub(crate) const ROUTING: &[Parameter] = &[REDIRECT];
+
+pub(crate) const TAGS: &[Parameter] = &[
+    header(
+        "If-Match",
+        Text,
+        "The key must have one of these revisions. `*`: the key must exist.",
+    ),
+    header(
+        "If-None-Match",
+        Text,
+        "The key must have none of these revisions. `*`: the key must not exist.",
+    ),
+];
+
+pub(crate) const CAS: &[Parameter] = &[
+    query(
+        "cas",
+        Number,
+        "The key must have this revision. 0: the key must not exist.",
+    ),
+    query("prevIndex", Number, "The key must have this revision."),
+    query("prevExist", Switch, "Whether the key must exist."),
+    query("prevValue", Text, "The key must have this value."),
+];
+
+pub(crate) const TTL: &[Parameter] = &[
+    query(
+        "ttl",
+        Duration,
+        "Time until the key expires, 1s to 365d. A bare number is seconds.",
+    ),
+    header("TTL", Duration, "The same as the parameter `ttl`."),
+];
+
+pub(crate) const KEY: &[Parameter] =
+    &[query("key", Text, "Read this key instead of listing keys.")];
+
+pub(crate) const FORMAT: &[Parameter] = &[query(
+    "format",
+    OneOf(&["raw", "json"]),
+    "The raw value, or JSON with the metadata.",
+)];
+
+pub(crate) const KEY_READ: &[Parameter] = &[
+    query(
+        "children",
+        Switch,
+        "Include the keys and folders directly below the key.",
+    ),
+    query("history", Switch, "List the key's changes, newest first."),
+    query(
+        "before",
+        Number,
+        "With `history`: only changes before this revision.",
+    ),
+    query(
+        "revision",
+        Number,
+        "Read the value as it was at this revision.",
+    ),
+    query(
+        "at",
+        Text,
+        "Read the value as it was at this time (RFC 3339).",
+    ),
+    query(
+        "stream",
+        Switch,
+        "Stream the key's changes in Tansu's format.",
+    ),
+];
+
+pub(crate) const KEY_PUT: &[Parameter] = &[query(
+    "restore",
+    Number,
+    "Write the version of this revision back, instead of the body.",
+)];
+
+pub(crate) const KEY_DELETE: &[Parameter] = &[query(
+    "recursive",
+    Switch,
+    "Delete every key that starts with the given key, at most 10,000.",
+)];
+
+pub(crate) const PREV: &[Parameter] = &[query("prev", Switch, "Return the previous record.")];
+
+pub(crate) const LIMIT: &[Parameter] = &[query("limit", PageSize, "Entries per page.")];
+
+pub(crate) const PREFIX: &[Parameter] = &[query(
+    "prefix",
+    Text,
+    "Only names that start with this text.",
+)];
+
+pub(crate) const START: &[Parameter] = &[query("start", Text, "Begin at this name.")];
+
+pub(crate) const KEY_LIST: &[Parameter] = &[
+    query(
+        "delimiter",
+        Text,
+        "Group keys into folders up to this text, usually `/`.",
+    ),
+    query("cursor", Text, "The `next` of the previous page."),
+    query("keys", Switch, "Leave the values out."),
+    query("count", Switch, "Count all keys of the prefix."),
+];
+
+pub(crate) const RESUME: &[Parameter] = &[
+    query("since", Number, "Resume a stream from this revision."),
+    header(
+        "Last-Event-ID",
+        Number,
+        "Resume a stream after this event. Overrides `since`.",
+    ),
+];
+
+pub(crate) const EVENTS: &[Parameter] = &[
+    query(
+        "prefix",
+        Texts,
+        "Only keys and locks that start with one of these texts, at most 32.",
+    ),
+    query(
+        "types",
+        Text,
+        "Comma-separated event types: put, delete, expire, lock, member, leader.",
+    ),
+    query("values", Switch, "Include values. True by default."),
+    query(
+        "heartbeat",
+        Text,
+        "Send the cluster status as `hb` events: `true`, or an interval of 500ms to 60s.",
+    ),
+    query(
+        "on_compacted",
+        OneOf(&["snapshot"]),
+        "Send the current state when the resume point is no longer kept.",
+    ),
+];
+
+pub(crate) const LOCK_NAME: &[Parameter] = &[query(
+    "name",
+    Text,
+    "Show or take this lock instead of listing locks.",
+)];
+
+pub(crate) const LOCK_HOLD: &[Parameter] = &[
+    query(
+        "owner",
+        Text,
+        "Name of the holder, when the connection takes the lock.",
+    ),
+    header("Conclave-Client", Text, "The default for `owner`."),
+];
+
+pub(crate) const LOCK_RELEASE: &[Parameter] = &[
+    query(
+        "session",
+        Number,
+        "The session that holds the lock or waits for it.",
+    ),
+    query("token", Number, "The fencing token of the grant."),
+    query(
+        "force",
+        Switch,
+        "Break the lock, without `session` and `token`.",
+    ),
+];
+
+pub(crate) const CONTEXT: &[Parameter] = &[header(
+    "Conclave-Context",
+    Text,
+    "Replace only the values that this context from an earlier answer names. `none`: replace no value.",
+)];
+
+pub(crate) const MULTI_LIST: &[Parameter] = &[
+    query("after", Text, "Begin after this key."),
+    query("conflicts", Switch, "Only keys with several values."),
+];
+
+pub(crate) const DRY_RUN: &[Parameter] = &[query(
+    "dry_run",
+    Switch,
+    "Report what would happen, and change nothing.",
+)];
+
+pub(crate) const FORCE: &[Parameter] = &[query(
+    "force",
+    Switch,
+    "Remove the member even if no healthy majority remains.",
+)];
+
+pub(crate) const REPLACE: &[Parameter] = &[query(
+    "replace",
+    Switch,
+    "Replace a live member of the same name.",
+)];
+
+pub(crate) const BACKUP: &[Parameter] = &[query(
+    "level",
+    Level,
+    "How fresh the backup must be. `consistent` by default.",
+)];
+
+pub(crate) const SERIES: &[Parameter] = &[
+    query(
+        "range",
+        Duration,
+        "How far back: whole seconds, at most 15m.",
+    ),
+    query(
+        "step",
+        Duration,
+        "Time between two points: whole seconds, at most 60s.",
+    ),
+];
+
+pub(crate) const VERBOSE: &[Parameter] = &[query("verbose", Switch, "List every check.")];
+
+pub(crate) const READY: &[Parameter] = &[query(
+    "level",
+    Level,
+    "With `stale`, the node is ready without a quorum.",
+)];
+
+/// Response headers of reads and writes of the replicated state.
+pub(super) const FRESHNESS: &[Parameter] = &[
+    header(
+        "Conclave-Revision",
+        Number,
+        "Revision of the state that the answer reflects.",
+    ),
+    header(
+        "Conclave-Consistency",
+        Level,
+        "The read level that was applied.",
+    ),
+    header(
+        "Conclave-Last-Contact",
+        Number,
+        "Upper bound on the age of the state, in milliseconds.",
+    ),
+    header(
+        "Conclave-Served-By",
+        Text,
+        "Name of the node whose state was used.",
+    ),
+    header(
+        "Conclave-Leader",
+        Text,
+        "Name of the leader, if one is known.",
+    ),
+    header(
+        "Conclave-Request-Id",
+        Text,
+        "Id of a write, for `/api/requests/{id}`.",
+    ),
+    header(
+        "Conclave-Replayed",
+        Switch,
+        "The write was a repetition, and this is the first outcome.",
+    ),
+    header("ETag", Text, "Revision of the key, in quotes."),
+];
+
+/// Response headers of multi-master keys.
+pub(super) const MULTI_VALUES: &[Parameter] = &[
+    header(
+        "Conclave-Context",
+        Text,
+        "Names the values of this answer. Send it with a write to replace them.",
+    ),
+    header(
+        "Conclave-Values",
+        Number,
+        "Number of different values of the key.",
+    ),
+    header(
+        "Conclave-Peers",
+        Text,
+        "`1/2`: this node is up to date with 1 of the 2 other members.",
+    ),
+];

@@ -1,0 +1,103 @@
+//! Bodies of key reads and writes.
+
+use serde::{Deserialize, Serialize};
+
+/// One key with its value and metadata.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Envelope<S = String> {
+    pub key: S,
+    /// The value, when it is UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<S>,
+    /// The value in standard base64 (RFC 4648 §4), when it is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    /// Size of the value. Present instead of the value where values were not requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_bytes: Option<u64>,
+    pub content_type: S,
+    /// Revision of the write that created the key.
+    pub create_revision: u64,
+    /// Revision of the last write.
+    pub mod_revision: u64,
+    /// Number of writes since the key was created, the creation counting as 1.
+    pub version: u64,
+    /// Time until the key expires, milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_ms: Option<u64>,
+    /// Name of the node that took the last write from its client.
+    pub origin: S,
+}
+
+/// Answer to a write of one key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct WriteResult {
+    pub key: String,
+    /// Revision of this write: the Raft log index of its entry.
+    pub revision: u64,
+    pub create_revision: u64,
+    pub version: u64,
+    pub created: bool,
+    /// The record before, when `?prev=true` asked for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Envelope>,
+}
+
+/// `GET /api/keys/{key}?history=true`: changes of a key, newest first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyHistory {
+    pub key: String,
+    /// State revision that it was read at.
+    pub revision: u64,
+    pub versions: Vec<KeyVersion>,
+    /// There are older ones: ask again with the last one's revision as `before`.
+    pub more: bool,
+    /// Nothing older has been dropped: the key's whole past is kept.
+    pub complete: bool,
+}
+
+/// One change of a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyVersion {
+    pub revision: u64,
+    /// The leader's wall clock, milliseconds since 1970.
+    pub wall_time_ms: u64,
+    /// `put`, `delete` or `expire`.
+    pub change: String,
+    /// Name of the node that took the write from its client.
+    pub origin: String,
+    /// The client's own label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// The record after the change; null when the key was gone.
+    pub record: Option<Envelope>,
+}
+
+/// Answer to the deletion of one key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyDeleted<S = String> {
+    pub key: S,
+    pub revision: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Envelope>,
+}
+
+/// Answer to a recursive deletion.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PrefixDeleted<S = String> {
+    pub prefix: S,
+    pub revision: u64,
+    /// Keys that were deleted, or would be.
+    pub count: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dry_run: Option<bool>,
+    /// Most keys that one recursive delete removes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit: Option<usize>,
+}

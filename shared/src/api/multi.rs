@@ -1,0 +1,69 @@
+//! Bodies of the routes below `/api/multi`.
+
+use serde::{Deserialize, Serialize};
+
+/// A multi-master key with all its values.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiKey<S = String> {
+    pub key: S,
+    pub context: String,
+    /// The shown one first.
+    pub values: Vec<MultiValue<S>>,
+}
+
+/// One value of a key: `value` when it is UTF-8, else `value_base64`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiValue<S = String> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<S>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    pub content_type: S,
+    pub written_ms: u64,
+}
+
+/// Answer to a write. `context` names only the written value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiWritten<S = String> {
+    pub key: S,
+    pub context: S,
+}
+
+/// Answer to a deletion.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiDeleted<S = String> {
+    pub key: S,
+}
+
+/// `GET /api/multi`. `state` is `open`, `starting` or `closed`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiStatus {
+    pub state: String,
+    /// Why it is not open.
+    pub reason: Option<String>,
+    pub keys: u64,
+    /// Of all keys and values.
+    pub bytes: u64,
+    /// Keys with several values.
+    pub conflicts: u64,
+    /// 16 hexadecimal digits; nodes with the same values have the same one.
+    pub hash: String,
+    /// Changes that another member has and this node has not, by the members' last reports.
+    pub missing: u64,
+    /// Changes that no other member has.
+    pub unsent: u64,
+    pub members: Vec<MultiPeer>,
+}
+
+/// Another member, and the time since its last report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiPeer {
+    pub node: String,
+    pub last_contact_ms: Option<u64>,
+}
