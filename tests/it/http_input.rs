@@ -323,10 +323,11 @@ async fn reserved_names_are_never_keys() {
 }
 
 #[tokio::test]
-async fn what_is_known_but_not_built_says_so() {
+async fn the_openapi_document_is_served() {
     let cluster = Cluster::single().await;
-    let answer = cluster[0].get("/openapi.json").await;
-    assert_problem(&answer, 501, "not_built");
+    let document = cluster[0].get("/openapi.json").await.json();
+    assert_eq!(document["openapi"], "3.1.0");
+    assert!(document["paths"]["/api/keys/{key}"]["put"]["responses"]["412"].is_object());
 }
 
 #[tokio::test]

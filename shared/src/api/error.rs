@@ -118,7 +118,7 @@ error_codes! {
     LastVoter = "last_voter", 409, retry: false, [Members];
     /// Somebody else holds the lock. `lock` names the holder and your queue position.
     LockHeld = "lock_held", 423, retry: true, [Lock];
-    /// The claim on the lock has ended. `token` is the newer token.
+    /// The session no longer holds the lock or waits for it. `token` is the newer token.
     LockLost = "lock_lost", 409, retry: false, [Lock];
     /// The lock that guards the write is not held under its token.
     LockNotHeld = "lock_not_held", 423, retry: false, [Write];

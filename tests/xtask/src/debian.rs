@@ -96,3 +96,18 @@ pub(crate) fn try_libfaketime(workspace: &Workspace) {
         println!("    the tests of clock jumps will be skipped: {error:#}");
     }
 }
+
+/// Installs the programs that tests of clusters run. Tests of a missing proxy are skipped with a counted line.
+pub(crate) fn try_programs(workspace: &Workspace) {
+    for (program, package) in [
+        ("nginx", "nginx-light"),
+        ("haproxy", "haproxy"),
+        ("ip", "iproute2"),
+        ("jq", "jq"),
+    ] {
+        let is_there = which(program).is_some() || Path::new("/usr/sbin").join(program).exists();
+        if !is_there && let Err(error) = install_without_services(workspace, package) {
+            println!("    {program} is missing: {error:#}");
+        }
+    }
+}

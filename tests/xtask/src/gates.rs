@@ -168,6 +168,7 @@ fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
     let mut cargo = tests(workspace);
     cargo.args(WITH_NODES);
     debian::try_libfaketime(workspace);
+    debian::try_programs(workspace);
     let (first, failed) = count_and_name(cargo, begun);
     if failed.is_empty() || failed.len() > AGAIN {
         return Ok(first);

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use conclave_shared::{ErrorCode, ErrorScope, Problem, ReadLevel, limits};
 use http::{Method, StatusCode};
-use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
+use schemars::transform::{ReplaceBoolSchemas, Transform as _};
+use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
 use super::parameters::{self, Parameter, ParameterType};
@@ -141,7 +142,13 @@ impl DocumentBuilder {
 /// Describes the possible bodies by media type.
 fn content(bodies: &[Media], generator: &mut SchemaGenerator) -> Value {
     let mut types = BTreeMap::<&str, Vec<Value>>::new();
-    let mut add = |name, schema| types.entry(name).or_default().push(schema);
+    let mut add = |name, mut value: Value| {
+        // Many tools cannot read `true`, the short form of the schema that allows anything.
+        if let Ok(schema) = <&mut Schema>::try_from(&mut value) {
+            ReplaceBoolSchemas::default().transform(schema);
+        }
+        types.entry(name).or_default().push(value);
+    };
     for media in bodies {
         match media {
             Media::Empty => {}

@@ -1,0 +1,127 @@
+//! Flags, variables and files as compose, Helm and Windows produce them, and what `doctor` finds in them.
+
+use std::fs;
+use std::process::Command;
+
+use conclave_tests::Cluster;
+use conclave_tests::cluster::conclave;
+use conclave_tests::cluster::run::run_node;
+use conclave_tests::said::skipped;
+use tempfile::TempDir;
+
+use crate::ordinary_requests::utf16;
+use crate::tools::{DONE_WITHIN, run};
+
+#[tokio::test]
+async fn an_empty_variable_is_unset_and_a_wrong_one_is_shown() {
+    let help = run_node(&["--help"], &[], DONE_WITHIN).await.stdout;
+    let words = help
+        .split([' ', '=', ']'])
+        .filter(|word| word.starts_with("CONCLAVE_"));
+    let empty: Vec<_> = words.map(|name| (name, "")).collect();
+    assert!(empty.len() > 20, "{help}");
+    let unset = run_node(&["config"], &[], DONE_WITHIN).await;
+    assert_eq!(
+        run_node(&["config"], &empty, DONE_WITHIN).await.stdout,
+        unset.stdout
+    );
+    let wrong = run_node(&["config"], &[("CONCLAVE_EXPECT", "3\r\n")], DONE_WITHIN).await;
+    wrong.assert_refused(&["CONCLAVE_EXPECT", "3\\r\\n"]);
+    let wrong = run_node(&["config"], &[("CONCLAVE_HADDR", "a:1\r")], DONE_WITHIN).await;
+    wrong.assert_refused(&["-haddr", "a:1\\r"]);
+}
+
+#[tokio::test]
+async fn a_file_from_windows_with_units_is_read() {
+    let folder = TempDir::new().unwrap();
+    let lines = [
+        "id = \"é\"",
+        "history-age = \"7d\"",
+        "history-bytes = \"64MiB\"",
+        "snapshot-log-bytes = 7",
+    ];
+    let text = format!("\u{feff}{}\r\n", lines.join("\r\n"));
+    for bytes in [
+        utf16(&text, u16::to_le_bytes),
+        utf16(&text, u16::to_be_bytes),
+        text.into(),
+    ] {
+        fs::write(folder.path().join("n.toml"), bytes).unwrap();
+        let shown = run(folder.path(), &["config", "-c", "n.toml"], 0)
+            .await
+            .stdout;
+        assert!(lines.iter().all(|line| shown.contains(line)), "{shown}");
+    }
+    let cluster = Cluster::builder()
+        .nodes(1)
+        .args(&["-disk-reserve-bytes", "64M"])
+        .start()
+        .await;
+    assert_eq!(
+        cluster[0].status().await["disk"]["reserve_bytes"],
+        64_000_000
+    );
+}
+
+#[tokio::test]
+async fn a_node_skips_its_own_address_in_the_join_list() {
+    let mut cluster = Cluster::builder().nodes(2).prepare().await;
+    let (first, second) = (cluster[0].http_address(), cluster[1].http_address());
+    run(
+        cluster.folder(),
+        &["-haddr", &first, "-join", &first, "empty"],
+        64,
+    )
+    .await;
+    cluster[0].start().await;
+    cluster[0].put("/api/keys/a", "1").await.expect_status(201);
+    cluster[0].stop().await;
+    for (node, list) in [(0, first.clone()), (1, format!("{second},{first}"))] {
+        let usual = cluster[node].usual_args();
+        cluster[node].set_args(usual);
+        cluster[node].add_args(["-join", &list]);
+        cluster[node].start().await;
+    }
+    assert_eq!(cluster[1].get("/api/keys/a").await.text(), "1");
+}
+
+/// Runs a script in a network of its own, because `doctor` also sends multicast packets.
+fn isolated(script: &str) -> String {
+    let folder = TempDir::new().expect("a temporary folder");
+    let script = format!("ip link set lo up || exit; {script}");
+    let mut unshare = Command::new("unshare");
+    unshare.args(["-rn", "timeout", "100", "bash", "-c", &script]);
+    let output = unshare
+        .env("C", conclave())
+        .current_dir(folder.path())
+        .output();
+    output
+        .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
+        .unwrap_or_default()
+}
+
+#[test]
+fn doctor_finds_ports_that_are_shared_mixed_up_or_closed() {
+    if isolated("echo works").is_empty() {
+        return skipped("doctor's checks of ports need a network namespace");
+    }
+    for (flags, is_shared) in [
+        ("-raddr :11000", true),
+        ("-hlisten 0.0.0.0:12000", true),
+        ("-raddr 127.0.0.2:11000", false),
+    ] {
+        let report = isolated(&format!("\"$C\" doctor {flags}"));
+        assert_eq!(report.contains("FAIL  port"), is_shared, "{report}");
+    }
+    let report = isolated(
+        r#""$C" -id a -rlisten :12005 a >log 2>&1 & trap 'kill $!' EXIT
+        curl -sf --retry 60 --retry-delay 1 --retry-all-errors localhost:11000/readyz
+        "$C" doctor -haddr :11001 -raddr :12001 -cluster :11000,:12005"#,
+    );
+    assert!(report.contains("FAIL  member localhost:12005"), "{report}");
+    assert!(
+        report.contains("localhost:12000 is unreachable"),
+        "{report}"
+    );
+    assert!(!report.contains("MTU"), "{report}");
+}
