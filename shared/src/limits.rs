@@ -8,13 +8,13 @@ pub const VALUE_BYTES: usize = 1 << 20;
 pub const BODY_BYTES: usize = 8 << 20;
 /// Keys in one `POST /key` body, operations in one transaction.
 pub const OPS_PER_REQUEST: usize = 128;
-/// Values that the operations of one transaction answer with, all together.
+/// Total size of the values that one transaction returns.
 pub const TXN_RESULT_BYTES: usize = 8 << 20;
 /// Keys that one recursive delete removes.
 pub const RECURSIVE_DELETE_KEYS: usize = 10_000;
 /// Entries of one listing page.
 pub const PAGE_ENTRIES: usize = 1_000;
-/// Entries of a listing page when the client names no `limit`.
+/// Entries per listing page when the request has no `limit`.
 pub const PAGE_ENTRIES_DEFAULT: usize = 100;
 /// Highest count shown for a folder of a listing.
 pub const FOLDER_COUNT: u64 = 10_000;
@@ -32,17 +32,17 @@ pub const READ_WAIT_MS: u64 = 30_000;
 pub const VOTERS: usize = 7;
 /// Longest lock name.
 pub const LOCK_NAME_BYTES: usize = 256;
-/// Longest owner that a lock's claim names.
+/// Longest name of a lock owner.
 pub const LOCK_OWNER_BYTES: usize = 256;
-/// Claims that wait for one lock.
+/// Waiters per lock.
 pub const LOCK_WAITERS: usize = 1_000;
-/// Shortest and longest TTL of a lock's claim, milliseconds.
+/// Shortest and longest TTL of a lock session, milliseconds.
 pub const LOCK_TTL_MS: std::ops::RangeInclusive<u64> = 500..=60 * 60 * 1_000;
 /// Longest time that one request waits for a lock, milliseconds.
 pub const LOCK_WAIT_MS: u64 = 60 * 60 * 1_000;
 /// Shortest and longest TTL of a key, milliseconds.
 pub const KEY_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=365 * 24 * 60 * 60 * 1_000;
-/// Claims that one command renews.
+/// Lock sessions that one command renews.
 pub const CLAIMS_PER_RENEWAL: usize = 1_000;
-/// Keys and claims that one command ends because their time is over.
+/// Keys and lock sessions that one command expires.
 pub const EXPIRIES_PER_TICK: usize = 1_000;

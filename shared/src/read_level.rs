@@ -5,18 +5,18 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// How fresh an answer must be.
+/// How fresh a read must be.
 ///
 /// Linearizability and the read index: Ongaro's dissertation §6.4.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReadLevel {
-    /// The serving node's own applied state, also without a leader. The headers bound its age.
+    /// Reads the serving node's local state, even without a leader. The response headers give its maximum age.
     Stale,
-    /// The leader's state under a live lease: not older than one lease.
+    /// Reads the leader's state under a valid lease. The result is at most one lease old.
     #[default]
     Default,
-    /// Linearizable: a quorum round that started after the request arrived, then apply.
+    /// Linearizable: waits for a quorum round that started after the request arrived, then for the log to be applied.
     Consistent,
 }
 
@@ -41,7 +41,7 @@ impl fmt::Display for ReadLevel {
     }
 }
 
-/// A level that is none of the three. Never mapped to a weaker or stronger one.
+/// An unknown read level. It is never mapped to a weaker or stronger level.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnknownReadLevel(pub String);
 

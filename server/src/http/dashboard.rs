@@ -236,7 +236,7 @@ fn unpacked(gzip: Option<&[u8]>) -> Bytes {
     let mut content = Vec::new();
     let read = GzDecoder::new(gzip.unwrap_or_default()).read_to_end(&mut content);
     if let Err(error) = read {
-        tracing::error!(%error, "a file of the dashboard cannot be unpacked: {error}");
+        tracing::error!(%error, "cannot decompress a dashboard file: {error}");
     }
     content.into()
 }

@@ -155,9 +155,9 @@ impl Edge {
     /// It may not, or could not; it is as it was.
     pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<Joined, ServiceError> {
         let mover = self.0.mover.load_full();
-        let mover = mover.ok_or_else(|| ServiceError::Internal("nobody moves it".to_owned()))?;
+        let mover = mover.ok_or_else(|| ServiceError::Internal("no handler for cluster moves is set".to_owned()))?;
         let (reply, replied) = oneshot::channel();
-        let busy = "this node is moved already".to_owned();
+        let busy = "this node is already joining another cluster".to_owned();
         mover
             .try_send(Move { peers, reply })
             .map_err(|_full| ServiceError::MembershipConflict(busy))?;
@@ -173,7 +173,7 @@ impl Edge {
         match status {
             None => Some(self.0.starting.load().to_string()),
             Some(status) if status.role == Role::Leader => (!status.has_quorum())
-                .then(|| "this leader waits for the answers of a majority".to_owned()),
+                .then(|| "this leader is waiting for a majority to respond".to_owned()),
             Some(status) if status.leader.is_some() => None,
             Some(_) => Some(self.0.waiting.load().as_deref().map_or_else(
                 || "no leader is known".to_owned(),

@@ -69,7 +69,7 @@ impl Failure {
         tracing::error!(error = %cause, "a request failed: {cause}");
         Self::new(
             ErrorCode::Internal,
-            "an internal error; this node's log has its cause",
+            "internal error; see this node's log for the cause",
         )
     }
 

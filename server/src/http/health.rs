@@ -93,7 +93,7 @@ fn of_status(status: &NodeStatus, waiting: Option<String>) -> [Check; 2] {
 
 fn member(status: &NodeStatus) -> Check {
     match status.role {
-        Role::Removed => Check::failed("role", "the node is no member of its cluster any more"),
+        Role::Removed => Check::failed("role", "the node is no longer a member of its cluster"),
         Role::Leader | Role::Follower | Role::Learner | Role::Candidate => Check::passed("role"),
     }
 }

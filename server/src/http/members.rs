@@ -30,7 +30,7 @@ pub(crate) fn check(join: &JoinRequest) -> Result<(), Failure> {
     if !is_name || join.name.chars().any(char::is_control) {
         let most = limits::NODE_NAME_BYTES;
         return Err(Failure::invalid(format!(
-            "a node name has 1 to {most} bytes of plain text"
+            "a node name must be 1 to {most} bytes long, without control characters"
         )));
     }
     // A dialect that knows no HTTP address leaves it empty; the node then learns it by itself.

@@ -15,7 +15,7 @@ use crate::state::Key;
 
 /// Says where to find what these keys do not have.
 const ELSEWHERE: &str =
-    "read levels, conditions, deadlines, locks and request ids are for the keys below `/api/keys`";
+    "read levels, conditions, TTLs, locks and request ids are supported only under `/api/keys`";
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -56,7 +56,7 @@ pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Name>
         return Ok(None);
     };
     let wrong =
-        || Failure::invalid("`Conclave-Context` is not one that an answer about this key had");
+        || Failure::invalid("`Conclave-Context` is not valid for this key; copy it from a response for this key");
     multi::parse(key, text.trim()).map(Some).ok_or_else(wrong)
 }
 

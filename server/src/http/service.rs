@@ -108,7 +108,7 @@ fn redirected(mut response: Response, leader: &str, uri: &Uri) -> Response {
     let rest = uri.path_and_query().map_or("/", |rest| rest.as_str());
     let location = format!("http://{leader}{rest}");
     if location.len() > LOCATION_BYTES {
-        return Failure::invalid("the address is too long to be redirected").into_response();
+        return Failure::invalid("the URL is too long to redirect").into_response();
     }
     match HeaderValue::from_str(&location) {
         Ok(location) => {
@@ -140,7 +140,7 @@ fn on_panic(panic: Box<dyn Any + Send>) -> Response {
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("a panic without text");
+        .unwrap_or("no message");
     Failure::internal(&format_args!("panic in a request: {text}")).into_response()
 }
 

@@ -235,7 +235,7 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
         Rejection::ResultsTooLong { bytes } => {
             let most = limits::TXN_RESULT_BYTES;
             let detail = format!(
-                "the transaction would answer with {bytes} bytes of values, above the limit of {most}"
+                "the transaction would return {bytes} bytes of values, above the limit of {most}"
             );
             Failure::too_large(detail, most).with_meta(meta)
         }
@@ -244,7 +244,7 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
             Failure::new(ErrorCode::IdempotencyKeyReused, detail).with_meta(meta)
         }
         Rejection::Withdrawn => {
-            let detail = "this request id was withdrawn before: nothing under it is ever applied";
+            let detail = "this request id was withdrawn; no request with this id will be applied";
             Failure::new(ErrorCode::RequestWithdrawn, detail).with_meta(meta)
         }
         Rejection::ConditionFailed { at } => {
@@ -252,13 +252,13 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
             Failure::new(ErrorCode::ConditionFailed, detail).with_meta(meta)
         }
         Rejection::TokenSuperseded { token } => {
-            let detail = format!("the lock has been granted again since, under token {token}");
+            let detail = format!("the lock has been granted again; the current token is {token}");
             Failure::new(ErrorCode::TokenSuperseded, detail)
                 .with_token(Some(token))
                 .with_meta(meta)
         }
         Rejection::LockNotHeld => {
-            let detail = "the lock of `Conclave-Lock` is not held under that token";
+            let detail = "the lock named in `Conclave-Lock` is not held with that token";
             Failure::new(ErrorCode::LockNotHeld, detail).with_meta(meta)
         }
         Rejection::LockHeld { holder, position } => {
@@ -266,15 +266,15 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
         }
         Rejection::LockQueueFull => {
             let most = limits::LOCK_WAITERS;
-            let detail = format!("{most} already wait for the lock `{subject}`");
+            let detail = format!("{most} clients are already waiting for the lock `{subject}`");
             Failure::new(ErrorCode::Overloaded, detail).with_meta(meta)
         }
         Rejection::LockLost { token } => {
             let detail = match token {
                 Some(token) => format!(
-                    "this claim on the lock `{subject}` is gone: it is held under token {token}"
+                    "this session on the lock `{subject}` has ended; the lock is now held with token {token}"
                 ),
-                None => format!("this claim on the lock `{subject}` is gone: nobody holds it"),
+                None => format!("this session on the lock `{subject}` has ended; the lock is free"),
             };
             Failure::new(ErrorCode::LockLost, detail)
                 .with_token(token)
@@ -301,7 +301,7 @@ pub(crate) fn lock_held(
     if let Some(session) = session {
         // Without the session a second request would wait behind the first one.
         detail.push_str(&format!(
-            "; place {position} in its queue is kept for you: send the same again with \
+            "; you are at queue position {position}; to keep it, repeat the request with \
              \"session\": \"{session}\""
         ));
     }

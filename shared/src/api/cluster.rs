@@ -1,10 +1,10 @@
-//! What a node says of itself and of its cluster. Durations and times are milliseconds.
+//! Node and cluster status. Durations and times are in milliseconds.
 
 use serde::{Deserialize, Serialize};
 
 use super::error::ErrorCode;
 
-/// A node's part in its cluster.
+/// A node's role in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
@@ -31,7 +31,7 @@ impl Role {
     }
 }
 
-/// A member as the membership has it.
+/// A member's entry in the cluster membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberAddress {
@@ -57,20 +57,19 @@ pub struct FollowerProgress {
     pub id: u64,
     /// Last log index known to be on the follower's disk.
     pub match_index: u64,
-    /// Time since the follower's last answer; null when it never answered this leader.
+    /// Time since the follower's last response; null if it has never responded to this leader.
     pub last_ack_ms: Option<u64>,
-    /// Time for which it has not answered, as far as this leader can know: since its last answer, or
-    /// since this leader was elected.
+    /// Time without a response from the follower, counted from its last response or from this leader's election.
     #[serde(default)]
     pub silent_ms: u64,
-    /// It lacks much of the log: 1,000 entries or 1 MiB, and more than was written in the last second; or it
-    /// lacks entries and has got none for 10 s. A voter that is behind is not healthy, and a learner does not
-    /// become a voter.
+    /// True if the follower lags by 1,000 entries or 1 MiB, and by more than was written in the last second. Also true
+    /// if it lags and has received no entries for 10 s. A voter that is behind is not healthy, and a learner that is
+    /// behind is not promoted.
     #[serde(default)]
     pub behind: bool,
 }
 
-/// A digest of the replicated state at one revision. Nodes at the same revision have the same one.
+/// A hash of the replicated state at one revision. Nodes at the same revision have the same hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StateHash {
@@ -79,16 +78,16 @@ pub struct StateHash {
     pub hash: String,
 }
 
-/// What a disk has room for.
+/// Whether a disk has enough free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum DiskState {
-    /// Everything.
+    /// There is enough free space.
     Ok,
-    /// Less than the reserve is free: as a leader the node takes no changes.
+    /// Free space is below the reserve. As leader, the node refuses writes.
     Low,
-    /// Less than half of it: the node takes no log entries from its leader either.
+    /// Free space is below half the reserve. The node also refuses log entries from its leader.
     Full,
 }
 
@@ -104,18 +103,18 @@ impl DiskState {
     }
 }
 
-/// The disk that a node writes to. Bytes.
+/// The disk that holds a node's data. Sizes are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DiskStatus {
     pub state: DiskState,
-    /// Free space for the node's user.
+    /// Space available to the user that the node runs as.
     pub free_bytes: u64,
-    /// Free space that the node leaves.
+    /// Space that the node keeps free.
     pub reserve_bytes: u64,
 }
 
-/// `GET /api/status`: this node's own view, answered without asking anyone.
+/// `GET /api/status`: this node's local view. No other node is contacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeStatus {
@@ -125,7 +124,7 @@ pub struct NodeStatus {
     pub env: String,
     pub role: Role,
     pub term: u64,
-    /// Name of the leader this node knows.
+    /// Name of the leader, if known.
     pub leader: Option<String>,
     pub last_log_index: u64,
     pub commit_index: u64,
@@ -140,22 +139,22 @@ pub struct NodeStatus {
     /// First revision of the kept request outcomes; null while none are kept.
     pub oldest_outcome: Option<u64>,
     pub state_hash: StateHash,
-    /// On a leader: time since the start of the last round that a quorum answered.
+    /// On a leader: time since the start of the last round that a quorum acknowledged.
     pub quorum_ack_age_ms: Option<u64>,
-    /// On a leader that commits nothing although a majority answers its heartbeats: the time for which its
-    /// log has waited, 3 s at least; else null. Large messages may get lost between it and the others.
+    /// On a leader: how long commits have been stalled although a majority responds to heartbeats. Null unless stalled
+    /// for at least 3 s. The network may be dropping large messages.
     #[serde(default)]
     pub commit_stalled_ms: Option<u64>,
-    /// On a follower: time since the leader was heard.
+    /// On a follower: time since the last contact with the leader.
     pub leader_contact_age_ms: Option<u64>,
-    /// On a leader only; else empty.
+    /// Replication progress of each follower. Empty unless this node is the leader.
     pub followers: Vec<FollowerProgress>,
     pub members: Vec<MemberAddress>,
-    /// A membership change has begun and is not finished: until then a majority of the voters before
-    /// and one of those after must both agree (Raft, section 6).
+    /// True during joint consensus: a membership change is in progress and needs majorities of both the old and the new
+    /// voters (Raft, section 6).
     #[serde(default)]
     pub joint: bool,
-    /// Nodes that tried to reach this address as one of another cluster, newest first.
+    /// Nodes of other clusters that tried to connect to this node, newest first.
     #[serde(default)]
     pub foreign_peers: Vec<ForeignPeer>,
     pub watchers: u64,
@@ -167,13 +166,13 @@ pub struct NodeStatus {
     pub version: String,
     /// Build of the dashboard that this node serves; `none` without one.
     pub ui_build: String,
-    /// It was started with `-read-only`, and refuses its clients' changes.
+    /// True if the node was started with `-read-only` and refuses writes from its clients.
     #[serde(default)]
     pub read_only: bool,
-    /// The node's value of `-round-trip`; 0 for an earlier version, which has 50.
+    /// The node's `-round-trip` setting. 0 for older versions, which always use 50.
     #[serde(default)]
     pub round_trip_ms: u64,
-    /// The disk of its data directory; null where nothing is written.
+    /// The disk of the data directory; null if the node writes nothing to disk.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
     /// This node's wall clock, milliseconds since 1970.
@@ -181,7 +180,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Returns true for a leader that a majority has answered within 20 round trips: one lease and a late heartbeat.
+    /// Returns true for a leader that a majority acknowledged within 20 round trips (one lease plus a late heartbeat).
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         let limit_ms = self.round_trip_ms.max(50).saturating_mul(20);
@@ -189,16 +188,16 @@ impl NodeStatus {
     }
 }
 
-/// A node of another cluster that takes this node's address for that of one of its members.
+/// A node of another cluster that has this node's address in its membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ForeignPeer {
-    /// The name it gave.
+    /// The node name that the peer reported.
     pub node: String,
-    /// Where its connection came from.
+    /// Source address of the connection.
     pub address: String,
     pub cluster_id: String,
-    /// Time since it last tried.
+    /// Time since the last connection attempt.
     pub age_ms: u64,
 }
 
@@ -207,44 +206,44 @@ pub struct ForeignPeer {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct QuorumStatus {
     pub voters: u64,
-    /// Voters that answered this node, and are not behind.
+    /// Voters that are reachable from this node and not behind.
     pub healthy: u64,
     /// Healthy voters that may fail before the quorum is lost.
     pub can_lose: u64,
 }
 
-/// Whether a member does its part.
+/// The health of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum MemberState {
     Ok,
-    /// It answers, and lacks much of the log or gets no entries: see [`FollowerProgress::behind`].
+    /// Reachable, but far behind in the log or not receiving entries: see [`FollowerProgress::behind`].
     Behind,
-    /// It did not answer the asking node this time.
+    /// Did not respond to this status request.
     Unreachable,
-    /// It has not answered its leader for 10 s.
+    /// Has not responded to the leader for 10 s.
     Dead,
 }
 
-/// One member, asked by the answering node.
+/// The serving node's view of one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberStatus {
     #[serde(flatten)]
     pub address: MemberAddress,
-    /// Null when the member did not answer.
+    /// Null if the member is unreachable.
     pub role: Option<Role>,
     pub reachable: bool,
     pub state: MemberState,
     pub status: Option<NodeStatus>,
     /// Why there is no status.
     pub error: Option<String>,
-    /// Time since this node last heard the member; null when it never did.
+    /// Time since this node's last contact with the member; null if there was none.
     pub last_heard_ms: Option<u64>,
 }
 
-/// `GET /api/cluster`: every member, as the answering node sees it.
+/// `GET /api/cluster`: the serving node's view of all members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterStatus {
@@ -254,7 +253,7 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
 }
 
-/// What is to be done with a member.
+/// The requested change to a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
@@ -263,7 +262,7 @@ pub enum MemberAction {
     Promote,
 }
 
-/// What a change of one member does to the cluster: done, or with `dry_run` only said.
+/// The effect of a membership change on the cluster. With `dry_run`, the change is only previewed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemberPlan {
@@ -272,13 +271,13 @@ pub struct MemberPlan {
     /// Raft id of the member.
     pub id: u64,
     pub done: bool,
-    /// Without `force`.
+    /// Whether the change is allowed without `force`.
     pub allowed: bool,
-    /// Why not, as the code that the refusal has.
+    /// The error code, if the change is not allowed.
     pub refusal: Option<ErrorCode>,
     pub before: QuorumStatus,
     pub after: QuorumStatus,
-    /// All of it in words.
+    /// A human-readable summary.
     pub text: String,
 }
 
@@ -291,7 +290,7 @@ pub struct NodeInfo {
     pub raft: String,
     /// Null while the node has no cluster.
     pub cluster_id: Option<String>,
-    /// Whom the node waits for; null when for nobody.
+    /// What the node is waiting for; null if it is not waiting.
     pub waiting_for: Option<String>,
 }
 
@@ -325,7 +324,7 @@ pub struct SnapshotResult {
     pub snapshot_index: u64,
 }
 
-/// Answer to a join. The node is a learner, and becomes a voter when it has caught up.
+/// Response to a join. The node is a learner, and becomes a voter when it has caught up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JoinResult {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::Role;
 use super::events::Lagged;
 
-/// Answer to `POST /key` and `DELETE /key/{key}`.
+/// Response to `POST /key` and `DELETE /key/{key}`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RaftdbWritten {
@@ -25,7 +25,7 @@ pub struct RaftdbJoin {
     pub http: String,
 }
 
-/// Every answer of this API. `Status` is `ok` or `error`.
+/// Every response of this API. `Status` is `ok` or `error`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase")]

@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Applied {
-    /// Certainly not, and it never will be.
+    /// The request was not applied and never will be.
     No,
-    /// It may have been, or may still be.
+    /// The request may have been applied, or may be applied later.
     Unknown,
-    /// Yes.
+    /// The request was applied.
     Yes,
 }
 
-/// A kind of work that routes do. A route can answer with the error codes of its scopes.
+/// A category of routes. A route can return the error codes of its scopes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorScope {
     /// Every route.
@@ -45,7 +45,7 @@ pub enum ErrorScope {
 macro_rules! error_codes {
     ($(#[doc = $doc:literal]
        $variant:ident = $word:literal, $status:literal, retry: $retry:literal, [$($scope:ident),+];)+) => {
-        /// What went wrong, as a stable snake-case word. Clients decide on this, not on the text.
+        /// A stable snake-case error code. Clients should match on the code, not on the message.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub enum ErrorCode {
@@ -53,10 +53,10 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// Every code, alphabetically by word.
+            /// Every code, in alphabetical order.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// Returns the stable word.
+            /// Returns the code as it appears on the wire.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $word,)+ }
@@ -80,7 +80,7 @@ macro_rules! error_codes {
                 match self { $(Self::$variant => $doc.trim_ascii(),)+ }
             }
 
-            /// Returns the kinds of routes that can answer with the code.
+            /// Returns the kinds of routes that can return the code.
             #[must_use]
             pub const fn scopes(self) -> &'static [ErrorScope] {
                 match self { $(Self::$variant => &[$(ErrorScope::$scope),+],)+ }
@@ -195,30 +195,30 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// Body of every error answer, `application/problem+json`.
+/// Body of every error response, `application/problem+json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Problem {
     /// A stable name of the kind of problem: `urn:conclave:error:<code>`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The HTTP status' own words.
+    /// The reason phrase of the HTTP status.
     pub title: String,
     /// The HTTP status.
     pub status: u16,
-    /// What happened to this request, for a person.
+    /// A human-readable explanation.
     pub detail: String,
-    /// The stable word to decide on.
+    /// The stable error code for clients to match on.
     pub code: ErrorCode,
     /// Whether the request has changed anything.
     pub applied: Applied,
-    /// The id under which the request's outcome is kept, and which log lines name.
+    /// The request id. Use it to look up the outcome or to search the logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<String>,
-    /// Name of the leader, where it is known and helps.
+    /// Name of the leader, if known and relevant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// State revision that the answer reflects.
+    /// State revision that the response reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
     /// The limit that was exceeded.
@@ -230,16 +230,16 @@ pub struct Problem {
     /// When to try again, milliseconds from now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
-    /// The current record, where a precondition failed and the key exists.
+    /// The current record, if a precondition failed and the key exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<super::keys::Envelope>,
-    /// The newer fencing token, where a claim or a guard is out of date and the lock is held.
+    /// The current fencing token, if the request's session or token is out of date and the lock is held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
-    /// Who holds the lock, and who would be next.
+    /// The lock's holder and the caller's queue position.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<super::lock::LockProblem>,
-    /// First revision from which on every change is kept, where an older one was asked for.
+    /// Oldest revision from which all changes are kept. Present if the requested revision is not available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest: Option<u64>,
 }

@@ -1,7 +1,6 @@
 //! Data of the events of `GET /api/events`.
 //!
-//! An event's name says which of these it carries. Times are the leader's wall clock, milliseconds
-//! since 1970.
+//! The event name determines the data type. Times are the leader's wall clock, in milliseconds since 1970.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,25 +13,25 @@ use super::keys::Envelope;
 pub struct KeyChange<S = String> {
     pub key: S,
     pub revision: u64,
-    /// Name of the node that took the write from its client.
+    /// Name of the node that received the write from the client.
     pub origin: S,
-    /// The client's own label.
+    /// The client's label (`Conclave-Client`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<S>,
     #[serde(default)]
     pub wall_time_ms: u64,
-    /// Size of the value; none when the key is gone.
+    /// Size of the value; null if the key was deleted or expired.
     #[serde(default)]
     pub bytes: Option<u64>,
-    /// Size of the value before; none where there was none.
+    /// Size of the previous value; null if the key is new.
     #[serde(default)]
     pub previous_bytes: Option<u64>,
-    /// Revision of the write before; none where there was none.
+    /// Revision of the previous write; null if the key is new.
     #[serde(default)]
     pub previous_revision: Option<u64>,
 }
 
-/// `lock`: a claim on a lock changed.
+/// `lock`: a lock's holder or queue changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockChange {
@@ -41,11 +40,11 @@ pub struct LockChange {
     pub change: String,
     pub session: String,
     pub owner: String,
-    /// Name of the node that took the claim from its client.
+    /// Name of the node that received the lock request from the client.
     pub node: String,
-    /// The claim's fencing token; none while it waits.
+    /// The session's fencing token; null while it is queued.
     pub token: Option<u64>,
-    /// Claims that wait after the change.
+    /// Number of waiters after the change.
     pub waiters: u64,
     pub revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,7 +62,7 @@ pub struct MemberChange {
     pub changes: Vec<OneMember>,
 }
 
-/// What became of one member.
+/// A change to one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct OneMember {
@@ -73,7 +72,7 @@ pub struct OneMember {
     pub change: String,
 }
 
-/// `leader`: this node knows another leader, or none. No part of the change order.
+/// `leader`: this node has a new leader, or none. This event is not ordered relative to changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeaderChange {
@@ -81,7 +80,7 @@ pub struct LeaderChange {
     pub term: u64,
 }
 
-/// `hello`: where a new stream stands.
+/// `hello`: the first event of a stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Hello {
@@ -90,11 +89,11 @@ pub struct Hello {
     pub term: u64,
     /// Revision of the node's state.
     pub revision: u64,
-    /// First revision from which on every change is kept.
+    /// Oldest revision from which all changes are kept.
     pub oldest: u64,
 }
 
-/// `hb`: how the node and its cluster are.
+/// `hb`: the status of the node and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Heartbeat<N = NodeStatus, C = ClusterStatus> {
@@ -102,7 +101,7 @@ pub struct Heartbeat<N = NodeStatus, C = ClusterStatus> {
     pub cluster: C,
 }
 
-/// `progress` and `synced`: everything up to this revision has been told.
+/// `progress` and `synced`: all events up to this revision have been sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Progress {
@@ -113,7 +112,7 @@ pub struct Progress {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Lagged {
-    /// Last revision that was told.
+    /// Last revision that was sent.
     pub revision: u64,
     /// First revision that is kept.
     pub oldest: u64,
@@ -125,7 +124,7 @@ pub struct Lagged {
 pub struct KeyChangeWithValues<S = String> {
     #[serde(flatten)]
     pub change: KeyChange<S>,
-    /// Null when the key is gone.
+    /// Null if the key was deleted or expired.
     pub record: Option<Envelope<S>>,
     /// Null when the key is new.
     pub previous: Option<Envelope<S>>,

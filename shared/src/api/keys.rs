@@ -26,11 +26,11 @@ pub struct Envelope<S = String> {
     /// Time until the key expires, milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// Name of the node that took the last write from its client.
+    /// Name of the node that received the last write from the client.
     pub origin: S,
 }
 
-/// Answer to a write of one key.
+/// Response to a write of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WriteResult {
@@ -40,7 +40,7 @@ pub struct WriteResult {
     pub create_revision: u64,
     pub version: u64,
     pub created: bool,
-    /// The record before, when `?prev=true` asked for it.
+    /// With `?prev=true`: the previous record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Envelope>,
 }
@@ -50,12 +50,12 @@ pub struct WriteResult {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyHistory {
     pub key: String,
-    /// State revision that it was read at.
+    /// State revision at the time of the read.
     pub revision: u64,
     pub versions: Vec<KeyVersion>,
-    /// There are older ones: ask again with the last one's revision as `before`.
+    /// True if older versions exist. To get them, pass the last version's revision as `before`.
     pub more: bool,
-    /// Nothing older has been dropped: the key's whole past is kept.
+    /// True if the key's full history is still kept.
     pub complete: bool,
 }
 
@@ -68,16 +68,16 @@ pub struct KeyVersion {
     pub wall_time_ms: u64,
     /// `put`, `delete` or `expire`.
     pub change: String,
-    /// Name of the node that took the write from its client.
+    /// Name of the node that received the write from the client.
     pub origin: String,
-    /// The client's own label.
+    /// The client's label (`Conclave-Client`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// The record after the change; null when the key was gone.
+    /// The record after the change; null if the key was deleted or expired.
     pub record: Option<Envelope>,
 }
 
-/// Answer to the deletion of one key.
+/// Response to the deletion of one key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyDeleted<S = String> {
@@ -87,17 +87,17 @@ pub struct KeyDeleted<S = String> {
     pub previous: Option<Envelope>,
 }
 
-/// Answer to a recursive deletion.
+/// Response to a recursive deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PrefixDeleted<S = String> {
     pub prefix: S,
     pub revision: u64,
-    /// Keys that were deleted, or would be.
+    /// Number of keys that were deleted, or would be in a dry run.
     pub count: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<bool>,
-    /// Most keys that one recursive delete removes.
+    /// Maximum number of keys that one recursive delete can remove.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
 }

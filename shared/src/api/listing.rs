@@ -6,19 +6,19 @@ use super::keys::Envelope;
 
 /// `GET /api/keys`: one page, pinned at one revision.
 ///
-/// Keys and folders are one sequence in byte order, shown in an array each; `limit` counts both.
+/// Keys and folders are paged together in byte order, but returned in separate arrays. `limit` counts both.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyPage<S = String> {
-    /// State revision that this page and all that follow it were read at.
+    /// The revision at which this page and all following pages are read.
     pub revision: u64,
     /// With `children=true`: the parent key, or null when only its children exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub record: Option<Option<Envelope<S>>>,
-    /// With `keys=true` these carry no value.
+    /// With `keys=true`, values are omitted.
     pub keys: Vec<Envelope<S>>,
     pub folders: Vec<Folder<S>>,
-    /// All keys that start with the prefix, when `count=true` asked for it.
+    /// With `count=true`: the total number of keys that start with the prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
     /// Cursor of the following page; null at the end.
@@ -31,7 +31,7 @@ pub struct KeyPage<S = String> {
 pub struct Folder<S = String> {
     /// The folder's whole prefix, delimiter included.
     pub prefix: S,
-    /// Keys in it; when `capped`, there are more.
+    /// Number of keys in the folder. If `capped` is true, there are more.
     pub count: u64,
     pub capped: bool,
 }

@@ -2,38 +2,38 @@
 
 use serde::{Deserialize, Serialize};
 
-/// `POST /api/locks/{name}`: what a client wants.
+/// `POST /api/locks/{name}`: a request to acquire a lock.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AcquireLock {
-    /// Who the client says it is, at most 256 bytes; shown to others.
+    /// A name for the client, at most 256 bytes. Other clients can see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// How long the claim lives unless it is renewed; 10 s when none is given.
+    /// Time until the session expires unless it is renewed. The default is 10 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// How long to wait in the queue; 0, the default, never queues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
-    /// The claim that an earlier request made: it keeps its place, or its token.
+    /// The session from an earlier request. Pass it to keep its queue position or fencing token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
 }
 
-/// The TTL of a claim when its request names none, milliseconds.
+/// Default TTL of a lock session, milliseconds.
 pub const DEFAULT_TTL_MS: u64 = 10_000;
 
-/// The lock is the caller's.
+/// The lock was granted to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockGrant {
     pub name: String,
-    /// The claim, for renewing and releasing.
+    /// The session id, needed to renew or release the lock.
     pub session: String,
     /// The fencing token: revision of the grant. It rises with every grant.
     pub token: u64,
-    /// Time until the claim ends unless it is renewed.
+    /// Time until the session expires unless it is renewed.
     pub ttl_ms: u64,
 }
 
@@ -45,7 +45,7 @@ pub struct RenewLock {
     pub session: String,
 }
 
-/// Answer to a release.
+/// Response to a release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockReleased {
@@ -53,45 +53,44 @@ pub struct LockReleased {
     pub revision: u64,
 }
 
-/// Who holds a lock.
+/// The holder of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockHolder {
     pub owner: String,
     pub session: String,
-    /// Name of the node that took the claim from its client.
+    /// Name of the node that received the lock request from the client.
     pub node: String,
     pub token: u64,
-    /// Time until the claim ends unless it is renewed.
+    /// Time until the session expires unless it is renewed.
     pub ttl_ms: u64,
 }
 
-/// One who waits for a lock.
+/// A client waiting for a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockWaiter {
     pub owner: String,
     pub session: String,
     pub node: String,
-    /// Place in the queue, from 1.
+    /// Queue position, starting at 1.
     pub position: u64,
-    /// How long it has waited.
+    /// Time spent waiting so far.
     pub waiting_ms: u64,
 }
 
-/// A lock as lists and `GET /api/locks/{name}` show it. One that nobody holds has nulls, and is in no
-/// list.
+/// The state of a lock (`GET /api/locks/{name}`). A free lock has null fields and does not appear in listings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockInfo {
     pub name: String,
     pub token: Option<u64>,
     pub holder: Option<LockHolder>,
-    /// How long the holder has held it.
+    /// How long the current holder has held the lock.
     pub held_ms: Option<u64>,
-    /// Time until the holder's claim ends unless it is renewed.
+    /// Time until the holder's session expires unless it is renewed.
     pub ttl_ms: Option<u64>,
-    /// Who waits, in the order in which they are granted.
+    /// The waiters, in queue order.
     pub next: Vec<LockWaiter>,
 }
 
@@ -99,22 +98,22 @@ pub struct LockInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockList {
-    /// State revision that it was read at.
+    /// State revision at the time of the read.
     pub revision: u64,
     pub locks: Vec<LockInfo>,
     /// Where the next page starts; null at the end.
     pub next: Option<String>,
 }
 
-/// Why a lock was not granted, beside the problem.
+/// Error details for a lock that was not granted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockProblem {
-    /// Null in the answer to a repeated request.
+    /// Null in the response to a repeated request.
     pub holder: Option<LockHolder>,
-    /// The caller's place in the queue, from 1; where it has none, the one it would have.
+    /// The caller's queue position, starting at 1. If the caller is not queued, the position it would get.
     pub position: u64,
-    /// The claim that waits, when the caller asked to wait.
+    /// The queued session, if the caller asked to wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
 }
@@ -138,7 +137,7 @@ pub struct HoldGranted<S = String> {
     pub token: u64,
 }
 
-/// Event `lost`: the claim has ended, and the stream ends.
+/// Event `lost`: the session has ended, and the stream closes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HoldLost<S = String> {

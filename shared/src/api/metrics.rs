@@ -1,19 +1,19 @@
-//! A node's own figures over the last minutes (`GET /api/metrics/series`), for charts.
+//! A node's recent metrics (`GET /api/metrics/series`), for charts.
 //!
-//! Every node keeps one sample per second for 15 minutes, in memory and of itself only. A second
-//! without a sample (the process was paused, or did not run yet) is null in every series, and so is a
-//! figure that does not apply at that moment; nothing is interpolated.
+//! Each node samples its own metrics once per second and keeps 15 minutes in memory. A second without a sample (the
+//! process was paused or not yet running) is null in every series. A metric that does not apply is null too. Nothing is
+//! interpolated.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Seconds that a node remembers; the longest and the default `range`.
+/// Seconds of samples that a node keeps; the maximum and default `range`.
 pub const RANGE_S: u64 = 15 * 60;
 /// Longest `step`, seconds.
 pub const STEP_S: u64 = 60;
 
-/// What one point of a series is when a step is longer than a second.
+/// How samples are combined when a step is longer than a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Aggregation {
     /// The mean of the step's seconds that have a value.
@@ -26,12 +26,11 @@ pub enum Aggregation {
 
 macro_rules! series {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $aggregation:ident;)*) => {
-        /// A series by its name on the wire.
+        /// The name of a series.
         ///
-        /// Percentiles are those of one second: they come from the difference of a latency histogram
-        /// between two samples, interpolated within its bucket (36 bounds from 0.1 ms to 10 s, so at
-        /// most half the value off), and are null when nothing happened in that second. Rates and
-        /// percentiles are also null in the first sample after a gap, whose time nobody knows.
+        /// Percentiles cover one second, and are null if nothing happened in it. They are interpolated from the change
+        /// of a latency histogram between two samples (36 bounds from 0.1 ms to 10 s, so the error is at most 50%).
+        /// Rates and percentiles are also null in the first sample after a gap, because its interval is unknown.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum SeriesName {
             $($(#[$doc])* $name,)*
@@ -49,7 +48,7 @@ macro_rules! series {
                 }
             }
 
-            /// Returns what a point of several seconds is.
+            /// Returns how the samples of one step are combined.
             #[must_use]
             pub const fn aggregation(self) -> Aggregation {
                 match self {
@@ -61,30 +60,29 @@ macro_rules! series {
 }
 
 series! {
-    /// Writes of keys, transactions and locks that this node's clients sent it and that were
-    /// answered with a status below 400, forwarded or not.
+    /// Successful (status below 400) key, transaction and lock writes from this node's clients, forwarded or not.
     WritesPerS = "writes_per_s", Mean;
-    /// Answers to this node's clients that show the state at `stale`.
+    /// `stale` reads by this node's clients.
     ReadsStalePerS = "reads_stale_per_s", Mean;
-    /// The same at `default`.
+    /// `default` reads by this node's clients.
     ReadsDefaultPerS = "reads_default_per_s", Mean;
-    /// The same at `consistent`.
+    /// `consistent` reads by this node's clients.
     ReadsConsistentPerS = "reads_consistent_per_s", Mean;
-    /// All HTTP answers of this node.
+    /// All HTTP responses of this node.
     RequestsPerS = "requests_per_s", Mean;
-    /// HTTP answers with a status of 500 or above.
+    /// HTTP responses with a status of 500 or above.
     ErrorsPerS = "errors_per_s", Mean;
     /// Log entries applied to this node's state: the whole cluster's writes.
     AppliedPerS = "applied_per_s", Mean;
-    /// Median time from a proposal to its outcome, of proposals made on this node: on a leader.
+    /// On a leader: median time from a proposal to its outcome.
     CommitP50Ms = "commit_p50_ms", Max;
-    /// The slowest hundredth of these.
+    /// On a leader: 99th percentile of the time from a proposal to its outcome.
     CommitP99Ms = "commit_p99_ms", Max;
-    /// Applying a batch of log entries.
+    /// Time to apply a batch of log entries.
     ApplyP99Ms = "apply_p99_ms", Max;
-    /// Making a group of log records durable.
+    /// Time to sync a group of log records to disk.
     FsyncP99Ms = "fsync_p99_ms", Max;
-    /// Time to the head of an HTTP answer, reads and writes alike.
+    /// Time until the HTTP response headers are ready, for reads and writes.
     RequestP99Ms = "request_p99_ms", Max;
     /// Committed log entries that this node has not applied yet.
     ApplyLagEntries = "apply_lag_entries", Last;
@@ -94,13 +92,13 @@ series! {
     Term = "term", Last;
     /// Committed log index.
     CommitIndex = "commit_index", Last;
-    /// On a leader: time since the start of the last round that a quorum answered.
+    /// On a leader: time since the start of the last round that a quorum acknowledged.
     QuorumAgeMs = "quorum_age_ms", Last;
     /// Clients that watch for changes on this node.
     Watchers = "watchers", Last;
     /// Locks that are held, in the whole cluster.
     Locks = "locks", Last;
-    /// Keys of the state.
+    /// Number of keys.
     Keys = "keys", Last;
     /// Bytes of all keys and values.
     Bytes = "bytes", Last;
@@ -108,7 +106,7 @@ series! {
     ResidentBytes = "resident_bytes", Last;
 }
 
-/// What happened to the cluster, as this node saw it.
+/// The kind of cluster event that this node observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
@@ -117,43 +115,43 @@ pub enum MarkKind {
     Leader,
     /// A member was added, promoted or removed.
     Member,
-    /// A kind that a newer node knows.
+    /// A kind added in a newer version.
     #[serde(other)]
     Other,
 }
 
-/// A moment to be marked on every chart.
+/// An event to mark on every chart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Mark {
     /// Milliseconds since 1970, by the same clock as [`MetricsSeries::times`].
     pub time_ms: u64,
     pub kind: MarkKind,
-    /// One line for a person.
+    /// A one-line description.
     pub text: String,
 }
 
 /// One value per point in time; null where there is none.
 pub type Points = Vec<Option<f64>>;
 
-/// Answer to `GET /api/metrics/series?range=15m&step=1s`.
+/// Response to `GET /api/metrics/series?range=15m&step=1s`.
 ///
-/// `range` is 1 s to 15 min and `step` 1 s to 60 s and not above the range, both in whole seconds
-/// (`90s`, `15m`). Steps begin at whole multiples of the step since the node's start, so a point keeps
-/// its place while later ones come; the newest step may still be growing.
+/// `range` is 1 s to 15 min. `step` is 1 s to 60 s and must not exceed `range`. Both are whole seconds (`90s`, `15m`).
+/// Steps are aligned to the node's start time, so existing points do not shift as new ones arrive. The newest step may
+/// be incomplete.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MetricsSeries {
     pub node: String,
-    /// The node's wall clock when it answered.
+    /// The node's wall clock at the time of the response.
     pub now_ms: u64,
     pub step_ms: u64,
-    /// Begin of each step, equally spaced: counted back from `now_ms` on a clock that is never set.
+    /// Start time of each step, equally spaced. Counted back from `now_ms` on a monotonic clock.
     pub times: Vec<u64>,
     /// Every series by name ([`SeriesName`]), each as long as `times`.
     pub series: BTreeMap<String, Points>,
-    /// On a leader: the log entries that each follower does not have yet, by node name; null while
-    /// this node did not lead. At most 8 followers at a time.
+    /// Number of log entries that each follower is behind, by node name; null while this node was not the leader.
+    /// Covers at most 8 followers at a time.
     #[serde(default)]
     pub follower_lag: BTreeMap<String, Points>,
     /// Marks within the range, oldest first; at most 256 are kept.
@@ -161,7 +159,7 @@ pub struct MetricsSeries {
 }
 
 impl MetricsSeries {
-    /// Returns a series; `None` when the node does not know it.
+    /// Returns a series; `None` if the node did not report it.
     #[must_use]
     pub fn get(&self, name: SeriesName) -> Option<&[Option<f64>]> {
         self.series.get(name.as_str()).map(Vec::as_slice)

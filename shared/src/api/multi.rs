@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct MultiKey<S = String> {
     pub key: S,
     pub context: String,
-    /// The shown one first.
+    /// All concurrent values. A plain read returns the first.
     pub values: Vec<MultiValue<S>>,
 }
 
@@ -24,7 +24,7 @@ pub struct MultiValue<S = String> {
     pub written_ms: u64,
 }
 
-/// Answer to a write. `context` names only the written value.
+/// Response to a write. `context` covers only the written value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MultiWritten<S = String> {
@@ -32,7 +32,7 @@ pub struct MultiWritten<S = String> {
     pub context: S,
 }
 
-/// Answer to a deletion.
+/// Response to a deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MultiDeleted<S = String> {
@@ -44,16 +44,16 @@ pub struct MultiDeleted<S = String> {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MultiStatus {
     pub state: String,
-    /// Why it is not open.
+    /// The reason, if `state` is not `open`.
     pub reason: Option<String>,
     pub keys: u64,
-    /// Of all keys and values.
+    /// Total size of all keys and values.
     pub bytes: u64,
-    /// Keys with several values.
+    /// Number of keys with more than one value.
     pub conflicts: u64,
-    /// 16 hexadecimal digits; nodes with the same values have the same one.
+    /// 16 hexadecimal digits. Nodes with the same values have the same hash.
     pub hash: String,
-    /// Changes that another member has and this node has not, by the members' last reports.
+    /// Changes that this node has not received yet, according to the other members' last reports.
     pub missing: u64,
     /// Changes that no other member has.
     pub unsent: u64,

@@ -1,41 +1,41 @@
-//! What became of a write whose answer was lost (`/api/requests/{id}`).
+//! The outcome of a write whose response was lost (`/api/requests/{id}`).
 
 use serde::{Deserialize, Serialize};
 
-/// What is known of a request id.
+/// The status of a request id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RequestStatus {
-    /// It took effect, once.
+    /// The request was applied exactly once.
     Applied,
-    /// It was refused or withdrawn, and never takes effect under this id.
+    /// The request was refused or withdrawn, and will never be applied with this id.
     NotApplied,
-    /// Nothing is known at this moment: it may still be on its way, or too long ago.
+    /// No outcome is recorded. The request may still be in flight, or its outcome may have expired.
     Unknown,
 }
 
-/// A request's first answer, without records.
+/// The original response to a request, without records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FirstOutcome {
-    /// Its HTTP status.
+    /// HTTP status.
     pub status: u16,
-    /// Revision of its change.
+    /// Revision of the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// Keys that it wrote or removed, where they were counted.
+    /// Number of keys written or deleted, for requests that count them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,
 }
 
-/// Answer to a look-up and to a settlement.
+/// Response to looking up or withdrawing a request id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RequestOutcome {
     pub request_id: String,
     pub status: RequestStatus,
-    /// Absent when nothing is known, or when the id was withdrawn before any request came.
+    /// Absent if the outcome is unknown, or if the id was withdrawn before any request arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<FirstOutcome>,
 }

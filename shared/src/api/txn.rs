@@ -1,53 +1,53 @@
-//! `POST /api/txn`: its request and its answer.
+//! `POST /api/txn`: its request and its response.
 
 use serde::{Deserialize, Serialize};
 
 use super::keys::Envelope;
 
-/// Does `then` when all conditions hold, else `else`; atomically, at one revision.
+/// Runs `then` if all conditions hold, otherwise `else`. The transaction is atomic and has one revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
-    /// At most 128.
+    /// The conditions, at most 128.
     #[serde(rename = "if", default)]
     pub conditions: Vec<Condition>,
-    /// Together with `else` at most 128.
+    /// Operations to run if all conditions hold. `then` and `else` together may have at most 128.
     #[serde(default)]
     pub then: Vec<Operation>,
-    /// Without it, a failed condition is an error and changes nothing.
+    /// Operations to run if a condition fails. Without `else`, a failed condition is an error and changes nothing.
     #[serde(rename = "else", default, skip_serializing_if = "Option::is_none")]
     pub or_else: Option<Vec<Operation>>,
 }
 
-/// What must hold, of one key or of one lock; all that is named must.
+/// A condition on one key or one lock. All given fields must match.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Condition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The key exists, or does not.
+    /// Whether the key must exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exists: Option<bool>,
-    /// Revision of the key's last write; 0: it does not exist.
+    /// Expected revision of the key's last write. 0 means that the key must not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// The key has this value.
+    /// Expected value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// The same, for bytes.
+    /// Expected value in base64, for binary data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The lock is held under `token`.
+    /// Name of a lock that must be held with `token`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
 }
 
-/// One operation. Each sees what those before it did; a key that is put is named by no other
-/// operation that changes it.
+/// One operation. It sees the effects of earlier operations. A key written by `put` must not be changed by another
+/// operation in the same list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -64,14 +64,14 @@ pub enum Operation {
         value_base64: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         content_type: Option<String>,
-        /// How long the key lives; 1 second to 365 days.
+        /// TTL of the key, from 1 second to 365 days.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
-        /// Answers with the record before.
+        /// Whether to return the previous record.
         #[serde(default)]
         prev: bool,
     },
-    /// An absent key is no failure.
+    /// Deleting a missing key is not an error.
     Delete {
         key: String,
         #[serde(default)]
@@ -83,22 +83,22 @@ pub enum Operation {
     },
 }
 
-/// What the transaction came to.
+/// The result of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct TransactionResult {
-    /// All conditions held, so `then` was done.
+    /// True if all conditions held and `then` ran.
     pub succeeded: bool,
-    /// Revision of the change; where nothing changed, that of the state.
+    /// Revision of the change, or the current revision if nothing changed.
     pub revision: u64,
-    /// One for each operation of the list that was done. Empty in the answer to a repeated request.
+    /// One result per operation that ran. Empty in the response to a repeated request.
     pub results: Vec<OperationResult>,
-    /// Nothing was done: this is what would have been.
+    /// True for a dry run: nothing changed, and the results show what would have happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dry_run: Option<bool>,
 }
 
-/// What one operation came to.
+/// The result of one operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case")]

@@ -103,7 +103,7 @@ fn member_name(path: &str) -> Result<String, Failure> {
     if name.is_empty() || name.len() > limits::NODE_NAME_BYTES {
         let most = limits::NODE_NAME_BYTES;
         return Err(Failure::invalid(format!(
-            "a node name has 1 to {most} bytes"
+            "a node name must be 1 to {most} bytes long"
         )));
     }
     Ok(name.into_owned())

@@ -55,7 +55,7 @@ fn watch_request(request: &Request) -> Result<(WatchRequest, Native), Failure> {
         Some("snapshot") => true,
         Some(other) => {
             return Err(Failure::invalid(format!(
-                "`on_compacted` is `{other}`, and not snapshot"
+                "`on_compacted` is `{other}`; expected snapshot"
             )));
         }
     };
@@ -86,7 +86,7 @@ fn types(text: Option<&str>) -> Result<(Vec<Kind>, bool), Failure> {
             None if word == "leader" => leader = true,
             None => {
                 return Err(Failure::invalid(format!(
-                    "`types` names `{word}`, and not put, delete, expire, lock, member or leader"
+                    "`types` contains `{word}`; expected put, delete, expire, lock, member or leader"
                 )));
             }
         }
@@ -102,7 +102,7 @@ fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
         Some(Some(text)) => {
             let interval = extract::duration("heartbeat", text)?;
             if !HEARTBEATS.contains(&interval) {
-                return Err(Failure::invalid("`heartbeat` is not within 500ms and 60s"));
+                return Err(Failure::invalid("`heartbeat` must be between 500ms and 60s"));
             }
             Ok(Some(interval))
         }
@@ -122,7 +122,7 @@ fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
     {
         let most = limits::KEY_BYTES;
         return Err(Failure::invalid(format!(
-            "a `prefix` is above {most} bytes, the longest key"
+            "a `prefix` is longer than the key limit of {most} bytes"
         )));
     }
     Ok(prefixes.into_iter().map(Into::into).collect())

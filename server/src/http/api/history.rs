@@ -73,7 +73,7 @@ fn wall_time(text: &str) -> Result<u64, Failure> {
     let ms = parsed.ok().map(|time| time.as_millisecond());
     ms.and_then(|ms| u64::try_from(ms).ok()).ok_or_else(|| {
         Failure::invalid(format!(
-            "`at` is `{text}`, and not a time such as 2026-01-31T12:00:00Z"
+            "`at` is `{text}`; expected a time such as 2026-01-31T12:00:00Z"
         ))
     })
 }

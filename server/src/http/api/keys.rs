@@ -40,7 +40,7 @@ async fn read_key(
     if shape == Shape::Children {
         if moment.is_some() {
             return Err(Failure::invalid(
-                "the children of a key are only listed as they are",
+                "`children=true` cannot be combined with `revision` or `at`",
             ));
         }
         return list::children(edge, key, params).await;
@@ -79,9 +79,9 @@ impl Shape {
             (None | Some("raw"), false) => Ok(Self::Raw),
             (Some("json"), false) => Ok(Self::Envelope),
             (None | Some("json"), true) => Ok(Self::Children),
-            (Some("raw"), true) => Err(Failure::invalid("`children=true` answers JSON only")),
+            (Some("raw"), true) => Err(Failure::invalid("`children=true` returns only JSON")),
             (Some(other), _) => Err(Failure::invalid(format!(
-                "`format` is `{other}`, and not raw or json"
+                "`format` is `{other}`; expected raw or json"
             ))),
         }
     }

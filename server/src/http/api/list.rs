@@ -158,11 +158,11 @@ impl Query {
         let start = bounded("start", params.take("start")?)?;
         let cursor = params.take("cursor")?;
         if start.is_some() && cursor.is_some() {
-            return Err(Failure::invalid("`start` and `cursor` contradict"));
+            return Err(Failure::invalid("`start` and `cursor` contradict each other"));
         }
         if let Some(text) = cursor {
             let Some(cursor) = Cursor::decode(&text) else {
-                return Err(Failure::invalid("`cursor` is not one that a listing gave"));
+                return Err(Failure::invalid("`cursor` is not valid; use `next` from the previous page"));
             };
             query.start.clone_from(&cursor.start);
             query.cursor = Some(cursor);
@@ -177,7 +177,7 @@ impl Query {
         let is_paged = self.limit.is_some() || self.cursor.is_some() || self.is_counted;
         if is_paged || self.delimiter.is_some() {
             return Err(Failure::invalid(
-                "a stream of lines takes `prefix`, `start` and `keys`, and no paging",
+                "an NDJSON listing supports `prefix`, `start` and `keys`, but not paging",
             ));
         }
         Ok(())
@@ -231,7 +231,7 @@ fn bounded(name: &str, text: Option<Cow<'_, str>>) -> Result<Option<String>, Fai
     {
         let most = limits::KEY_BYTES;
         return Err(Failure::invalid(format!(
-            "`{name}` is above {most} bytes, the longest key"
+            "`{name}` is longer than the key limit of {most} bytes"
         )));
     }
     Ok(text.map(Cow::into_owned))

@@ -182,7 +182,7 @@ fn claim(
     let ttl_ms = wanted.ttl_ms.unwrap_or(DEFAULT_TTL_MS);
     if !limits::LOCK_TTL_MS.contains(&ttl_ms) {
         return Err(Failure::invalid(format!(
-            "`ttl_ms` is {ttl_ms}, and not 500 ms to 1 hour"
+            "`ttl_ms` is {ttl_ms}; expected 500 ms to 1 hour"
         )));
     }
     let wait_ms = wanted.wait_ms.unwrap_or(0);
@@ -209,7 +209,7 @@ fn checked_owner(owner: Option<&str>) -> Result<Arc<str>, Failure> {
         false => {
             let most = limits::LOCK_OWNER_BYTES;
             Err(Failure::invalid(format!(
-                "`owner` is not 1 to {most} bytes long"
+                "`owner` must be 1 to {most} bytes long"
             )))
         }
     }
@@ -278,12 +278,12 @@ pub(crate) async fn release(
         (None, None, true) => Release::Break,
         (None, None, false) => {
             return Err(Failure::invalid(
-                "a release names its `session`, its `token` or both; `force=true` breaks the lock",
+                "a release needs `session`, `token` or both; `force=true` breaks the lock",
             ));
         }
         (_, _, true) => {
             return Err(Failure::invalid(
-                "`force=true` breaks the lock whoever holds it; give no `session` and no `token`",
+                "`force=true` breaks the lock whoever holds it; omit `session` and `token`",
             ));
         }
         (session, token, false) => Release::Claim { session, token },

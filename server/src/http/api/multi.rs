@@ -60,7 +60,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
         None | Some("raw") => false,
         Some("json") => true,
         Some(other) => {
-            let detail = format!("`format` is `{other}`, and not raw or json");
+            let detail = format!("`format` is `{other}`; expected raw or json");
             return Err(Failure::invalid(detail));
         }
     };

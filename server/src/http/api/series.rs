@@ -27,7 +27,7 @@ fn window(params: &mut Params<'_>) -> Result<(u64, u64), Failure> {
     let step_s = seconds(params, "step", STEP_S)?.unwrap_or(1);
     if step_s > range_s {
         return Err(Failure::invalid(format!(
-            "`step` is {step_s} s and longer than `range`, {range_s} s"
+            "`step` ({step_s} s) is longer than `range` ({range_s} s)"
         )));
     }
     Ok((range_s, step_s))
@@ -41,7 +41,7 @@ fn seconds(params: &mut Params<'_>, name: &str, most: u64) -> Result<Option<u64>
     let seconds = duration.as_secs();
     if duration != Duration::from_secs(seconds) || !(1..=most).contains(&seconds) {
         return Err(Failure::invalid(format!(
-            "`{name}` is `{text}`, and not whole seconds from 1s to {most}s"
+            "`{name}` is `{text}`; expected whole seconds from 1s to {most}s"
         )));
     }
     Ok(Some(seconds))

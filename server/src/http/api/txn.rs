@@ -144,7 +144,7 @@ fn condition(wanted: &txn::Condition) -> Result<TxnCondition, Failure> {
             token: *token,
         }),
         _ => Err(Failure::invalid(
-            "a condition names a `key` with `exists`, `revision` or `value`, or a `lock` with its \
+            "a condition needs a `key` with `exists`, `revision` or `value`, or a `lock` with its \
              `token`",
         )),
     }
@@ -194,7 +194,7 @@ fn operations(wanted: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
     {
         let inner = pair[1];
         return Err(Failure::invalid(format!(
-            "`{inner}` is deleted by two `delete_prefix` in one list of operations"
+            "`{inner}` is deleted by two `delete_prefix` operations in the same list"
         )));
     }
     // Each key has at most one change in a revision.

@@ -102,7 +102,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
         return unmet;
     }
     let Ok(text) = std::str::from_utf8(&record.value) else {
-        let detail = format!("the value of `{key}` is not UTF-8; read it below `/api/keys/`");
+        let detail = format!("the value of `{key}` is not UTF-8; read it through `/api/keys/`");
         return Err(Failure::new(ErrorCode::NotAcceptable, detail).with_meta(answer.meta));
     };
     let body = pair(&key, text);

@@ -47,7 +47,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<OfKey<Value>, Failure> {
     let absent = || Failure::new(ErrorCode::KeyNotFound, "not found");
     let shown = values.first().ok_or_else(absent)?;
     let value = serde_json::from_slice(&shown.content.bytes).map_err(|error| {
-        let detail = format!("the value of `{key}` is no JSON: {error}");
+        let detail = format!("the value of `{key}` is not JSON: {error}");
         Failure::new(ErrorCode::NotAcceptable, detail)
     })?;
     let count = distinct(values).count();
@@ -123,7 +123,7 @@ async fn try_join(edge: &Edge, request: Request) -> Result<Joined, Failure> {
     let YzmaJoin { peers } = body::read_json(edge, &parts.headers, body).await?;
     if !(1..=PEERS).contains(&peers.len()) {
         return Err(Failure::invalid(format!(
-            "`Peers` has not 1 to {PEERS} addresses"
+            "`Peers` must have 1 to {PEERS} addresses"
         )));
     }
     if let Some(peer) = peers.iter().find(|peer| !members::is_address(peer)) {

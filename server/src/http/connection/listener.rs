@@ -97,7 +97,7 @@ impl Server {
     ) -> Option<(TcpStream, OwnedSemaphorePermit)> {
         if self.slots.available_permits() == 0 && warnings.may_warn_of_limit() {
             let limit = self.options.max_connections;
-            tracing::warn!(limit, "{limit} connections are open, further ones wait");
+            tracing::warn!(limit, "the limit of {limit} connections is reached; new connections must wait");
         }
         let slot = self.slots.clone().acquire_owned().await.ok()?;
         match listener.accept().await {

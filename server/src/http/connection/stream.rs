@@ -109,7 +109,7 @@ impl<S> ClientStream<S> {
         ready!(self.poll_timer(cx, until));
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            "the client does not read",
+            "the client stopped reading the response",
         )))
     }
 

@@ -105,7 +105,7 @@ async fn next_chunk(body: &mut Body, idle: Duration) -> Result<Option<Bytes>, Fa
         match frame {
             None => return Ok(None),
             Some(Err(error)) => {
-                return Err(Failure::invalid(format!("the body broke off: {error}")));
+                return Err(Failure::invalid(format!("the request body is incomplete: {error}")));
             }
             // Trailers carry nothing for us, and an empty chunk is no end.
             Some(Ok(frame)) => match frame.into_data() {

@@ -45,7 +45,7 @@ pub(crate) fn of_write(
             "true" => builder.exists(true)?,
             "false" => builder.exists(false)?,
             other => {
-                let detail = format!("`prevExist` is `{other}`, and not true or false");
+                let detail = format!("`prevExist` is `{other}`; expected true or false");
                 return Err(Failure::invalid(detail));
             }
         }

@@ -62,7 +62,7 @@ pub(crate) fn read_options(params: &mut Params<'_>) -> Result<ReadOptions, Failu
         .transpose()?;
     if max_stale.is_some() && level != ReadLevel::Stale {
         return Err(Failure::invalid(
-            "`max_stale` bounds a stale read: add `level=stale`",
+            "`max_stale` applies only to stale reads: add `level=stale`",
         ));
     }
     let mut options = ReadOptions::level(level);
@@ -85,7 +85,7 @@ pub(crate) fn read_level(params: &mut Params<'_>) -> Result<ReadLevel, Failure> 
     let mut level = None;
     let mut want = |wanted: ReadLevel| match level.replace(wanted) {
         Some(other) if other != wanted => Err(Failure::invalid(format!(
-            "read levels `{other}` and `{wanted}` contradict"
+            "read levels `{other}` and `{wanted}` contradict each other"
         ))),
         _ => Ok(()),
     };
@@ -141,7 +141,7 @@ pub(crate) fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
     match limits::KEY_TTL_MS.contains(&ttl_ms) {
         true => Ok(ttl_ms),
         false => Err(Failure::invalid(format!(
-            "a `ttl` of {ttl_ms} ms is not within 1 second and 365 days"
+            "a `ttl` of {ttl_ms} ms is not between 1 second and 365 days"
         ))),
     }
 }
@@ -159,7 +159,7 @@ fn guard(text: &str) -> Result<Guard, Failure> {
     let parts = text.rsplit_once(";token=");
     let Some((name, token)) = parts else {
         return Err(Failure::invalid(format!(
-            "`Conclave-Lock` is `{text}`, and not `<name>;token=<n>`"
+            "`Conclave-Lock` is `{text}`; expected `<name>;token=<n>`"
         )));
     };
     Ok(Guard {
@@ -176,7 +176,7 @@ pub(crate) fn to_content_type(text: &str) -> Result<ContentType, Failure> {
         return Ok(state::shared(text));
     }
     Err(Failure::invalid(format!(
-        "the content type is not ASCII of 1 to {most} bytes"
+        "the content type must be 1 to {most} printable ASCII characters"
     )))
 }
 
@@ -193,7 +193,7 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, Failure> {
     RequestId::new(bare).ok_or_else(|| {
         let most = limits::REQUEST_ID_BYTES;
         Failure::invalid(format!(
-            "the request id is not 1 to {most} visible ASCII characters"
+            "the request id must be 1 to {most} visible ASCII characters"
         ))
     })
 }
@@ -208,7 +208,7 @@ pub(crate) fn limit(params: &mut Params<'_>) -> Result<Option<usize>, Failure> {
         Ok(_) | Err(_) => {
             let most = limits::PAGE_ENTRIES;
             Err(Failure::invalid(format!(
-                "`limit` is `{limit}`, and not 1 to {most}"
+                "`limit` is `{limit}`; expected 1 to {most}"
             )))
         }
     }
@@ -248,7 +248,7 @@ impl WriteFrame {
         {
             let most = limits::CLIENT_LABEL_BYTES;
             return Err(Failure::invalid(format!(
-                "`Conclave-Client` is above {most} bytes"
+                "`Conclave-Client` is longer than {most} bytes"
             )));
         }
         let routing = routing(params)?;

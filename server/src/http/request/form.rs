@@ -81,7 +81,7 @@ fn checked(headers: &HeaderMap, submitted: Submitted) -> Result<Submitted, Failu
 fn whole(headers: &HeaderMap) -> Result<(), Failure> {
     if headers.contains_key(CONTENT_RANGE) {
         return Err(Failure::invalid(
-            "`Content-Range`: a value is only stored whole",
+            "`Content-Range` is not supported: send the whole value",
         ));
     }
     Ok(())
@@ -149,7 +149,7 @@ fn value_field(
                 .map(extract::to_content_type)
                 .transpose()?;
             if value.replace(unchanged(label, content)).is_some() {
-                return Err(Failure::invalid("the form has two fields `value`"));
+                return Err(Failure::invalid("the form has two `value` fields"));
             }
         } else if FIELDS.contains(&&*name) {
             let Ok(text) = String::from_utf8(content.into()) else {

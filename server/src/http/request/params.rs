@@ -101,7 +101,7 @@ impl<'q> Params<'q> {
                 "true" => Ok(Some(true)),
                 "false" => Ok(Some(false)),
                 other => Err(Failure::invalid(format!(
-                    "query parameter `{name}` is `{other}`, and not true or false"
+                    "query parameter `{name}` is `{other}`; expected true or false"
                 ))),
             },
         }
@@ -129,7 +129,7 @@ impl<'q> Params<'q> {
             Some(param) => {
                 let name = &param.name;
                 Err(Failure::invalid(format!(
-                    "query parameter `{name}` is not known here"
+                    "query parameter `{name}` is not supported by this route"
                 )))
             }
         }
@@ -159,7 +159,7 @@ pub(crate) fn number(name: &str, text: &str) -> Result<u64, Failure> {
     is_digits
         .then(|| text.parse().ok())
         .flatten()
-        .ok_or_else(|| Failure::invalid(format!("`{name}` is `{text}`, and not a whole number")))
+        .ok_or_else(|| Failure::invalid(format!("`{name}` is `{text}`; expected a whole number")))
 }
 
 /// Decodes the escapes of a path.
@@ -176,14 +176,14 @@ pub(crate) fn decode_path(text: &str) -> Result<Cow<'_, str>, Failure> {
         let escape = bytes.get(at + 1..at + 3).unwrap_or_default();
         if escape.len() != 2 || !escape.iter().all(u8::is_ascii_hexdigit) {
             return Err(Failure::invalid(
-                "`%` in the address is not followed by two hex digits",
+                "`%` in the URL is not followed by two hex digits",
             ));
         }
     }
     match percent_decode_str(text).decode_utf8() {
         Ok(text) => Ok(text),
         Err(error) => Err(Failure::invalid(format!(
-            "the address is not UTF-8: {error}"
+            "the URL is not UTF-8: {error}"
         ))),
     }
 }
