@@ -1,9 +1,8 @@
 //! The dashboard's files under `/ui/`, embedded in the program.
 //!
-//! Rules that hold whatever is embedded: a file with a hash in its name is cached for ever, any other
-//! is revalidated; a missing file is 404 and never a page; a path without a file extension is the
-//! dashboard's own and gets its page; nothing is compressed at run time. The policy sent along lets
-//! only the embedded scripts run, and lets them ask this node and the members it knows.
+//! Files with a hash in their name are cached forever; others are revalidated. A missing file is a 404, but a path
+//! without an extension is a dashboard route and gets `index.html`. Nothing is compressed at run time. The content
+//! security policy allows only the embedded scripts, and connections only to this node and the other members.
 
 use std::future::{Ready, ready};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -38,7 +37,7 @@ const FOREVER: &str = "public, max-age=31536000, immutable";
 const REVALIDATE: &str = "no-cache";
 const BROTLI: &str = "br";
 const GZIP: &str = "gzip";
-/// Most bytes of a policy that name members; further ones cannot be asked by the page.
+/// Size limit for member addresses in the policy. The page cannot connect to members beyond it.
 const MEMBER_BYTES: usize = 4 << 10;
 const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
 
@@ -51,7 +50,7 @@ struct Embedded {
     build: &'static str,
     /// Source expressions of the page's inline scripts, each after a space.
     script_hashes: &'static str,
-    /// In the order of their names.
+    /// Sorted by name.
     files: &'static [File],
 }
 
@@ -93,8 +92,8 @@ fn sources<'a>(addresses: impl Iterator<Item = &'a str>) -> String {
     sources
 }
 
-/// Says whether `host:port` can stand in a policy: its grammar has no addresses of IPv6, and a
-/// member's address is whatever the member said.
+/// Returns whether `host:port` is valid in a policy. The grammar has no IPv6 addresses, and member addresses are
+/// untrusted input.
 fn is_source(address: &str) -> bool {
     let Some((host, port)) = address.rsplit_once(':') else {
         return false;
@@ -108,8 +107,8 @@ fn is_source(address: &str) -> bool {
 }
 
 impl Embedded {
-    /// Answers a request for a path below `/ui`. The body of an answer to HEAD is cut off by the router.
-    /// `members` are the sources that a page may ask beside its own.
+    /// Serves a path below `/ui`. The router strips the body for HEAD. `members` are the other origins that the page
+    /// may connect to.
     fn answer(&self, path: &str, headers: &HeaderMap, members: &str) -> Response {
         let mut response = if let Some(name) = path.strip_prefix(PREFIX) {
             self.file_or_page(name, headers, members)
@@ -137,14 +136,14 @@ impl Embedded {
     }
 
     fn find(&self, name: &str) -> Option<&File> {
-        let place = self
+        let index = self
             .files
             .binary_search_by(|file| file.name.cmp(name))
             .ok()?;
-        self.files.get(place)
+        self.files.get(index)
     }
 
-    /// Adds the headers that every answer below `/ui` carries.
+    /// Adds the headers that every response below `/ui` carries.
     fn guard(&self, headers: &mut HeaderMap, members: &str) {
         let policy = format!(
             "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'{}; style-src 'self'; \
@@ -202,8 +201,8 @@ impl File {
         response
     }
 
-    /// Returns what tells this content from others. A page's policy counts as its content: a page
-    /// that a browser has is not good any more when the members are others.
+    /// Returns the version for the entity tag. A page's version covers its policy, so a membership change invalidates
+    /// the cached page.
     fn version(&self, members: &str) -> String {
         if members.is_empty() || !self.name.ends_with(".html") {
             return self.tag.to_owned();
@@ -231,7 +230,7 @@ impl File {
     }
 }
 
-/// Unpacks a copy for the few clients that take no encoding.
+/// Decompresses a file for clients that accept no compression.
 fn unpacked(gzip: Option<&[u8]>) -> Bytes {
     let mut content = Vec::new();
     let read = GzDecoder::new(gzip.unwrap_or_default()).read_to_end(&mut content);
@@ -241,7 +240,7 @@ fn unpacked(gzip: Option<&[u8]>) -> Bytes {
     content.into()
 }
 
-/// Says whether a client takes an encoding: named or `*`, and not with a weight of zero.
+/// Returns whether a client takes an encoding: named or `*`, and not with a weight of zero.
 fn accepts(headers: &HeaderMap, encoding: &str) -> bool {
     let offers = headers
         .get_all(ACCEPT_ENCODING)
@@ -263,8 +262,8 @@ fn accepts(headers: &HeaderMap, encoding: &str) -> bool {
     any
 }
 
-/// Says whether a name carries the digest of its content: `name-0123456789abcdef.css`, or `_bg` after
-/// the digest. A font's version in its name does as well.
+/// Returns whether a name contains a content hash: `name-0123456789abcdef.css`, optionally with `_bg` after the hash.
+/// Fonts count too, because their names contain a version.
 fn is_hashed(name: &str) -> bool {
     if name.ends_with(".woff2") {
         return true;
@@ -465,12 +464,12 @@ mod tests {
         let two = sources(["n1:1", "n2.example:2"].into_iter());
         let first = page(&two, "\"none\"");
         let policy = header(&first, CONTENT_SECURITY_POLICY);
-        let wanted = "connect-src 'self' http://n1:1 http://n2.example:2; base-uri";
-        assert!(policy.contains(wanted), "{policy}");
+        let expected = "connect-src 'self' http://n1:1 http://n2.example:2; base-uri";
+        assert!(policy.contains(expected), "{policy}");
         let tag = header(&first, ETAG);
         let again = page(&two, tag);
         assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
-        assert!(header(&again, CONTENT_SECURITY_POLICY).contains(wanted));
+        assert!(header(&again, CONTENT_SECURITY_POLICY).contains(expected));
         let one = sources(["n1:1"].into_iter());
         assert_eq!(page(&one, tag).status(), StatusCode::OK);
         let file = BUILT.answer(WASM, &HeaderMap::new(), &two);

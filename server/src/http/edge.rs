@@ -1,7 +1,7 @@
-//! The edge's handle to everything a handler may use, and the node's life cycle as HTTP shows it.
+//! State shared by all handlers, including the node's life cycle.
 //!
-//! HTTP answers from the moment the listener is bound: before [`Edge::attach`] every request that
-//! needs the node is told `starting`, after [`Edge::drain`] new writes are told `draining`.
+//! HTTP is served as soon as the listener is bound. Before [`Edge::attach`], requests that need the node fail with
+//! `starting`. After [`Edge::drain`], new writes fail with `draining`.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -18,16 +18,16 @@ use crate::multi::Multi;
 use crate::node::listing::Pins;
 use crate::node::{Joined, Node, ServiceError};
 
-/// Asks whoever started this node to make it a member of another cluster.
+/// A request to move this node into another cluster.
 #[derive(Debug)]
 pub struct Move {
     /// Members of that cluster, `host:port`.
     pub peers: Vec<String>,
-    /// What became of it; the node is as it was after an error.
+    /// Receives the outcome. After an error, the node is unchanged.
     pub reply: oneshot::Sender<Result<Joined, ServiceError>>,
 }
 
-/// Who this node is, before and after it has a cluster.
+/// This node's identity, available even before it has a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Whoami {
     pub name: String,
@@ -41,16 +41,16 @@ pub struct Edge(Arc<Inner>);
 
 struct Inner {
     options: HttpOptions,
-    /// `host:port` that others reach this node's HTTP under.
+    /// The advertised HTTP address, `host:port`.
     http_address: String,
     node: ArcSwapOption<Node>,
     /// Wakes streams that wait for the node.
     attached: Notify,
     starting: ArcSwap<String>,
-    /// Ends the streams of a node that is taken away.
+    /// Cancelled to end the streams when the node is detached.
     attachment: ArcSwap<CancellationToken>,
     whoami: ArcSwap<Whoami>,
-    /// Whom a node without a leader waits for.
+    /// What the node is waiting for while it has no leader.
     waiting: ArcSwapOption<String>,
     mover: ArcSwapOption<mpsc::Sender<Move>>,
     multi: OnceLock<Multi>,
@@ -100,17 +100,17 @@ impl Edge {
         }))
     }
 
-    /// Says what the node is waiting for; shown until it is attached.
+    /// Sets the reason that clients see until the node is attached.
     pub fn set_starting(&self, reason: impl Into<String>) {
         self.0.starting.store(Arc::new(reason.into()));
     }
 
-    /// Says who this node is: others learn its Raft address here.
+    /// Sets this node's identity. Other nodes read its Raft address from here.
     pub fn set_whoami(&self, whoami: Whoami) {
         self.0.whoami.store(Arc::new(whoami));
     }
 
-    /// Says whom a running node waits for while it has no leader.
+    /// Sets what a running node is waiting for while it has no leader.
     pub fn set_waiting(&self, reason: Option<String>) {
         self.0.waiting.store(reason.map(Arc::new));
     }
@@ -120,7 +120,7 @@ impl Edge {
         self.0.mover.store(Some(Arc::new(mover)));
     }
 
-    /// Puts the multi-master keys behind their routes. Once; a second one is ignored.
+    /// Attaches the multi-master store. Later calls are ignored.
     pub fn set_multi(&self, multi: Multi) {
         drop(self.0.multi.set(multi));
     }
@@ -152,10 +152,12 @@ impl Edge {
     ///
     /// # Errors
     ///
-    /// It may not, or could not; it is as it was.
+    /// The move was refused or failed; the node is unchanged.
     pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<Joined, ServiceError> {
         let mover = self.0.mover.load_full();
-        let mover = mover.ok_or_else(|| ServiceError::Internal("no handler for cluster moves is set".to_owned()))?;
+        let mover = mover.ok_or_else(|| {
+            ServiceError::Internal("no handler for cluster moves is set".to_owned())
+        })?;
         let (reply, replied) = oneshot::channel();
         let busy = "this node is already joining another cluster".to_owned();
         mover
@@ -182,14 +184,14 @@ impl Edge {
         }
     }
 
-    /// Takes the node away: requests are told `starting` and why, streams end.
+    /// Detaches the node: streams end, and requests fail with `starting` and `reason`.
     pub fn detach(&self, reason: impl Into<String>) {
         self.set_starting(reason);
         self.0.node.store(None);
         self.0.attachment.swap(Arc::default()).cancel();
     }
 
-    /// Puts the node behind all routes.
+    /// Makes the node available to all routes.
     pub fn attach(&self, node: Node) {
         self.0.node.store(Some(Arc::new(node)));
         self.0.attached.notify_waiters();
@@ -200,7 +202,7 @@ impl Edge {
         self.0.draining.cancel();
     }
 
-    /// Waits until the node stops or is taken away: streams end then. Cancel safe.
+    /// Waits until the node stops or is detached, which ends all streams. Cancel safe.
     pub(crate) async fn draining(&self) {
         let attachment = self.0.attachment.load_full();
         tokio::select! {
@@ -256,7 +258,7 @@ impl Edge {
         self.waiting(status.as_ref())
     }
 
-    /// Returns the node for a change of anything.
+    /// Returns the node for a write.
     ///
     /// # Errors
     ///
@@ -297,7 +299,7 @@ impl Edge {
         &self.0.pins
     }
 
-    /// Lets go of what nobody has used for a while. Called every few seconds by the server. Blocks.
+    /// Releases idle listing pins. The server calls this every few seconds. Blocks.
     pub(crate) fn sweep(&self) {
         self.0.pins.sweep(clock::now());
     }

@@ -1,7 +1,6 @@
-//! Every answer that is not a success: `ErrorCode` → status, headers and `problem+json`.
+//! Error responses: `ErrorCode` → status, headers and `problem+json`.
 //!
-//! The only place that decides what a client sees of an error. The inside of a 500 goes to the
-//! log, once, and never into the body.
+//! Only this module decides what a client sees of an error. The cause of a 500 is logged once and never sent.
 
 use std::borrow::Cow;
 
@@ -15,10 +14,10 @@ use super::headers::{self, NO_STORE};
 use crate::node::{AnswerMeta, ServiceError};
 use crate::state::RequestId;
 
-/// When to come back, where the service named no time, milliseconds.
+/// Default retry delay.
 const RETRY_AFTER_MS: u64 = 1_000;
 
-/// Why a request has no successful answer.
+/// Why a request failed.
 #[derive(Debug)]
 pub(crate) struct Failure {
     code: ErrorCode,
@@ -100,7 +99,7 @@ impl Failure {
         self
     }
 
-    /// Adds the facts about the state that the refusal was decided on.
+    /// Adds the metadata of the state in which the request was refused.
     pub(crate) fn with_meta(mut self, meta: AnswerMeta) -> Self {
         let more = self.more();
         more.request_id.clone_from(&meta.request_id);
@@ -108,7 +107,7 @@ impl Failure {
         self
     }
 
-    /// Returns what happened, for a dialect with an error shape of its own.
+    /// Returns the message, for APIs with their own error format.
     pub(crate) fn detail(&self) -> &str {
         &self.detail
     }

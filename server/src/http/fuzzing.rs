@@ -1,5 +1,5 @@
-//! Requests and texts that a client may send: none may make the node panic, and every refusal is a
-//! problem. For [`crate::fuzzing`], and for random ones.
+//! Checks arbitrary client input: nothing may panic, and every error must be `problem+json`. Used by [`crate::fuzzing`]
+//! and the random-input tests.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ struct Written {
 }
 
 impl Written {
-    /// Reads a request; `None` for what no HTTP parser lets through.
+    /// Parses a request; `None` if an HTTP parser would reject it.
     fn read(bytes: &[u8]) -> Option<Self> {
         let end = bytes.windows(2).position(|pair| pair == b"\n\n");
         let (head, body) = end.map_or((bytes, &[][..]), |at| (&bytes[..at], &bytes[at + 2..]));
@@ -57,11 +57,11 @@ impl Written {
     }
 }
 
-/// Sends a request to a node that is still starting, and has its texts read by every parser.
+/// Sends a request to a node that is still starting, and feeds its parts to every parser.
 ///
 /// # Panics
 ///
-/// There is a defect.
+/// If the input exposes a bug.
 pub fn http(bytes: &[u8]) {
     thread_local! {
         static EDGE: (Runtime, RequestService) = (
@@ -80,7 +80,7 @@ pub fn http(bytes: &[u8]) {
     });
 }
 
-/// Returns the service of a node that is starting, and for which nobody waits.
+/// Returns the service of a starting node, with all waits set to zero.
 pub(super) fn starting() -> RequestService {
     let options = HttpOptions {
         starting_wait: Duration::ZERO,
@@ -90,7 +90,7 @@ pub(super) fn starting() -> RequestService {
     service(Edge::new(options, "localhost:11000"))
 }
 
-/// Sends a request, and checks that the answer is none of a node that is broken.
+/// Sends a request, and checks that the response is well-formed and not a 500.
 pub(super) async fn answer(service: RequestService, request: Request<Body>) {
     let shown = format!(
         "{} {} {:?}",
@@ -121,7 +121,7 @@ pub(super) async fn answer(service: RequestService, request: Request<Body>) {
     }
 }
 
-/// Has a text, headers and a body read by everything that reads such.
+/// Feeds a text, headers and a body to every parser.
 pub(super) fn parse(text: &str, headers: &HeaderMap, body: &Bytes) {
     let parsers: [fn(&str, &HeaderMap, &mut Params<'_>) -> bool; 6] = [
         |_, _, params| extract::read_options(params).is_ok(),
@@ -132,7 +132,7 @@ pub(super) fn parse(text: &str, headers: &HeaderMap, body: &Bytes) {
         |text, _, params| extract::key(text, "/", params).is_ok(),
     ];
     for parser in parsers {
-        // A refusal is as good as a value.
+        // Errors are fine; only a panic fails the test.
         let _accepted =
             Params::parse(Some(text)).is_ok_and(|mut params| parser(text, headers, &mut params));
     }

@@ -1,7 +1,6 @@
-//! The `Conclave-*` headers of an answer.
+//! The `Conclave-*` headers of a response.
 //!
-//! On the path of every read, so all values of one answer are written into one buffer and the
-//! headers share it.
+//! This is on the hot path of every read, so all header values of a response share one buffer.
 
 use std::ops::Range;
 
@@ -19,7 +18,7 @@ pub(crate) const CLIENT: HeaderName = HeaderName::from_static("conclave-client")
 pub(crate) const LOCK: HeaderName = HeaderName::from_static("conclave-lock");
 pub(crate) const TTL: HeaderName = HeaderName::from_static("ttl");
 pub(crate) const TTL_MS: HeaderName = HeaderName::from_static("conclave-ttl-ms");
-/// Names the values of a multi-master key that a client was told of.
+/// Identifies the values of a multi-master key that a client has seen.
 pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("conclave-context");
 const VALUES: HeaderName = HeaderName::from_static("conclave-values");
 const PEERS: HeaderName = HeaderName::from_static("conclave-peers");
@@ -31,7 +30,7 @@ const SERVED_BY: HeaderName = HeaderName::from_static("conclave-served-by");
 const KNOWN_LEADER: HeaderName = HeaderName::from_static("conclave-known-leader");
 const LAST_CONTACT: HeaderName = HeaderName::from_static("conclave-last-contact");
 const FORWARDED: HeaderName = HeaderName::from_static("conclave-forwarded");
-/// The write was a repetition: this is the first one's outcome.
+/// The write was a retry, and the response carries the original outcome.
 const REPLAYED: HeaderName = HeaderName::from_static("conclave-replayed");
 const REQUEST_ID: HeaderName = HeaderName::from_static("conclave-request-id");
 const CREATE_REVISION: HeaderName = HeaderName::from_static("conclave-create-revision");
@@ -39,32 +38,32 @@ const VERSION: HeaderName = HeaderName::from_static("conclave-version");
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 const ETAG: HeaderName = http::header::ETAG;
 
-/// Headers that one answer writes from its numbers and names; a few more than there are.
+/// Upper bound on the number of headers in one shared buffer.
 const SLOTS: usize = 16;
 
-/// Puts the headers that every answer about state carries.
+/// Sets the headers that every response about state carries.
 pub(crate) fn put(headers: &mut HeaderMap, meta: &AnswerMeta) {
-    let mut pen = Pen::new();
-    write_meta(&mut pen, headers, meta);
-    pen.finish(headers);
+    let mut writer = Pen::new();
+    write_meta(&mut writer, headers, meta);
+    writer.finish(headers);
 }
 
-/// Puts the headers of an answer that shows or has written one record.
+/// Sets the headers of a response that shows or has written one record.
 pub(crate) fn put_with_stamps(headers: &mut HeaderMap, meta: &AnswerMeta, stamps: Stamps) {
-    let mut pen = Pen::new();
-    write_meta(&mut pen, headers, meta);
-    pen.write(ETAG, |buffer| {
+    let mut writer = Pen::new();
+    write_meta(&mut writer, headers, meta);
+    writer.write(ETAG, |buffer| {
         buffer.extend_from_slice(b"\"");
         push_number(buffer, stamps.mod_revision);
         buffer.extend_from_slice(b"\"");
     });
-    pen.number(CREATE_REVISION, stamps.create_revision);
-    pen.number(VERSION, stamps.version);
-    pen.finish(headers);
+    writer.number(CREATE_REVISION, stamps.create_revision);
+    writer.number(VERSION, stamps.version);
+    writer.finish(headers);
 }
 
-/// Puts the headers of an answer about a multi-master key, which has `values` different ones, by a node that has all
-/// that `covered` of its `members` have.
+/// Sets the headers for a multi-master key with `values` distinct values. This node is up to date with `covered` of the
+/// other `members`.
 pub(crate) fn put_multi(
     headers: &mut HeaderMap,
     (context, values): (&str, usize),
@@ -72,22 +71,22 @@ pub(crate) fn put_multi(
     served_by: &str,
 ) {
     headers.insert(CACHE_CONTROL, NO_STORE);
-    let mut pen = Pen::new();
-    pen.text(CONTEXT, context);
-    pen.number(VALUES, values as u64);
-    pen.text(PEERS, &format!("{covered}/{members}"));
-    pen.text(SERVED_BY, served_by);
-    pen.finish(headers);
+    let mut writer = Pen::new();
+    writer.text(CONTEXT, context);
+    writer.number(VALUES, values as u64);
+    writer.text(PEERS, &format!("{covered}/{members}"));
+    writer.text(SERVED_BY, served_by);
+    writer.finish(headers);
 }
 
-/// Puts the id of a write that failed before the node could answer with its own headers.
+/// Sets the request id header, for a write that failed without state headers.
 pub(crate) fn put_request_id(headers: &mut HeaderMap, id: &RequestId) {
     if let Ok(value) = HeaderValue::from_str(id.as_str()) {
         headers.insert(REQUEST_ID, value);
     }
 }
 
-/// Returns the read level that an answer says it was given at.
+/// Returns the read level in a response's headers.
 pub(crate) fn level_of(headers: &HeaderMap) -> Option<ReadLevel> {
     let said = headers.get(CONSISTENCY)?.as_bytes();
     ReadLevel::ALL
@@ -101,7 +100,7 @@ pub(crate) fn etag(revision: u64) -> HeaderValue {
     HeaderValue::from_maybe_shared(Bytes::from(text)).unwrap_or(HeaderValue::from_static("\"0\""))
 }
 
-/// Says whether a header names an entity tag, or all. Weak ones are as good: a tag is one revision's.
+/// Returns whether a header contains an entity tag or `*`. Weak tags match too, since a tag identifies one revision.
 pub(crate) fn names_tag(headers: &HeaderMap, name: &HeaderName, tag: &str) -> bool {
     let values = headers.get_all(name).iter();
     values
@@ -111,8 +110,8 @@ pub(crate) fn names_tag(headers: &HeaderMap, name: &HeaderName, tag: &str) -> bo
         .any(|known| known == tag || known == "*")
 }
 
-fn write_meta(pen: &mut Pen, headers: &mut HeaderMap, meta: &AnswerMeta) {
-    // A map that grows allocates again, and moves all that it has.
+fn write_meta(writer: &mut Pen, headers: &mut HeaderMap, meta: &AnswerMeta) {
+    // Reserve once to avoid reallocations.
     headers.reserve(SLOTS);
     headers.insert(CACHE_CONTROL, NO_STORE);
     headers.insert(CONSISTENCY, level(meta.level));
@@ -123,24 +122,24 @@ fn write_meta(pen: &mut Pen, headers: &mut HeaderMap, meta: &AnswerMeta) {
     if meta.replayed {
         headers.insert(REPLAYED, truth(true));
     }
-    pen.number(REVISION, meta.revision);
-    pen.number(TERM, meta.term);
-    pen.number(APPLIED_INDEX, meta.applied_index);
-    pen.text(SERVED_BY, &meta.served_by);
+    writer.number(REVISION, meta.revision);
+    writer.number(TERM, meta.term);
+    writer.number(APPLIED_INDEX, meta.applied_index);
+    writer.text(SERVED_BY, &meta.served_by);
     if let Some(leader) = &meta.leader {
-        pen.text(LEADER, leader);
+        writer.text(LEADER, leader);
     }
     if let Some(age) = meta.last_contact {
         // Rounded up: it is an upper bound.
         let ms = age.as_micros().div_ceil(1_000);
-        pen.number(LAST_CONTACT, u64::try_from(ms).unwrap_or(u64::MAX));
+        writer.number(LAST_CONTACT, u64::try_from(ms).unwrap_or(u64::MAX));
     }
     if let Some(id) = &meta.request_id {
-        pen.text(REQUEST_ID, id.as_str());
+        writer.text(REQUEST_ID, id.as_str());
     }
     match timing(&meta.timing) {
         None => drop(headers.insert(SERVER_TIMING, HeaderValue::from_static("local"))),
-        Some(parts) => pen.write(SERVER_TIMING, |buffer| push_timing(buffer, parts)),
+        Some(parts) => writer.write(SERVER_TIMING, |buffer| push_timing(buffer, parts)),
     }
 }
 
@@ -185,7 +184,7 @@ const fn truth(is: bool) -> HeaderValue {
     HeaderValue::from_static(if is { "true" } else { "false" })
 }
 
-/// Writes values one after the other, and cuts them apart at the end.
+/// Appends header values to one buffer, and slices it at the end.
 struct Pen {
     buffer: BytesMut,
     slots: [Option<(HeaderName, Range<usize>)>; SLOTS],
@@ -229,7 +228,7 @@ impl Pen {
     }
 }
 
-/// Returns the name of every header that an answer about state can carry.
+/// Returns the name of every header that a response about state can carry.
 #[cfg(test)]
 pub(crate) fn every_name() -> Vec<HeaderName> {
     let mut headers = HeaderMap::new();

@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz` and `/metrics`. Probes answer at once and ask nobody.
+//! `/livez`, `/readyz` and `/metrics`. Probes respond immediately and contact no other node.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! Which labels a request is counted under.
+//! Metric labels of a request.
 
 use std::time::Instant;
 
@@ -26,7 +26,7 @@ impl Begun {
         }
     }
 
-    /// Counts the request under the status and the level that its answer has.
+    /// Counts the request under the status and the level that its response has.
     pub(crate) fn end<B>(self, metrics: &Metrics, response: &Response<B>) {
         let labels = RequestLabels {
             route: self.route,

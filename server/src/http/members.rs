@@ -1,4 +1,4 @@
-//! Checks what a join request says before the node is asked; shared by the dialects that join.
+//! Validates join requests, for the native and the compatibility APIs.
 
 use conclave_shared::api::cluster::JoinResult;
 use conclave_shared::limits;
@@ -33,7 +33,7 @@ pub(crate) fn check(join: &JoinRequest) -> Result<(), Failure> {
             "a node name must be 1 to {most} bytes long, without control characters"
         )));
     }
-    // A dialect that knows no HTTP address leaves it empty; the node then learns it by itself.
+    // Some compatibility APIs send no HTTP address; the node then discovers it.
     let addresses = [
         ("http", &join.http, join.http.is_empty()),
         ("raft", &join.raft, false),

@@ -1,7 +1,7 @@
-//! The HTTP port. Knows axum, and nothing of Raft, storage or the peer protocol.
+//! The HTTP port. Depends on axum, but not on Raft, storage or the peer protocol.
 //!
-//! A request passes `connection` (limits, timers), `service` (panics, browser checks, redirects, log) and the table
-//! in `routes`. Its handler, in `api` or `compat`, makes one call on the node.
+//! A request passes `connection` (limits, timers), `service` (panics, browser checks, redirects, log) and the table in
+//! `routes`. Its handler, in `api` or `compat`, makes one call on the node.
 
 mod api;
 mod browser;

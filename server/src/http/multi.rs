@@ -1,4 +1,4 @@
-//! What the APIs over the multi-master keys have in common: the way to them, and the headers of their answers.
+//! Shared by the APIs for multi-master keys: access to the store, and response headers.
 
 use conclave_shared::ErrorCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
@@ -13,7 +13,7 @@ use super::wire;
 use crate::multi::{self, Content, Error, Name, State, Value, Write, Written, distinct};
 use crate::state::Key;
 
-/// Says where to find what these keys do not have.
+/// The hint for features that multi-master keys do not support.
 const ELSEWHERE: &str =
     "read levels, conditions, TTLs, locks and request ids are supported only under `/api/keys`";
 
@@ -40,12 +40,12 @@ pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
     params.finish().map_err(unknown)
 }
 
-/// Returns all keys as this node has them.
+/// Returns this node's local copy of all keys.
 pub(crate) async fn state(edge: &Edge) -> Result<State, Failure> {
     Ok(edge.multi()?.state().await?)
 }
 
-/// Reads the names of a write's context; `None` without one.
+/// Parses the value names in a write's `Conclave-Context`; `None` without that header.
 pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Name>>, Failure> {
     for name in [IF_MATCH, IF_NONE_MATCH, TTL, LOCK, IDEMPOTENCY_KEY] {
         if headers.contains_key(&name) {
@@ -55,8 +55,11 @@ pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Name>
     let Some(text) = extract::header(headers, &headers::CONTEXT)? else {
         return Ok(None);
     };
-    let wrong =
-        || Failure::invalid("`Conclave-Context` is not valid for this key; copy it from a response for this key");
+    let wrong = || {
+        Failure::invalid(
+            "`Conclave-Context` is not valid for this key; copy it from a response for this key",
+        )
+    };
     multi::parse(key, text.trim()).map(Some).ok_or_else(wrong)
 }
 
@@ -78,13 +81,13 @@ pub(crate) async fn write(
     }
 }
 
-/// Says that this node has no value of a key.
+/// Returns the error for a key that this node does not have.
 pub(crate) fn not_found(key: &Key) -> Failure {
     let detail = format!("this node has no key `{key}`");
     Failure::new(ErrorCode::KeyNotFound, detail)
 }
 
-/// Puts the headers that every answer about a key has.
+/// Sets the headers that every response about a key has.
 pub(crate) fn put_headers<B>(
     edge: &Edge,
     mut response: Response<B>,
@@ -114,7 +117,7 @@ pub(crate) fn absent(edge: &Edge, failure: Failure) -> axum::response::Response 
     }
 }
 
-/// Answers with the value that is shown.
+/// Responds with the raw bytes of `shown`.
 pub(crate) fn raw(
     edge: &Edge,
     key: &str,

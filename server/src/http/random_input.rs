@@ -1,4 +1,4 @@
-//! Random requests and random texts: no input may panic, and every refusal is a problem.
+//! Random requests and texts: no input may cause a panic, and every error must be `problem+json`.
 //!
 //! Replay a failure with `CONCLAVE_FUZZ_SEED=<seed>`, as the failing test printed it.
 

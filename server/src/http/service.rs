@@ -1,5 +1,4 @@
-//! What every request passes, whatever its route: the last net for panics, the cross-site check,
-//! the permission for pages of other members, the address of a redirect, and one debug line.
+//! Middleware for every request: panic handler, browser checks, CORS, redirect location and debug log.
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -32,7 +31,7 @@ pub struct Plain {
     edge: Edge,
 }
 
-/// Answers requests, behind the last net for panics.
+/// The request service, wrapped in the panic handler.
 pub type RequestService = CatchPanic<Plain, fn(Box<dyn Any + Send>) -> Response>;
 
 /// Returns the service that answers all HTTP requests of a node.
@@ -43,7 +42,7 @@ pub fn service(edge: Edge) -> RequestService {
 }
 
 impl Plain {
-    /// Returns what requests are counted in.
+    /// Returns the metrics that count requests.
     pub(crate) fn metrics(&self) -> &Metrics {
         self.edge.metrics()
     }
@@ -67,8 +66,8 @@ impl Service<Request<Body>> for Plain {
         let reader = Reader::of(&self.edge, &request);
         let reader = match reader {
             Some(reader) if request.method() == Method::OPTIONS => {
-                let told = std::future::ready(Ok(reader.preflight()));
-                return Box::pin(told);
+                let preflight = std::future::ready(Ok(reader.preflight()));
+                return Box::pin(preflight);
             }
             reader => reader,
         };

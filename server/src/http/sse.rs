@@ -1,7 +1,7 @@
-//! Server-Sent Events (WHATWG HTML §9.2): frames, and the answer that streams them.
+//! Server-Sent Events (WHATWG HTML §9.2): frames, and the response that streams them.
 //!
-//! Every event has data, because a browser drops one without. An id stands only on the last message
-//! of a revision, so a client that resumes from it gets whole revisions.
+//! Every event has data, because browsers drop events without it. Only the last message of a revision has an id, so a
+//! resuming client gets whole revisions.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,12 +27,11 @@ use crate::state::{Change, ChangeSet};
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const ACCEL: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Size of what is handed to the connection at a time. It buffers 16 of such pieces for a client that
-/// does not read.
+/// Size of one chunk passed to the connection, which buffers 16 chunks for a stalled client.
 const PIECE_BYTES: usize = 4 << 10;
 
-/// Size from which on a revision is told in several pieces, and made for each watcher anew: a deleted
-/// prefix may hold any number of bytes.
+/// Revisions of at least this size are rendered in chunks, separately for each watcher. A prefix delete can be
+/// arbitrarily large.
 const LARGE_BYTES: usize = 4 << 20;
 
 /// Tells a client how long to wait before it reconnects, milliseconds.
@@ -51,20 +50,20 @@ pub(crate) fn event<T: Serialize + ?Sized>(
     out.extend_from_slice(b"event: ");
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b"\ndata: ");
-    // JSON has no line ends of its own, so it is one line of data.
+    // Compact JSON contains no newlines, so it fits in one data line.
     let written = serde_json::to_writer(out.writer(), data);
     debug_assert!(written.is_ok(), "writing text to memory cannot fail");
     out.extend_from_slice(b"\n\n");
 }
 
-/// Appends an id alone: a client keeps it to resume from, and is told of no event (HTML, "Server-sent
-/// events", section 9.2.6).
-pub(crate) fn place(out: &mut BytesMut, id: u64) {
+/// Appends an id without data. This updates the client's resume point but fires no event (HTML, "Server-sent events",
+/// section 9.2.6).
+pub(crate) fn write_resume_point(out: &mut BytesMut, id: u64) {
     write_id(out, id);
     out.extend_from_slice(b"\n");
 }
 
-/// Appends a comment, which is no event.
+/// Appends a comment, which fires no event.
 pub(crate) fn comment(out: &mut BytesMut, text: &str) {
     out.extend_from_slice(b": ");
     // A line end would begin a field.
@@ -85,7 +84,7 @@ fn write_id(out: &mut BytesMut, id: u64) {
     out.extend_from_slice(b"\n");
 }
 
-/// Says that a client has read too slowly; the stream ends then.
+/// Appends `lagged`, the last event for a client that read too slowly.
 pub(crate) fn lagged(out: &mut BytesMut, resume: u64, oldest: u64) {
     let data = Lagged {
         revision: resume,
@@ -94,9 +93,9 @@ pub(crate) fn lagged(out: &mut BytesMut, resume: u64, oldest: u64) {
     event(out, "lagged", None, &data);
 }
 
-/// How a dialect shows what a watcher is told.
+/// How an API renders watch events.
 pub(crate) trait Shape: Send + Sync + 'static {
-    /// The form under which entries keep what this shape makes of all their changes.
+    /// The key under which entries cache this rendering of their changes.
     fn form(&self) -> Rendering;
 
     /// Appends one change.
@@ -106,11 +105,11 @@ pub(crate) trait Shape: Send + Sync + 'static {
     fn write_event(&self, out: &mut BytesMut, event: &WatchEvent);
 }
 
-/// Begins to watch once there is a node, and answers with what the watcher is told.
+/// Waits for the node, starts a watch and streams its events.
 ///
 /// # Errors
 ///
-/// As [`Node::watch`](crate::node::Node::watch), and `Starting` where the client is not patient.
+/// As [`Node::watch`](crate::node::Node::watch), and `Starting` with [`Patience::Short`].
 pub(crate) async fn open(
     edge: Edge,
     patience: Patience,
@@ -125,7 +124,7 @@ pub(crate) async fn open(
     Ok(changes(edge, watch, shape))
 }
 
-/// Answers with what a watcher is told, until it ends or the node stops.
+/// Streams a watch's events until the watch ends or the node stops.
 fn changes(edge: Edge, watch: Watch, shape: impl Shape) -> Response {
     let writer = Writer {
         watch,
@@ -147,24 +146,23 @@ fn changes(edge: Edge, watch: Watch, shape: impl Shape) -> Response {
     ))
 }
 
-/// Turns what a watcher is told into pieces.
+/// Turns watch events into body chunks.
 struct Writer<S> {
     watch: Watch,
     shape: S,
-    /// Changes that are under way, shared with others who are told the same, and the next piece of
-    /// them.
+    /// The chunks being sent, shared with watchers of the same changes. `next` indexes them.
     pieces: Arc<[Bytes]>,
     next: usize,
-    /// A large revision that is under way.
+    /// The large revision being sent.
     large: Option<Large>,
-    /// Anything else, which goes first.
+    /// Other output, sent before any changes.
     out: BytesMut,
 }
 
 /// A revision that goes out in several pieces.
 struct Large {
     selection: Arc<Selection>,
-    /// Changes of it that are written already.
+    /// Number of changes already written.
     written: usize,
 }
 
@@ -188,7 +186,7 @@ impl<S: Shape> Writer<S> {
 
     fn begin(&mut self, selection: Arc<Selection>) {
         let is_large = |entry: &Arc<Entry>| entry.bytes() >= LARGE_BYTES;
-        // One that is large is always taken alone.
+        // A large revision is always alone in its selection.
         if selection.entries().first().is_some_and(is_large) {
             let written = 0;
             self.large = Some(Large { selection, written });
@@ -219,9 +217,8 @@ impl<S: Shape> Writer<S> {
         Some(piece)
     }
 
-    /// Returns the next part of a large revision, and how many of its changes are written then; 0
-    /// when it is told whole. A client that loses the connection before its end resumes before its
-    /// beginning, because the id stands on its last message.
+    /// Returns the next chunk of a large revision and the number of changes written so far, or 0 when done. Only the
+    /// last message has the id, so a client that disconnects midway gets the whole revision again.
     fn part(&self, large: &Large) -> (Bytes, usize) {
         let filter = large.selection.filter();
         let Some(entry) = large.selection.entries().first() else {
@@ -249,7 +246,7 @@ impl<S: Shape> Writer<S> {
     }
 }
 
-/// Returns pieces: whole revisions, together at most [`PIECE_BYTES`], or one that is larger.
+/// Packs whole revisions into chunks of at most [`PIECE_BYTES`]. A larger revision gets its own chunk.
 fn pieces(selection: &Selection, shape: &impl Shape) -> Vec<Bytes> {
     let mut pieces = Vec::new();
     let mut out = BytesMut::new();
@@ -273,8 +270,8 @@ fn pieces(selection: &Selection, shape: &impl Shape) -> Vec<Bytes> {
     pieces
 }
 
-/// Returns what a filter lets through of one revision, made once for all watchers that want all of
-/// it. Its last message carries the id.
+/// Renders the changes of one revision that match a filter. If all match, the result is cached for other watchers. The
+/// last message carries the id.
 fn render(entry: &Entry, filter: &Filter, shape: &impl Shape) -> Bytes {
     let write = |set: &ChangeSet, wanted: &dyn Fn(&Change) -> bool| {
         let mut out = BytesMut::new();
@@ -295,7 +292,7 @@ fn render(entry: &Entry, filter: &Filter, shape: &impl Shape) -> Bytes {
     }
 }
 
-/// Answers with a stream of events. The first piece goes out at once.
+/// Responds with a stream of events. The first piece goes out at once.
 pub(crate) fn response(pieces: impl Stream<Item = Bytes> + Send + 'static) -> Response {
     use futures::StreamExt as _;
     let mut response = Response::new(Body::from_stream(pieces.map(Ok::<_, Infallible>)));

@@ -1,4 +1,4 @@
-//! The router and the listener without a node: everything that is decided before the node is asked.
+//! Tests of the router and the listener without a node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -549,7 +549,7 @@ async fn a_stop_ends_idle_connections_at_once_and_others_in_bounded_time() {
         .write_all(b"PUT /a HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\n\r\n")
         .await
         .unwrap();
-    // The second connection is known to the server once a third one is answered.
+    // A response on a third connection proves that the server has accepted the second.
     let mut third = server.connect().await;
     third.write_all(LIVEZ).await.unwrap();
     read_until(&mut third, "ok\n").await;

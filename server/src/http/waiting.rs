@@ -1,9 +1,9 @@
-//! Event streams that open before there is anything to tell.
+//! Event streams that open before the node can serve them.
 //!
-//! A browser's `EventSource` never connects again after a status other than 200 (HTML, "Server-sent
-//! events", processing model). So a request that names `text/event-stream` gets its stream at once while
-//! this node starts or has no leader: comments until it can go on as the stream that was asked for. A
-//! refusal that comes only then ends the stream: the client connects again, and gets the status.
+//! A browser's `EventSource` never reconnects after a status other than 200 (HTML, "Server-sent events", processing
+//! model). So a request for `text/event-stream` gets a 200 even while the node is starting or has no leader. The stream
+//! carries comments until the real stream is ready. A later error closes it; the client then reconnects and gets the
+//! error status.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const STATUS_WITHIN: Duration = Duration::from_secs(1);
 /// What a request for a stream gets while there is no node or no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Patience {
-    /// The status of the failure, after a short time.
+    /// An error status, after a short wait.
     Short,
     /// An open stream.
     Long,
@@ -43,8 +43,8 @@ impl Patience {
         }
     }
 
-    /// Answers with what `open` comes to, or with a stream that goes on as that. With [`Long`](Self::Long)
-    /// patience `open` must wait for a node and a leader itself, as long as it is not dropped.
+    /// Responds with the result of `open`, or with a placeholder stream that continues with that result. With
+    /// [`Long`](Self::Long), `open` itself must wait indefinitely for a node and a leader.
     pub(crate) async fn answer(
         self,
         edge: Edge,
@@ -59,7 +59,7 @@ impl Patience {
         };
         let mut open: Open = Box::pin(open);
         match tokio::time::timeout(status_within, &mut open).await {
-            // The node stops: the client finds another one, or this one when it is back.
+            // The node is stopping. A 200 keeps the client reconnecting, to this node or another.
             Ok(Err(failure)) if failure.code() == ErrorCode::Draining => {
                 Ok(sse::response(stream::iter([comment(failure.detail())])))
             }
@@ -101,7 +101,7 @@ enum Stage {
     Over,
 }
 
-/// Sends comments until `open` is done, and then what it came to. Ends when the node stops, and after
+/// Sends comments until `open` completes, then its result. Stops waiting when the node stops or after
 /// [`HttpOptions::stream_wait`](super::HttpOptions::stream_wait).
 fn wait(edge: Edge, open: Open) -> impl Stream<Item = Bytes> + Send {
     let until = Instant::from_std(clock::now()) + edge.options().stream_wait;
@@ -121,7 +121,7 @@ async fn next(
     stage: Stage,
 ) -> Option<(BoxStream<'static, Bytes>, Stage)> {
     let mut open = match stage {
-        // The first bytes go out at once: with them the client knows that its stream is open.
+        // Send the first bytes immediately, so that the client sees the stream as open.
         Stage::Begun(open) => return Some((waits(edge), Stage::Waiting(open))),
         Stage::Waiting(open) => open,
         Stage::Over => return None,
@@ -155,7 +155,7 @@ fn only(piece: Bytes) -> BoxStream<'static, Bytes> {
     stream::iter([piece]).boxed()
 }
 
-/// Returns a comment, which people see and an `EventSource` does not tell.
+/// Returns a comment, which is visible in curl but ignored by an `EventSource`.
 fn comment(text: &str) -> Bytes {
     let mut out = BytesMut::from(sse::RETRY);
     sse::comment(&mut out, text);

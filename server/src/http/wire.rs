@@ -1,4 +1,4 @@
-//! Renders records and outcomes that more than one dialect shows in the same way.
+//! Renders records and outcomes for the native and the compatibility APIs.
 
 use std::sync::Arc;
 
@@ -27,9 +27,9 @@ pub(crate) const BINARY: &str = "application/octet-stream";
 /// What a listing shows of each key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Show {
-    /// All of it.
+    /// The value and its metadata.
     Values,
-    /// All but the value, and the value's size.
+    /// The metadata and the value's size, without the value.
     KeysOnly,
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
     }
 }
 
-/// Answers with a record's bytes under the content type they were written with.
+/// Responds with a record's bytes under the content type they were written with.
 pub(crate) fn raw_value(record: &Record, meta: &AnswerMeta) -> Response {
     let mut response = sandboxed(record.value.clone(), &record.content_type);
     let headers = response.headers_mut();
@@ -88,7 +88,7 @@ pub(crate) fn raw_value(record: &Record, meta: &AnswerMeta) -> Response {
     response
 }
 
-/// Answers with what a client stored. On the dashboard's own origin it must never run.
+/// Responds with client-supplied content, which must never execute on the dashboard's origin.
 pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
     let mut response = Response::new(Body::from(value));
     let headers = response.headers_mut();
@@ -104,16 +104,16 @@ pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
 /// Answers a read whose condition does not hold: 304 for `If-None-Match`, 412 for `If-Match` (RFC 9110
 /// §13.2.2). `None` for all others.
 pub(crate) fn unmet(
-    asked: &HeaderMap,
+    request_headers: &HeaderMap,
     key: &str,
     record: &Arc<Record>,
     meta: &AnswerMeta,
 ) -> Option<Result<Response, Failure>> {
-    if !asked.contains_key(IF_MATCH) && !asked.contains_key(IF_NONE_MATCH) {
+    if !request_headers.contains_key(IF_MATCH) && !request_headers.contains_key(IF_NONE_MATCH) {
         return None;
     }
-    let is_named = |name| conditions::names_revision(asked, name, record.mod_revision);
-    if asked.contains_key(IF_MATCH) && !is_named(&IF_MATCH) {
+    let is_named = |name| conditions::names_revision(request_headers, name, record.mod_revision);
+    if request_headers.contains_key(IF_MATCH) && !is_named(&IF_MATCH) {
         return Some(Err(precondition_failed(key, Some(record), meta.clone())));
     }
     is_named(&IF_NONE_MATCH).then(|| {
@@ -124,7 +124,7 @@ pub(crate) fn unmet(
     })
 }
 
-/// Answers with JSON and the facts about the state it reflects.
+/// Responds with JSON and the `Conclave-*` state headers.
 pub(crate) fn json_with_meta<T: Serialize + ?Sized>(
     status: StatusCode,
     value: &T,
@@ -147,7 +147,7 @@ pub(crate) fn json_with_stamps<T: Serialize + ?Sized>(
     Ok(response)
 }
 
-/// Answers with JSON that no cache may keep.
+/// Responds with JSON that no cache may keep.
 pub(crate) fn json<T: Serialize + ?Sized>(
     status: StatusCode,
     value: &T,
@@ -158,7 +158,7 @@ pub(crate) fn json<T: Serialize + ?Sized>(
     Ok(response)
 }
 
-/// Answers with JSON that is written already.
+/// Responds with JSON that is already serialised.
 pub(crate) fn json_bytes(bytes: Vec<u8>) -> Response {
     let mut response = Response::new(Body::from(bytes));
     let headers = response.headers_mut();
@@ -167,7 +167,7 @@ pub(crate) fn json_bytes(bytes: Vec<u8>) -> Response {
     response
 }
 
-/// Answers with a line of text that no cache may keep.
+/// Responds with a line of text that no cache may keep.
 pub(crate) fn text(status: StatusCode, text: impl Into<Body>) -> Response {
     let mut response = Response::new(text.into());
     *response.status_mut() = status;
@@ -179,13 +179,13 @@ pub(crate) fn text(status: StatusCode, text: impl Into<Body>) -> Response {
     response
 }
 
-/// Says that a key is absent, at which revision.
+/// Returns the error for a missing key, with the revision of the read.
 pub(crate) fn key_not_found(key: &str, meta: AnswerMeta) -> Failure {
     Failure::new(ErrorCode::KeyNotFound, format!("there is no key `{key}`")).with_meta(meta)
 }
 
-/// Passes an applied outcome on, and turns a rejection into the answer that goes with it.
-/// `subject` is the key or prefix that was to be written.
+/// Passes an applied outcome on, and turns a rejection into the response that goes with it. `subject` is the key or
+/// prefix that was to be written.
 pub(crate) fn applied(subject: &str, answer: Answer<Outcome>) -> Result<Answer<Outcome>, Failure> {
     let Answer { value, meta } = answer;
     match value {
@@ -194,9 +194,9 @@ pub(crate) fn applied(subject: &str, answer: Answer<Outcome>) -> Result<Answer<O
     }
 }
 
-/// Says that the node answered with an outcome that does not belong to the request.
+/// Returns the internal error for an outcome that does not match the request.
 pub(crate) fn unexpected(outcome: &Outcome) -> Failure {
-    // The values in it are the client's own and do not belong into a log.
+    // Log only the kind: the outcome contains client data.
     let kind = match outcome {
         Outcome::Nothing => "nothing",
         Outcome::Put { .. } => "put",
@@ -280,14 +280,14 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
                 .with_token(token)
                 .with_meta(meta)
         }
-        // The service has made an error of it.
+        // The service has already turned this rejection into an error.
         Rejection::Forgotten { wanted } => Failure::internal(&format_args!(
             "a request from before log index {wanted} was applied"
         )),
     }
 }
 
-/// Says that a lock is held by another, and where the caller stands.
+/// Returns the error for a held lock, with the caller's queue position.
 pub(crate) fn lock_held(
     name: &str,
     holder: Option<&HeldBy>,

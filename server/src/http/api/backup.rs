@@ -17,13 +17,13 @@ use crate::multi::state_file;
 use crate::node::Answer;
 use crate::node::backup::Backup;
 
-/// `GET /api/cluster/snapshot?level=`: builds a snapshot that has everything a read of the level
-/// sees, and streams it. Here the level is `consistent` where none is named.
+/// `GET /api/cluster/snapshot?level=`: builds and streams a snapshot as fresh as a read at that level. The default
+/// level is `consistent`.
 pub(crate) async fn download(
     State(edge): State<Edge>,
     request: Request,
 ) -> Result<Response, Failure> {
-    // It costs a node more than a read does: no page of another site may ask for it.
+    // Snapshots are expensive, so cross-site requests are refused.
     cross_site::check_claim(&edge, request.headers())?;
     let mut params = Params::parse(request.uri().query())?;
     let level = match params.take("level")? {
@@ -82,7 +82,7 @@ fn attachment(body: Body, disposition: &'static str) -> Response {
     response
 }
 
-/// A chunk is read when the client has taken the one before. A disk that fails cuts the answer off.
+/// Reads each chunk on demand. A disk error aborts the response.
 fn stream(backup: Backup) -> Body {
     Body::from_stream(stream::try_unfold((backup, 0), |(backup, at)| async move {
         let chunk = backup.read(at).await?;

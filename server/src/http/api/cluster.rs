@@ -29,8 +29,8 @@ pub(crate) async fn cluster(State(edge): State<Edge>) -> Result<Response, Failur
     wire::json(StatusCode::OK, &edge.node()?.cluster().await)
 }
 
-/// `GET /api/cluster/here`: who this node is and what it waits for, also while it starts. Nodes that
-/// are told each other's HTTP addresses learn the others here.
+/// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup. Peers that have only
+/// its HTTP address get its Raft address here.
 pub(crate) async fn here(State(edge): State<Edge>) -> Result<Response, Failure> {
     let status = edge.node().ok().map(|node| node.status());
     let whoami = edge.whoami();
@@ -79,7 +79,7 @@ pub(crate) async fn promote(State(edge): State<Edge>, uri: Uri) -> Result<Respon
 async fn change(edge: &Edge, uri: &Uri, action: MemberAction) -> Result<Response, Failure> {
     let mut params = Params::parse(uri.query())?;
     let dry_run = params.is_on("dry_run")?;
-    // A promotion has nothing that could be forced.
+    // `force` does not apply to a promotion.
     let force = action == MemberAction::Remove && params.is_on("force")?;
     params.finish()?;
     let target = Target::Name(member_name(uri.path())?);

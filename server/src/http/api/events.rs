@@ -21,7 +21,7 @@ use crate::node::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
 use crate::state::{Change, ChangeSet, Lock, LockChange, LockChangeKind, LockName};
 
-/// Prefixes of one stream.
+/// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;
 /// Intervals of heartbeats that a stream may ask for.
 const HEARTBEATS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
@@ -37,7 +37,7 @@ pub(crate) async fn events(
     patience.answer(edge, open).await
 }
 
-/// Reads what is to be watched, and how changes are shown.
+/// Parses the watch options and the event format.
 fn watch_request(request: &Request) -> Result<(WatchRequest, Native), Failure> {
     let mut params = Params::parse(request.uri().query())?;
     let (kinds, leader) = types(params.take("types")?.as_deref())?;
@@ -94,7 +94,7 @@ fn types(text: Option<&str>) -> Result<(Vec<Kind>, bool), Failure> {
     Ok((kinds, leader))
 }
 
-/// `heartbeat=true` asks for the usual interval, `heartbeat=1s` for its own.
+/// `heartbeat=true` selects the default interval, `heartbeat=1s` a custom one.
 fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
     match given {
         None | Some(Some("false")) => Ok(None),
@@ -102,7 +102,9 @@ fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
         Some(Some(text)) => {
             let interval = extract::duration("heartbeat", text)?;
             if !HEARTBEATS.contains(&interval) {
-                return Err(Failure::invalid("`heartbeat` must be between 500ms and 60s"));
+                return Err(Failure::invalid(
+                    "`heartbeat` must be between 500ms and 60s",
+                ));
             }
             Ok(Some(interval))
         }

@@ -1,4 +1,4 @@
-//! Older versions of a key: its history, its value as it was, and writing an old version back.
+//! Earlier versions of a key: listing, reading and restoring them.
 
 use axum::response::Response;
 use conclave_shared::{ErrorCode, KeyHistory, KeyVersion, ReadLevel, limits};
@@ -49,7 +49,7 @@ pub(super) async fn history(
     wire::json_with_meta(StatusCode::OK, &history, &answer.meta)
 }
 
-/// Takes the moment of the past that a read asks for out: `?revision=` or `?at=`.
+/// Consumes `?revision=` or `?at=`, which select an earlier version.
 pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<Past>, Failure> {
     let revision = params.take_number("revision")?;
     let at = params.take("at")?;
@@ -63,7 +63,7 @@ pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<Past>, Failure> {
     }
 }
 
-/// Parses a time (RFC 3339). An unescaped `+` has become a space on the way.
+/// Parses a time (RFC 3339). Query decoding has turned an unescaped `+` into a space.
 fn wall_time(text: &str) -> Result<u64, Failure> {
     // `date --rfc-3339` also puts a space between date and time.
     let parsed: Result<Timestamp, _> = text.parse().or_else(|_invalid| {

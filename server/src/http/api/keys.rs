@@ -1,4 +1,4 @@
-//! Reads of one key. Listings are `list`'s.
+//! Reads of one key. See `list` for listings.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -63,7 +63,7 @@ async fn read_key(
     wire::json_with_stamps(StatusCode::OK, &envelope, &answer.meta, record.stamps())
 }
 
-/// What a read of one key answers with.
+/// The response format for a read of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
     Raw,

@@ -1,8 +1,7 @@
-//! Listings: pages pinned at one revision, a whole prefix as a stream of lines, a key's children.
+//! Listings: pages pinned at one revision, a whole prefix as NDJSON, and a key's children.
 //!
-//! A page is ordered by bytes, keys and folders together; JSON shows the two kinds in an array
-//! each. All pages of a listing come from the view that the first one was read from, so nothing is
-//! missed or shown twice while writes go on.
+//! Keys and folders are paged together in byte order, but returned in separate arrays. All pages are read from the
+//! first page's view, so concurrent writes cause no gaps or duplicates.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -47,15 +46,15 @@ pub(crate) async fn list(
         let answer = edge.node()?.view(&options).await?;
         return Ok(stream_lines(answer, query));
     }
-    // Before the view is read: what is said of its age later is an upper bound.
-    let asked_at = clock::now();
+    // Taken before the read, so that the age reported for later pages is an upper bound.
+    let requested_at = clock::now();
     let answer = view(edge, &query, &options).await?;
-    let (view, asked) = (answer.value.clone(), query.clone());
-    // A page may walk many keys: not on a thread that other requests wait for.
-    let rendered = tokio::task::spawn_blocking(move || render_page(&view, &asked)).await;
+    let (view, page_query) = (answer.value.clone(), query.clone());
+    // A page may walk many keys: keep it off the connection thread.
+    let rendered = tokio::task::spawn_blocking(move || render_page(&view, &page_query)).await;
     let (body, next) = rendered.map_err(|error| Failure::internal(&error))??;
     if next.is_some() {
-        edge.pins().keep(&answer, asked_at);
+        edge.pins().keep(&answer, requested_at);
     }
     Ok(page_response(
         body,
@@ -64,7 +63,7 @@ pub(crate) async fn list(
     ))
 }
 
-/// `GET /api/keys/{key}?children=true`: the key, and what lies directly below it.
+/// `GET /api/keys/{key}?children=true`: the key and its direct children.
 pub(crate) async fn children(
     edge: &Edge,
     key: &Key,
@@ -72,7 +71,7 @@ pub(crate) async fn children(
 ) -> Result<Response, Failure> {
     let options = extract::read_options(&mut params)?;
     let limit = extract::limit(&mut params)?;
-    let asked_at = clock::now();
+    let requested_at = clock::now();
     let answer = edge.node()?.view(&options).await?;
     let (view, key) = (answer.value.clone(), key.clone());
     let below = if key.ends_with('/') {
@@ -85,15 +84,15 @@ pub(crate) async fn children(
         limit,
         ..Query::of(below)
     };
-    let asked = query.clone();
+    let page_query = query.clone();
     let name = key.clone();
     let rendered = tokio::task::spawn_blocking(move || {
-        let page = asked.page(&view);
+        let page = page_query.page(&view);
         let record = view.state.get(&name);
         if record.is_none() && page.entries.is_empty() {
             return Ok(None);
         }
-        let mut body = page_body(&view, &page, &asked);
+        let mut body = page_body(&view, &page, &page_query);
         body.record = Some(
             record
                 .map(|record| envelope_ref(&name, record, Show::Values, view.state.log_time_ms())),
@@ -107,7 +106,7 @@ pub(crate) async fn children(
         None => Err(wire::key_not_found(&key, answer.meta)),
         Some((body, next)) => {
             if next.is_some() {
-                edge.pins().keep(&answer, asked_at);
+                edge.pins().keep(&answer, requested_at);
             }
             Ok(page_response(
                 body,
@@ -118,7 +117,7 @@ pub(crate) async fn children(
     }
 }
 
-/// A listing as it was asked for.
+/// The options of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Query {
     prefix: String,
@@ -158,11 +157,15 @@ impl Query {
         let start = bounded("start", params.take("start")?)?;
         let cursor = params.take("cursor")?;
         if start.is_some() && cursor.is_some() {
-            return Err(Failure::invalid("`start` and `cursor` contradict each other"));
+            return Err(Failure::invalid(
+                "`start` and `cursor` contradict each other",
+            ));
         }
         if let Some(text) = cursor {
             let Some(cursor) = Cursor::decode(&text) else {
-                return Err(Failure::invalid("`cursor` is not valid; use `next` from the previous page"));
+                return Err(Failure::invalid(
+                    "`cursor` is not valid; use `next` from the previous page",
+                ));
             };
             query.start.clone_from(&cursor.start);
             query.cursor = Some(cursor);
@@ -186,7 +189,7 @@ impl Query {
     fn page(&self, view: &View) -> Page {
         let bytes = match self.show {
             Show::Values => PAGE_BYTES,
-            // At most a thousand keys without their values are small.
+            // Without values, the entry limit already keeps a page small.
             Show::KeysOnly => usize::MAX / 2,
         };
         let limit = self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
@@ -237,7 +240,7 @@ fn bounded(name: &str, text: Option<Cow<'_, str>>) -> Result<Option<String>, Fai
     Ok(text.map(Cow::into_owned))
 }
 
-/// Finds the view that a listing reads, or goes on reading.
+/// Returns a fresh view for a new listing, or the view that the cursor refers to.
 async fn view(
     edge: &Edge,
     query: &Query,
@@ -410,9 +413,9 @@ mod tests {
     #[test]
     fn pages_link_to_the_next_one_and_end() {
         let view = view(5, b"v");
-        let (mut asked, mut seen) = (query("prefix=a/&limit=2").unwrap(), Vec::new());
+        let (mut page_query, mut seen) = (query("prefix=a/&limit=2").unwrap(), Vec::new());
         loop {
-            let (body, next) = render_page(&view, &asked).unwrap();
+            let (body, next) = render_page(&view, &page_query).unwrap();
             let body: serde_json::Value = serde_json::from_slice(&body).unwrap();
             assert_eq!(body["revision"], 7);
             assert_eq!(body["next"].as_str(), next.as_deref());
@@ -422,9 +425,9 @@ mod tests {
                     .map(|key| key["key"].as_str().unwrap().to_owned()),
             );
             let Some(cursor) = next else { break };
-            let link = asked.link(&cursor);
-            asked = query(link.strip_prefix("/api/keys?").unwrap()).unwrap();
-            assert_eq!((asked.limit, &*asked.prefix), (Some(2), "a/"));
+            let link = page_query.link(&cursor);
+            page_query = query(link.strip_prefix("/api/keys?").unwrap()).unwrap();
+            assert_eq!((page_query.limit, &*page_query.prefix), (Some(2), "a/"));
         }
         assert_eq!(
             seen,
@@ -435,8 +438,8 @@ mod tests {
     #[test]
     fn a_page_shows_folders_counts_and_sizes_when_asked() {
         let view = view(5, b"value");
-        let asked = query("delimiter=/&count=true&keys=true").unwrap();
-        let (body, _) = render_page(&view, &asked).unwrap();
+        let page_query = query("delimiter=/&count=true&keys=true").unwrap();
+        let (body, _) = render_page(&view, &page_query).unwrap();
         let page: KeyPage = serde_json::from_slice(&body).unwrap();
         let folder = Folder {
             prefix: "a/".into(),

@@ -1,4 +1,4 @@
-//! `/api/locks`: claims by request, and Tansu's lock, which an open connection holds.
+//! `/api/locks`: locks held by a session, and Tansu-style locks held by an open connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ use crate::state::{HeldBy, Lock, LockName, Op, Outcome, Release, SessionId, View
 
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
-/// Time between two signs of life on the connection that holds a lock.
+/// Interval of pings on a connection that holds a lock.
 const PING: Duration = Duration::from_secs(5);
 
 /// Returns the lock of a request: in the path, `/` as `%2F`, or as `?name=`, but not both.
@@ -87,8 +87,8 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     wire::json_with_meta(StatusCode::OK, &shown, &answer.meta)
 }
 
-/// Tells a lock client from somebody who looks: a page's `fetch`, an image or a prefetched link of a
-/// browser must not take a lock (Fetch Metadata); an `EventSource` asks for a stream by name.
+/// Returns whether a GET acquires the lock instead of reading it. A browser's `fetch`, image or prefetch must not
+/// acquire a lock (Fetch Metadata). An `EventSource` asks for a stream explicitly.
 fn is_claim(headers: &HeaderMap) -> bool {
     if waiting::names_event_stream(headers) {
         return true;
@@ -108,7 +108,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     let options = extract::read_options(&mut params)?;
     params.finish()?;
     let answer = edge.node()?.view(&options).await?;
-    // Each may have a thousand who wait: not on a thread that other requests wait for.
+    // Each lock may have many waiters: keep rendering off the connection thread.
     let render = move || {
         let list = page(&answer.value, &prefix, &start, limit);
         wire::json_with_meta(StatusCode::OK, &list, &answer.meta)
@@ -166,38 +166,34 @@ pub(crate) async fn acquire(
     let frame = WriteFrame::parse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     params.finish()?;
-    let wanted: AcquireLock = body::read_optional_json(&edge, &headers, body).await?;
-    let claim = claim(lock.clone(), &wanted, &frame)?;
+    let input: AcquireLock = body::read_optional_json(&edge, &headers, body).await?;
+    let claim = claim(lock.clone(), &input, &frame)?;
     let node = edge.node_for_write()?;
-    // A node that stops lets go of those who wait: their claims stay for their TTL.
+    // A stopping node ends waiting requests. Their sessions stay queued until the TTL expires.
     let answer = node.acquire(claim, frame.request(Op::Tick)).await?;
     granted(&lock, answer)
 }
 
-fn claim(
-    lock: LockName,
-    wanted: &AcquireLock,
-    frame: &WriteFrame,
-) -> Result<ClaimRequest, Failure> {
-    let ttl_ms = wanted.ttl_ms.unwrap_or(DEFAULT_TTL_MS);
+fn claim(lock: LockName, input: &AcquireLock, frame: &WriteFrame) -> Result<ClaimRequest, Failure> {
+    let ttl_ms = input.ttl_ms.unwrap_or(DEFAULT_TTL_MS);
     if !limits::LOCK_TTL_MS.contains(&ttl_ms) {
         return Err(Failure::invalid(format!(
             "`ttl_ms` is {ttl_ms}; expected 500 ms to 1 hour"
         )));
     }
-    let wait_ms = wanted.wait_ms.unwrap_or(0);
+    let wait_ms = input.wait_ms.unwrap_or(0);
     if wait_ms > limits::LOCK_WAIT_MS {
         let most = limits::LOCK_WAIT_MS;
         return Err(Failure::invalid(format!(
             "`wait_ms` is {wait_ms}, above the limit of {most}"
         )));
     }
-    let owner = wanted.owner.as_deref().or_else(|| frame.client());
+    let owner = input.owner.as_deref().or_else(|| frame.client());
     Ok(ClaimRequest {
         lock,
         owner: checked_owner(owner)?,
         ttl_ms,
-        session: wanted.session.as_deref().map(session).transpose()?,
+        session: input.session.as_deref().map(session).transpose()?,
         wait: Duration::from_millis(wait_ms),
     })
 }
@@ -215,7 +211,7 @@ fn checked_owner(owner: Option<&str>) -> Result<Arc<str>, Failure> {
     }
 }
 
-/// Answers with the grant, or says who else holds the lock.
+/// Responds with the grant, or with an error that names the holder.
 fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure> {
     let Answer { value, meta } = wire::applied(lock, answer)?;
     match value {
@@ -237,8 +233,8 @@ fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure
             position,
             holder,
         } => {
-            let place = (Some(session), position);
-            Err(wire::lock_held(lock, holder.as_ref(), place, meta))
+            let queued = (Some(session), position);
+            Err(wire::lock_held(lock, holder.as_ref(), queued, meta))
         }
         other => Err(wire::unexpected(&other)),
     }
@@ -251,10 +247,10 @@ pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<
     let lock = required_name(&uri, RENEW, &mut params)?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     params.finish()?;
-    let wanted: RenewLock = body::read_json(&edge, &headers, body).await?;
+    let input: RenewLock = body::read_json(&edge, &headers, body).await?;
     let op = Op::RenewLock {
         lock: lock.clone(),
-        session: session(&wanted.session)?,
+        session: session(&input.session)?,
     };
     let answer = edge.node_for_write()?.write(frame.request(op)).await?;
     granted(&lock, answer)
@@ -316,8 +312,8 @@ async fn hold(
     params.finish()?;
     let label = extract::header(&request.headers, &headers::CLIENT)?;
     let owner = checked_owner(owner.as_deref().or(label.as_deref()))?;
-    if let Some(wishes) = request.extensions.get::<Wishes>() {
-        wishes.notice_vanishing();
+    if let Some(socket_options) = request.extensions.get::<Wishes>() {
+        socket_options.detect_dead_client();
     }
     edge.check_changes()?;
     if edge.node().is_ok_and(|node| node.is_removed()) {
@@ -328,7 +324,7 @@ async fn hold(
     patience.answer(edge.clone(), open).await
 }
 
-/// Claims a lock once there is a node, and answers with what becomes of the claim.
+/// Waits for the node, requests the lock and streams the session's events.
 async fn open(
     edge: Edge,
     patience: Patience,
@@ -349,7 +345,7 @@ async fn open(
     let connection = Connection {
         edge,
         name,
-        told: Told::Nothing,
+        last_sent: Told::Nothing,
         hold,
     };
     Ok(sse::response(stream::unfold(
@@ -361,11 +357,11 @@ async fn open(
     )))
 }
 
-/// An open connection with its claim, which ends with it.
+/// An open connection and its lock session. The session ends when the connection closes.
 struct Connection {
     edge: Edge,
     name: LockName,
-    told: Told,
+    last_sent: Told,
     hold: Hold,
 }
 
@@ -378,18 +374,18 @@ enum Told {
 impl Connection {
     async fn next(&mut self) -> Option<Bytes> {
         let mut out = BytesMut::new();
-        let standing = match self.told {
+        let state = match self.last_sent {
             Told::Nothing => {
-                let standing = self.tell_first(&mut out);
-                self.told = Told::Standing(standing);
+                let state = self.write_first_event(&mut out);
+                self.last_sent = Told::Standing(state);
                 return Some(out.freeze());
             }
-            // The claim is gone, and with it what the connection is for.
+            // The session has ended, so close the stream.
             Told::Standing(Standing::Lost) => return None,
-            Told::Standing(standing) => standing,
+            Told::Standing(state) => state,
         };
         let news = tokio::select! {
-            news = self.hold.changed(standing) => Some(news),
+            news = self.hold.changed(state) => Some(news),
             () = tokio::time::sleep(PING) => None,
             () = self.edge.draining() => return None,
         };
@@ -413,12 +409,12 @@ impl Connection {
             }
         }
         if let Some(news) = news {
-            self.told = Told::Standing(news);
+            self.last_sent = Told::Standing(news);
         }
         Some(out.freeze())
     }
 
-    fn tell_first(&self, out: &mut BytesMut) -> Standing {
+    fn write_first_event(&self, out: &mut BytesMut) -> Standing {
         let session = self.hold.session().to_string();
         let name = &*self.name;
         match self.hold.first() {
@@ -444,7 +440,7 @@ impl Connection {
                 sse::event(out, "not_granted", None, &not_granted);
                 Standing::Waiting
             }
-            // `hold` answers with one of the two.
+            // `hold` returns only the two outcomes above.
             _ => Standing::Lost,
         }
     }

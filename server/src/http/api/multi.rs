@@ -1,4 +1,4 @@
-//! `/api/multi`: keys that every node reads and writes alone.
+//! `/api/multi`: multi-master keys, which every node reads and writes without a quorum.
 
 use std::ops::Bound;
 
@@ -77,7 +77,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
     Ok(multi::put_headers(edge, response, context, count))
 }
 
-/// What a listing was asked for.
+/// The options of a listing.
 #[derive(Debug)]
 struct Listing {
     prefix: String,
@@ -140,7 +140,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     };
     multi::finish(params)?;
     let state = multi::state(edge).await?;
-    // A page may walk many keys: not on a thread that other requests wait for.
+    // A page may walk many keys: keep it off the connection thread.
     let rendered = tokio::task::spawn_blocking(move || {
         let (body, last) = listing.page(&state)?;
         Ok::<_, Failure>((body, last.map(|last| listing.link(&last))))
@@ -174,7 +174,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         true => StatusCode::OK,
         false => StatusCode::CREATED,
     };
-    // No others: the client was not told of them.
+    // The context covers only this value, because the client has not seen the others.
     let context = context(&key, [written.name]);
     let put = MultiWritten {
         key: &*key,

@@ -1,4 +1,4 @@
-//! `/api/requests/{id}`: what became of a write whose answer was lost.
+//! `/api/requests/{id}`: the outcome of a write whose response was lost.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -32,7 +32,7 @@ pub(crate) async fn look_up(
     wire::json_with_meta(StatusCode::OK, &body, &answer.meta)
 }
 
-/// `DELETE /api/requests/{id}`: from now on it is applied, or never will be.
+/// `DELETE /api/requests/{id}`: afterwards the request either has been applied or never will be.
 pub(crate) async fn settle(
     State(edge): State<Edge>,
     request: Request,
@@ -73,7 +73,7 @@ fn render(request: &SettledRequest) -> RequestOutcome {
             (200, Some(revision), None)
         }
         Settled::LockGranted { token, .. } => (200, Some(token), None),
-        // The claim that waits took effect; the answer was 423 unless it was granted meanwhile.
+        // Queueing counts as applied. The response was 423 unless the lock was granted during the wait.
         Settled::LockQueued { session, .. } => (200, Some(session.0), None),
         Settled::ConditionFailed { .. } | Settled::LockLost { .. } => (409, None, None),
         Settled::TokenSuperseded { .. } => (412, None, None),

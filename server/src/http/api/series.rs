@@ -1,4 +1,4 @@
-//! This node's figures over the last minutes, for the dashboard's charts.
+//! This node's recent metrics, for the dashboard's charts.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `POST /api/txn`: from the wire to a transaction, and its results back.
+//! `POST /api/txn`: parses a transaction and renders its results.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -20,8 +20,8 @@ use crate::http::wire::{BINARY, PLAIN};
 use crate::node::{Answer, AnswerMeta};
 use crate::state::{Condition, Op, Outcome, Put, Transaction, TxnCondition, TxnOp, TxnResult};
 
-/// Values in an answer that are written as JSON on the thread of its connection, bytes; more would hold up
-/// the others there.
+/// Results with up to this many bytes of values are serialised on the connection thread. More would delay its other
+/// connections.
 const SHORT: usize = 256 << 10;
 
 /// `POST /api/txn`.
@@ -36,8 +36,8 @@ pub(crate) async fn transact(
     conditions::refuse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     params.finish()?;
-    let wanted: txn::Transaction = body::read_json(&edge, &headers, body).await?;
-    let op = Op::Transaction(transaction(&wanted)?);
+    let input: txn::Transaction = body::read_json(&edge, &headers, body).await?;
+    let op = Op::Transaction(transaction(&input)?);
     let request = frame.request(op);
     let answer = match is_dry_run {
         true => edge.node()?.try_out(request).await?,
@@ -54,9 +54,9 @@ pub(crate) async fn transact(
     };
     let bytes: usize = results.iter().map(returned_bytes).sum();
     let render = move || {
-        let ops = match (succeeded, &wanted.or_else) {
+        let ops = match (succeeded, &input.or_else) {
             (false, Some(ops)) => ops,
-            (true, _) | (false, None) => &wanted.then,
+            (true, _) | (false, None) => &input.then,
         };
         let results = ops.iter().zip(&results);
         let shown = TransactionResult {
@@ -85,15 +85,15 @@ fn returned_bytes(result: &TxnResult) -> usize {
     record.as_ref().map_or(0, |record| record.value.len())
 }
 
-fn transaction(wanted: &txn::Transaction) -> Result<Transaction, Failure> {
-    let or_else = wanted.or_else.as_deref();
-    let ops = wanted.then.len() + or_else.map_or(0, <[_]>::len);
-    bounded("conditions", wanted.conditions.len())?;
+fn transaction(input: &txn::Transaction) -> Result<Transaction, Failure> {
+    let or_else = input.or_else.as_deref();
+    let ops = input.then.len() + or_else.map_or(0, <[_]>::len);
+    bounded("conditions", input.conditions.len())?;
     bounded("operations", ops)?;
-    let conditions = wanted.conditions.iter().map(condition);
+    let conditions = input.conditions.iter().map(condition);
     Ok(Transaction {
         conditions: conditions.collect::<Result<_, _>>()?,
-        then: operations(&wanted.then)?,
+        then: operations(&input.then)?,
         or_else: or_else.map(operations).transpose()?,
     })
 }
@@ -107,7 +107,7 @@ fn bounded(what: &str, count: usize) -> Result<(), Failure> {
     Err(failure.with_count(count as u64))
 }
 
-fn condition(wanted: &txn::Condition) -> Result<TxnCondition, Failure> {
+fn condition(input: &txn::Condition) -> Result<TxnCondition, Failure> {
     let txn::Condition {
         key,
         exists,
@@ -116,7 +116,7 @@ fn condition(wanted: &txn::Condition) -> Result<TxnCondition, Failure> {
         value_base64,
         lock,
         token,
-    } = wanted;
+    } = input;
     let of_key =
         exists.is_some() || revision.is_some() || value.is_some() || value_base64.is_some();
     match (key, lock, token) {
@@ -179,9 +179,9 @@ fn bytes(text: Option<&str>, base64: Option<&str>) -> Result<Option<Bytes>, Fail
     Ok(Some(bytes))
 }
 
-fn operations(wanted: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
-    let ops: Vec<TxnOp> = wanted.iter().map(operation).collect::<Result<_, _>>()?;
-    // Each prefix is walked whole before anything is deleted: the same keys not again and again.
+fn operations(input: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
+    let ops: Vec<TxnOp> = input.iter().map(operation).collect::<Result<_, _>>()?;
+    // Each prefix is scanned before anything is deleted, so overlapping prefixes would scan keys repeatedly.
     let prefixes = ops.iter().filter_map(|op| match op {
         TxnOp::DeletePrefix { prefix } => Some(prefix.as_str()),
         _ => None,
@@ -206,7 +206,7 @@ fn operations(wanted: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
             TxnOp::Delete { key, .. } => *key == put.key,
             TxnOp::DeletePrefix { prefix } => put.key.starts_with(prefix.as_str()),
         };
-        let others = ops.iter().enumerate().filter(|(place, _)| *place != at);
+        let others = ops.iter().enumerate().filter(|(index, _)| *index != at);
         if others.map(|(_, other)| other).any(clash) {
             let key = &put.key;
             return Err(Failure::invalid(format!(
@@ -217,8 +217,8 @@ fn operations(wanted: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
     Ok(ops)
 }
 
-fn operation(wanted: &Operation) -> Result<TxnOp, Failure> {
-    Ok(match wanted {
+fn operation(input: &Operation) -> Result<TxnOp, Failure> {
+    Ok(match input {
         Operation::Get { key } => TxnOp::Get {
             key: extract::to_key(key)?,
         },
@@ -256,7 +256,7 @@ fn operation(wanted: &Operation) -> Result<TxnOp, Failure> {
             return_previous: *prev,
         },
         Operation::DeletePrefix { prefix } => TxnOp::DeletePrefix {
-            // A prefix is as long as a key may be, and is not empty: that would be everything.
+            // Validated like a key. That refuses the empty prefix, which would delete everything.
             prefix: extract::to_key(prefix)?.to_string(),
         },
     })

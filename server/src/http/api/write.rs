@@ -23,7 +23,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEYS, &mut params)?;
     let return_previous = params.is_on("prev")?;
-    // Refused before the body is waited for; a form may add to the parameters and is checked again.
+    // Validate before waiting for the body. A form may add parameters, which are checked later.
     let frame = WriteFrame::parse(&headers, &mut params)?;
     if let Some(revision) = params.take("restore")? {
         extract::no_ttl(&headers)?;
@@ -174,7 +174,7 @@ async fn count_prefix(edge: &Edge, prefix: &Key) -> Result<Response, Failure> {
     let answer = edge.node()?.view(&options).await?;
     let (view, text) = (answer.value, prefix.clone());
     let revision = view.state.revision();
-    // All keys of the prefix are walked: not on a thread that other requests wait for.
+    // Counting scans the whole prefix: keep it off the connection thread.
     let counted = tokio::task::spawn_blocking(move || listing::count(&view.state, &text)).await;
     let count = counted.map_err(|error| Failure::internal(&error))?;
     let limit = Some(limits::RECURSIVE_DELETE_KEYS);

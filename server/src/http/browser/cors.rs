@@ -1,8 +1,7 @@
-//! Lets a page of another member read from this node (Fetch's CORS protocol).
+//! CORS: lets another member's dashboard read from this node.
 //!
-//! A dashboard asks each member itself, so that it can show what a node says to which the node of
-//! the page has no link. Reads only, of a few routes, by pages that a member serves; nobody else is
-//! told anything, and a change from another origin is `cross_site`'s to judge.
+//! The dashboard queries each member directly, so it can show members that its own node cannot reach. Only reads of a
+//! few routes are allowed, and only from members' origins. `cross_site` checks cross-origin writes.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -19,22 +18,22 @@ use crate::http::routes::ROUTER;
 
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
 const METHODS: &str = "GET, HEAD";
-/// What a page may ask with, beside what every page may.
-const ASKED_WITH: &str = "cache-control, conclave-client, if-none-match";
-/// What a page may see of an answer, beside what every page may.
-const SHOWN: &str = "conclave-applied-index, conclave-consistency, conclave-context, \
+/// Request headers allowed in addition to the safelisted ones.
+const ALLOWED_HEADERS: &str = "cache-control, conclave-client, if-none-match";
+/// Response headers exposed in addition to the safelisted ones.
+const EXPOSED_HEADERS: &str = "conclave-applied-index, conclave-consistency, conclave-context, \
     conclave-create-revision, conclave-forwarded, conclave-known-leader, conclave-last-contact, \
     conclave-leader, conclave-peers, conclave-replayed, conclave-request-id, conclave-revision, \
     conclave-served-by, conclave-term, conclave-ttl-ms, conclave-values, conclave-version, etag, link, retry-after, server-timing";
-/// How long a browser remembers a preflight's answer, seconds; a member may be removed meanwhile.
-const REMEMBERED: &str = "60";
+/// Seconds that a browser caches a preflight response. Short, because a member may be removed.
+const MAX_AGE_S: &str = "60";
 
-/// A member's page that reads from this node, or asks whether it may.
+/// The origin of an allowed cross-origin read or preflight.
 #[derive(Debug)]
 pub(crate) struct Reader(HeaderValue);
 
 impl Reader {
-    /// Returns who reads; `None` for all that is not answered to a page of another member.
+    /// Returns `None` unless the request is an allowed read or preflight from a member's origin.
     pub(crate) fn of<B>(edge: &Edge, request: &Request<B>) -> Option<Self> {
         let headers = request.headers();
         let origin = headers.get(ORIGIN)?;
@@ -51,15 +50,15 @@ impl Reader {
         origin::is_ours(edge, headers, origin.to_str().ok()?).then(|| Self(origin.clone()))
     }
 
-    /// Answers the question whether it may read.
+    /// Responds to a preflight request.
     pub(crate) fn preflight(self) -> Response {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NO_CONTENT;
         let headers = response.headers_mut();
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, METHODS),
-            (ACCESS_CONTROL_ALLOW_HEADERS, ASKED_WITH),
-            (ACCESS_CONTROL_MAX_AGE, REMEMBERED),
+            (ACCESS_CONTROL_ALLOW_HEADERS, ALLOWED_HEADERS),
+            (ACCESS_CONTROL_MAX_AGE, MAX_AGE_S),
         ] {
             headers.insert(name, HeaderValue::from_static(value));
         }
@@ -67,12 +66,12 @@ impl Reader {
         response
     }
 
-    /// Lets it see an answer.
+    /// Adds the CORS headers to a response.
     pub(crate) fn admit(self, headers: &mut HeaderMap) {
         headers.append(VARY, HeaderValue::from_static("origin"));
         headers.insert(
             ACCESS_CONTROL_EXPOSE_HEADERS,
-            HeaderValue::from_static(SHOWN),
+            HeaderValue::from_static(EXPOSED_HEADERS),
         );
         headers.insert(TIMING_ALLOW_ORIGIN, self.0.clone());
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, self.0);
@@ -180,10 +179,10 @@ mod tests {
 
     #[test]
     fn a_page_sees_every_header_that_says_something_of_an_answer() {
-        let shown: Vec<_> = SHOWN.split(", ").collect();
+        let shown: Vec<_> = EXPOSED_HEADERS.split(", ").collect();
         assert!(shown.is_sorted(), "{shown:?}");
         for name in every_name() {
-            // Every page sees this one.
+            // `cache-control` is safelisted.
             let is_shown = name == "cache-control" || shown.contains(&name.as_str());
             assert!(is_shown, "{name}");
         }

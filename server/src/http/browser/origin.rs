@@ -5,11 +5,11 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::http::edge::Edge;
 
-/// Names of one's own machine. Each is another origin to a browser.
+/// Loopback host names. A browser treats each as a separate origin.
 const OWN_MACHINE: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
-/// Browsers send Fetch Metadata only to `localhost` and over TLS; elsewhere other headers give them
-/// away, which tools such as curl do not send by themselves.
+/// Browsers send Fetch Metadata only to `localhost` and over TLS. So this also checks other headers that browsers send
+/// and tools such as curl do not.
 pub(crate) fn is_from_a_browser(headers: &HeaderMap) -> bool {
     let is_telling = |name: &HeaderName| {
         let name = name.as_str();
@@ -62,7 +62,7 @@ pub(super) struct Authority<'a> {
 }
 
 impl<'a> Authority<'a> {
-    /// A browser leaves out the port that is usual.
+    /// Browsers omit the default port.
     fn of_origin(origin: &'a str) -> Option<Self> {
         let address = origin
             .strip_prefix("http://")
@@ -78,8 +78,7 @@ impl<'a> Authority<'a> {
         (!host.is_empty()).then_some(Self { host, port })
     }
 
-    /// A node is bound to every address of its `localhost`, so another name of this machine with
-    /// its port is the same node.
+    /// A node binds every address of `localhost`, so all loopback names with the same port are the same node.
     fn is_same(self, other: Authority<'_>) -> bool {
         let is_own = |host: &str| OWN_MACHINE.iter().any(|own| own.eq_ignore_ascii_case(host));
         self.port == other.port

@@ -2,9 +2,8 @@
 //!
 //! Origin: `PUT /{key}` with a raw body answers 201 and `created`, `GET /{key}` answers the body.
 //!
-//! Deviations: first path segments that other routes live below are never keys here;
-//! reach such keys as `/api/keys/{key}`. Without a majority the answer is 503 and not 410. There is
-//! no `?key=`, because there is no path without a key.
+//! Deviations: a path whose first segment belongs to another route is not a key; use `/api/keys/{key}` for such keys.
+//! Without a majority the status is 503, not 410. There is no `?key=`, because every path has a key.
 
 use axum::extract::{Request, State};
 use axum::response::Response;

@@ -29,7 +29,7 @@ use crate::state::{Key, Op, Outcome, Put, Rejection};
 /// Prefix of the routes that have their key in the path.
 const KEY: &str = "/key/";
 
-/// `POST /key {"k":"v",…}`: all of it or nothing.
+/// `POST /key {"k":"v",…}`: writes all keys atomically.
 pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
@@ -145,7 +145,7 @@ fn pair<'a>(key: &'a Key, value: &'a str) -> std::collections::BTreeMap<&'a str,
     [(&**key, value)].into()
 }
 
-/// The seeds' body for an absent key, under the status that tells it from an empty value.
+/// Returns raftdb's and keyval's body for a missing key. The 404 distinguishes it from an empty value.
 fn absent(key: &Key, meta: &AnswerMeta) -> Result<Response, Failure> {
     let mut response = wire::json(StatusCode::NOT_FOUND, &pair(key, ""))?;
     headers::put(response.headers_mut(), meta);

@@ -1,11 +1,11 @@
-//! Tansu's API, as far as it is not the native one already.
+//! The parts of Tansu's API that the native API does not cover.
 //!
-//! Origin: `/api/keys/{k}` with `-d value=…` (native), `/api/keys/{k}?stream=true[&children=true]` and
-//! `/api/info` (here), `/api/locks/{l}` (native).
+//! Origin: `/api/keys/{k}` with `-d value=…` (native), `/api/keys/{k}?stream=true[&children=true]` and `/api/info`
+//! (here), `/api/locks/{l}` (native).
 //!
-//! Deviations: a key that expires is `deleted`, with `"expired":true`; a stream resumes by
-//! `Last-Event-ID`; the id is the node's name; `connections` lists the other members; no `applications`,
-//! which were the parts of an Erlang release; DELETE of a key is never recursive by itself.
+//! Deviations: a key that expires is `deleted`, with `"expired":true`; a stream resumes by `Last-Event-ID`; the id is
+//! the node's name; `connections` lists the other members; no `applications`, which were the parts of an Erlang
+//! release; DELETE of a key is never recursive by itself.
 
 use std::borrow::Cow;
 
@@ -65,8 +65,7 @@ fn render(status: &NodeStatus) -> TansuInfo<'_> {
     }
 }
 
-/// `GET /api/keys/{k}?stream=true[&children=true]`: the changes of a key, and of what lies
-/// immediately below it.
+/// `GET /api/keys/{k}?stream=true[&children=true]`: the changes of a key and, optionally, its direct children.
 pub(crate) async fn stream(
     edge: &Edge,
     headers: &HeaderMap,
@@ -88,7 +87,7 @@ pub(crate) async fn stream(
     patience.answer(edge.clone(), open).await
 }
 
-/// How this dialect shows changes.
+/// Renders changes in Tansu's format.
 #[derive(Debug, Clone, Copy)]
 struct Tansu;
 
@@ -124,9 +123,9 @@ impl sse::Shape for Tansu {
 
     fn write_event(&self, out: &mut BytesMut, event: &WatchEvent) {
         match event {
-            // Events that the origin does not know; but a client must know where to resume.
+            // Tansu has no such events, but the client still needs the resume point.
             WatchEvent::Hello(Hello { place, .. }) | WatchEvent::Progress(place) => {
-                sse::place(out, *place);
+                sse::write_resume_point(out, *place);
             }
             WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
             WatchEvent::Changes(_)
@@ -139,7 +138,7 @@ impl sse::Shape for Tansu {
     }
 }
 
-/// A value as the origin shows it: JSON as JSON, anything else as text.
+/// A value in Tansu's format: JSON as JSON, anything else as text.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Value<'a> {

@@ -1,11 +1,11 @@
-//! The API of `YzmaDB`: its keys, which are the multi-master ones, joining and leaving.
+//! The compatibility API of `YzmaDB`: multi-master keys, joining and leaving.
 //!
 //! Origin: `GET|POST|DELETE /keys/{key}`, `POST /cluster/join`, `POST /cluster/leave`.
 //!
-//! Deviation: a value is stored as it came.
+//! Deviation: a value is stored as received.
 //!
-//! Deviation: joining moves this node into the peers' cluster only while that loses nothing: it is
-//! alone in its own and holds neither keys nor locks, else 409.
+//! Deviation: a node can join another cluster only if no data is lost. It must be its cluster's only member and have no
+//! keys or locks; otherwise the response is 409.
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
@@ -30,12 +30,12 @@ const PEERS: usize = 64;
 /// Prefix of the routes of keys.
 const KEYS: &str = "/keys/";
 
-/// `GET /keys/{key}`: the shown value.
+/// `GET /keys/{key}`: the first of the key's values.
 pub(crate) async fn read(State(edge): State<Edge>, uri: Uri) -> Response {
     answered(&edge, try_read(&edge, &uri).await)
 }
 
-/// What an answer says of a key: its data, the context, and the number of values.
+/// The response data, the key's context, and its number of values.
 type OfKey<T> = (T, String, usize);
 
 async fn try_read(edge: &Edge, uri: &Uri) -> Result<OfKey<Value>, Failure> {
@@ -54,7 +54,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<OfKey<Value>, Failure> {
     Ok((value, multi::context_of(&key, values), count))
 }
 
-/// `POST /keys/{key}`: stores any JSON text, whatever its label.
+/// `POST /keys/{key}`: stores any JSON text, whatever its content type.
 pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Response {
     answered(&edge, try_write(&edge, request).await)
 }
@@ -78,7 +78,7 @@ async fn try_write(edge: &Edge, request: Request) -> Result<OfKey<String>, Failu
     Ok((format!("added {key}"), context, written.values))
 }
 
-/// `DELETE /keys/{key}`, also of an absent one.
+/// `DELETE /keys/{key}`: succeeds for a missing key too.
 pub(crate) async fn delete(State(edge): State<Edge>, request: Request) -> Response {
     answered(&edge, try_delete(&edge, request).await)
 }
@@ -97,7 +97,7 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<OfKey<String>, Fail
     Ok((format!("deleted {key}"), "none".to_owned(), values))
 }
 
-/// Frames an answer about a key.
+/// Wraps the result for a key in this API's envelope, and adds the key's headers.
 fn answered<T: Serialize>(edge: &Edge, answer: Result<OfKey<T>, Failure>) -> Response {
     match answer {
         Ok((data, context, values)) => multi::put_headers(edge, framed(Ok(data)), &context, values),
@@ -145,7 +145,7 @@ pub(crate) async fn leave(State(edge): State<Edge>, uri: Uri) -> Response {
     framed(left.await)
 }
 
-/// The same status and headers as elsewhere, in this dialect's shape.
+/// Wraps a result in this API's envelope. Status and headers are those of the native API.
 fn framed<T: Serialize>(answer: Result<T, Failure>) -> Response {
     match answer {
         Ok(data) => {

@@ -1,8 +1,7 @@
-//! The time that a connection has for its next head, at next to no cost for a request.
+//! A cheap header read timeout.
 //!
-//! hyper makes a timer for every request and drops it when the head is there, so nearly none ever goes
-//! off. Those of one connection share one here, which is set again when it went off too early: once in
-//! the timeout, not with every request.
+//! hyper creates a timer for every request, and almost none of them fire. Here all requests of a connection share one
+//! timer, which is reset when it fires too early. That costs one reset per timeout period instead of one per request.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use tokio::time::Sleep;
 
 use crate::clock;
 
-/// hyper's timer for one connection, all of which must run in one task: that is whom it wakes.
+/// hyper's timer for one connection. It wakes only one task, so the whole connection must run in that task.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HeadTimer(Arc<Mutex<Option<Pin<Box<Sleep>>>>>);
 
@@ -75,7 +74,7 @@ mod tests {
     async fn each_deadline_holds_whatever_came_of_the_one_before() {
         let timer = HeadTimer::default();
         for _ in 0..3 {
-            // Not waited for to its end, as when the head comes.
+            // Dropped before it fires, as when the headers arrive.
             let mut given_up = timer.sleep(LONG);
             assert!(futures::poll!(&mut given_up).is_pending());
             drop(given_up);

@@ -1,7 +1,7 @@
-//! The listener: accepts connections, bounds them, and stops them in order.
+//! The listener: accepts connections, limits them, and shuts them down gracefully.
 //!
-//! `axum::serve` sets no timer, so a client that sends half a header would hold its connection for
-//! ever; hence this loop. HTTP/1.1 only.
+//! `axum::serve` sets no timer, so a client that sends half a header would hold its connection forever; hence this
+//! loop. HTTP/1.1 only.
 
 use std::convert::Infallible;
 use std::io;
@@ -34,7 +34,7 @@ use crate::metrics::Route;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// At most one warning of a kind in this time.
 const WARN_EVERY: Duration = Duration::from_secs(10);
-/// How often the edge lets go of what nobody uses.
+/// How often idle listing pins are released.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// Serves HTTP on `threads` until `stop`, then lets running requests finish and returns.
@@ -97,7 +97,10 @@ impl Server {
     ) -> Option<(TcpStream, OwnedSemaphorePermit)> {
         if self.slots.available_permits() == 0 && warnings.may_warn_of_limit() {
             let limit = self.options.max_connections;
-            tracing::warn!(limit, "the limit of {limit} connections is reached; new connections must wait");
+            tracing::warn!(
+                limit,
+                "the limit of {limit} connections is reached; new connections must wait"
+            );
         }
         let slot = self.slots.clone().acquire_owned().await.ok()?;
         match listener.accept().await {
@@ -114,7 +117,7 @@ impl Server {
     }
 
     fn start(&self, stream: TcpStream, slot: OwnedSemaphorePermit) {
-        // Without it a small answer could wait for the client's delayed acknowledgement.
+        // Without it a small response could wait for the client's delayed acknowledgement.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
@@ -141,7 +144,7 @@ struct Connection {
     service: RequestService,
     options: HttpOptions,
     stop: CancellationToken,
-    /// Counts for its thread as long as it is open.
+    /// Counts this connection towards its thread's load.
     _thread: Thread,
     _slot: OwnedSemaphorePermit,
 }
@@ -149,12 +152,12 @@ struct Connection {
 impl Connection {
     async fn serve(self, stream: TcpStream) {
         let stream = ClientStream::new(stream, self.options.write_idle_timeout);
-        let wishes = stream.wishes();
+        let socket_options = stream.socket_options();
         let handler = hyper::service::service_fn(|mut request: Request<Incoming>| {
             let begun = Begun::new(&request);
             // A lock that is held by its connection tunes that connection's keep-alive.
             if begun.route == Route::Locks {
-                request.extensions_mut().insert(wishes.clone());
+                request.extensions_mut().insert(socket_options.clone());
             }
             answer(self.service.clone(), request, begun)
         });

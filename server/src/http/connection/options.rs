@@ -9,20 +9,19 @@ use crate::http::browser::host_check::HostCheck;
 pub struct HttpOptions {
     /// Connections at a time, from all clients; further ones wait to be accepted.
     pub max_connections: usize,
-    /// Longest time from the start of waiting for a request to the end of its head. It ends idle
-    /// connections too.
+    /// Timeout for receiving a request's headers. It also closes idle connections.
     pub header_timeout: Duration,
     /// Largest head of a request, bytes; 431 above it.
     pub max_header_bytes: usize,
     /// Longest time without a byte of a request's body; 408 after it.
     pub body_idle_timeout: Duration,
-    /// Longest time that a client accepts no byte of an answer.
+    /// Timeout for a client that stops reading a response.
     pub write_idle_timeout: Duration,
     /// Longest time that a request for a stream waits for a node that is starting.
     pub starting_wait: Duration,
     /// Longest time that an open event stream waits for a node or a leader, before it ends.
     pub stream_wait: Duration,
-    /// Time between two comments on a stream that waits. Proxies close what is silent for 30 to 60 s.
+    /// Interval of keep-alive comments on a waiting stream. Proxies close connections that idle for 30 to 60 s.
     pub stream_comment: Duration,
     /// Time that running requests get to finish when the node stops.
     pub stop_grace: Duration,

@@ -1,11 +1,10 @@
-//! A client's connection as hyper sees it: writes must make progress, and an end is not a reset.
+//! Wraps a client socket with a write timeout and a lingering close.
 //!
-//! hyper bounds the time of a request's head and `body` that of its body; a client that does not
-//! read its answer is bounded here, or it would hold the answer's memory for ever.
+//! hyper times out request headers and `body` times out request bodies. This module times out clients that stop
+//! reading, which would otherwise hold a response in memory forever.
 //!
-//! A socket that is closed while sent bytes lie unread is reset, and the client may lose the answer
-//! that said why (413, 408, 431). So at the end the rest of what was sent is read and thrown away,
-//! for a short time and only while there is some (RFC 9112 §9.6).
+//! Closing a socket with unread input resets it, and the client may lose the error response (413, 408, 431). So any
+//! pending input is read and discarded for a short time before closing (RFC 9112 §9.6).
 
 use std::future::Future as _;
 use std::io;
@@ -20,15 +19,15 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
-/// Longest time that unread bytes are thrown away for.
+/// Time limit for discarding unread input.
 const LINGER: Duration = Duration::from_secs(2);
-/// Most unread bytes that are thrown away.
+/// Size limit for discarding unread input.
 const LINGER_BYTES: usize = 64 << 20;
 
-/// How long sent bytes may stay unacknowledged where somebody waits for the other side to vanish.
-const VANISHED: Duration = Duration::from_secs(10);
+/// How long sent bytes may stay unacknowledged when dead-client detection is on.
+const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A connection whose other side may vanish without a word.
+/// A connection whose client may disappear without closing it.
 pub(crate) trait Socket {
     /// Ends the connection when sent bytes stay unacknowledged for this long.
     fn limit_unacknowledged(&self, limit: Duration) -> io::Result<()>;
@@ -41,35 +40,34 @@ impl Socket for TcpStream {
     }
 }
 
-/// What a request asks of the connection that it came on.
+/// Socket options that a request can set on its connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wishes(Arc<AtomicBool>);
 
 impl Wishes {
-    /// Closes the connection when the other side has acknowledged nothing for 10 s, although it has
-    /// been sent something (`TCP_USER_TIMEOUT`, RFC 5482): it vanished without a word.
-    pub(crate) fn notice_vanishing(&self) {
+    /// Closes the connection when sent data stays unacknowledged for 10 s (`TCP_USER_TIMEOUT`, RFC 5482).
+    pub(crate) fn detect_dead_client(&self) {
         self.0.store(true, Ordering::Release);
     }
 }
 
-/// A stream that fails a write which the other side has not accepted a byte of for a given time.
+/// A stream whose writes fail after `timeout` without progress.
 #[derive(Debug)]
 pub(crate) struct ClientStream<S> {
     stream: S,
     timeout: Duration,
-    /// Made at the first wait, and reused by the following ones.
+    /// Created when first needed, then reused.
     timer: Option<Pin<Box<Sleep>>>,
-    /// When a write that waits now is given up.
+    /// Deadline of the pending write.
     waits_until: Option<Instant>,
     ending: Ending,
-    wishes: Wishes,
+    socket_options: Wishes,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Ending {
     NotYet,
-    /// Our side is closed; this many bytes of theirs were thrown away.
+    /// The write side is closed, and `thrown` bytes of input were discarded.
     Lingering {
         thrown: usize,
         until: Instant,
@@ -85,13 +83,13 @@ impl<S> ClientStream<S> {
             timer: None,
             waits_until: None,
             ending: Ending::NotYet,
-            wishes: Wishes::default(),
+            socket_options: Wishes::default(),
         }
     }
 
-    /// Returns what requests can ask of the connection.
-    pub(crate) fn wishes(&self) -> Wishes {
-        self.wishes.clone()
+    /// Returns the handle through which requests set socket options.
+    pub(crate) fn socket_options(&self) -> Wishes {
+        self.socket_options.clone()
     }
 
     fn progressed<T>(
@@ -135,7 +133,7 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
                     self.ending = Ending::Lingering { thrown, until };
                 }
                 Poll::Ready(_) => return Poll::Ready(()),
-                // Nothing was unread: the end will be no reset.
+                // There is no unread input, so closing causes no reset.
                 Poll::Pending if thrown == 0 => return Poll::Ready(()),
                 Poll::Pending => return self.poll_timer(cx, until),
             }
@@ -144,10 +142,10 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
 }
 
 impl<S: Socket> ClientStream<S> {
-    fn fulfil_wishes(&self) {
-        if self.wishes.0.load(Ordering::Acquire)
-            && self.wishes.0.swap(false, Ordering::AcqRel)
-            && let Err(error) = self.stream.limit_unacknowledged(VANISHED)
+    fn apply_socket_options(&self) {
+        if self.socket_options.0.load(Ordering::Acquire)
+            && self.socket_options.0.swap(false, Ordering::AcqRel)
+            && let Err(error) = self.stream.limit_unacknowledged(DEAD_CLIENT_TIMEOUT)
         {
             tracing::warn!(%error, "cannot set TCP_USER_TIMEOUT: {error}");
         }
@@ -170,7 +168,7 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.fulfil_wishes();
+        self.apply_socket_options();
         let done = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.progressed(cx, done)
     }
@@ -180,7 +178,7 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.fulfil_wishes();
+        self.apply_socket_options();
         let done = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         self.progressed(cx, done)
     }

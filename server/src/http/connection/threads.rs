@@ -1,8 +1,8 @@
-//! The threads that serve clients. A connection stays on the thread that it was given to.
+//! The threads that serve clients. A connection stays on one thread.
 //!
-//! A runtime that shares its tasks among its threads wakes a second one, to look for more work, each time
-//! that a task is woken from outside, and every write is: by consensus. Here nobody else is woken. What
-//! takes long must go to the threads for blocking work, because the others of its thread wait for it.
+//! A work-stealing runtime wakes an extra thread whenever a task is woken from outside, as consensus does for every
+//! write. Single-threaded runtimes avoid that. Slow work must use `spawn_blocking`, or it delays the thread's other
+//! connections.
 
 use std::io;
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use std::thread;
 use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The threads. They end with this value, and with them what still runs there.
+/// The thread pool. Dropping it stops the threads and their tasks.
 #[derive(Debug)]
 pub struct Threads {
     all: Vec<Thread>,
     _end: DropGuard,
 }
 
-/// One of them. Its clones are counted: one for each connection.
+/// One thread. Each connection holds a clone, so the reference count measures its load.
 #[derive(Debug, Clone)]
 pub(super) struct Thread(Arc<Handle>);
 
 impl Threads {
-    /// Starts so many threads, at least one.
+    /// Starts `count` threads, at least one.
     ///
     /// # Errors
     ///
@@ -37,13 +37,13 @@ impl Threads {
         })
     }
 
-    /// Returns where connections are accepted.
+    /// Returns the runtime that accepts connections.
     #[must_use]
     pub fn accepting(&self) -> &Handle {
         self.all[0].handle()
     }
 
-    /// Returns the thread with the fewest connections, for one more.
+    /// Returns the thread with the fewest connections.
     pub(super) fn next(&self) -> Thread {
         let fewest = self.all.iter().min_by_key(|one| Arc::strong_count(&one.0));
         fewest.unwrap_or(&self.all[0]).clone()
@@ -64,7 +64,7 @@ impl Thread {
         Ok(Self(Arc::new(handle)))
     }
 
-    /// Returns where tasks of its connections are started.
+    /// Returns this thread's runtime.
     pub(super) fn handle(&self) -> &Handle {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! Request bodies: read whole, within a limit, from clients that make progress.
+//! Reads whole request bodies, with a size limit and an idle timeout.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::{content_encoding, json};
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 
-/// Bodies that are decompressed at once. A small body can expand to megabytes.
+/// Limits concurrent decompression. A small body can expand to megabytes.
 static DECODERS: Semaphore = Semaphore::const_new(8);
 
 /// Reads a whole body, and decompresses it as its headers say.
@@ -78,8 +78,8 @@ async fn receive(mut body: Body, idle: Duration) -> Result<Bytes, Failure> {
         return Ok(Bytes::new());
     };
     if body.is_end_stream() && first.len() <= most {
-        // A copy: the chunk is a window on the connection's read buffer of 8 KiB or more, which a
-        // stored value would keep alive as a whole.
+        // Copy, because the chunk is a slice of the connection's read buffer. A stored value would keep the whole
+        // buffer alive.
         return Ok(Bytes::copy_from_slice(&first));
     }
     let expected = usize::try_from(body.size_hint().lower())
@@ -105,9 +105,11 @@ async fn next_chunk(body: &mut Body, idle: Duration) -> Result<Option<Bytes>, Fa
         match frame {
             None => return Ok(None),
             Some(Err(error)) => {
-                return Err(Failure::invalid(format!("the request body is incomplete: {error}")));
+                return Err(Failure::invalid(format!(
+                    "the request body is incomplete: {error}"
+                )));
             }
-            // Trailers carry nothing for us, and an empty chunk is no end.
+            // Skip trailers and empty chunks.
             Some(Ok(frame)) => match frame.into_data() {
                 Ok(data) if !data.is_empty() => return Ok(Some(data)),
                 Ok(_) | Err(_) => {}

@@ -11,7 +11,7 @@ use crate::state::Condition;
 
 /// Most entity tags in one header of a write.
 const TAGS: usize = 64;
-/// What Apache and Caddy append to an entity tag when they compress the answer.
+/// What Apache and Caddy append to an entity tag when they compress the response.
 const SUFFIXES: [&str; 4] = ["-gzip", "-br", "-deflate", "-zstd"];
 
 /// Takes the condition of a write from its headers (RFC 9110 §13.1) and parameters.
@@ -161,7 +161,7 @@ fn tags<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &
     lines.flat_map(|line| line.split(',')).map(str::trim)
 }
 
-/// Returns the revision in an entity tag. A weak tag counts too: nginx weakens the tags of compressed answers.
+/// Returns the revision in an entity tag. A weak tag counts too: nginx weakens the tags of compressed responses.
 fn revision(tag: &str) -> Option<u64> {
     fn without_suffix(tag: &str) -> &str {
         SUFFIXES

@@ -1,7 +1,6 @@
-//! From request parts to the domain: keys, read options, the frame of a write.
+//! Parses keys, read options and write options from a request.
 //!
-//! Everything here is checked before the node is called. What contradicts itself is refused, never
-//! resolved by an order of precedence.
+//! Everything is validated before the node is called. Contradictory input is refused, never resolved by precedence.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use crate::units;
 ///
 /// # Errors
 ///
-/// 400 for a broken escape, text that is no key, or a key given both ways.
+/// 400 for an invalid escape, an invalid key, or a key given both ways.
 pub(crate) fn key(
     path: &str,
     prefix: &str,
@@ -39,7 +38,7 @@ pub(crate) fn key(
     }
 }
 
-/// As [`key`], where there must be one.
+/// As [`key`], but a missing key is an error.
 pub(crate) fn required_key(
     path: &str,
     prefix: &str,
@@ -53,7 +52,7 @@ pub(crate) fn to_key(text: &str) -> Result<Key, Failure> {
     Key::try_from(text).map_err(|error| Failure::invalid(error.to_string()))
 }
 
-/// Takes the read parameters out.
+/// Consumes the read parameters.
 pub(crate) fn read_options(params: &mut Params<'_>) -> Result<ReadOptions, Failure> {
     let level = read_level(params)?;
     let max_stale = params
@@ -114,7 +113,7 @@ fn not_a_duration(name: &str, text: &str) -> Failure {
     ))
 }
 
-/// Takes the time that a key lives, milliseconds: header `ttl` in seconds, or `?ttl=10s`.
+/// Returns a key's TTL in milliseconds, from the header `ttl` (seconds) or from `?ttl=10s`.
 pub(crate) fn ttl(headers: &HeaderMap, params: &mut Params<'_>) -> Result<Option<u64>, Failure> {
     let seconds = header(headers, &headers::TTL)?;
     let in_header = seconds.map(|text| lifetime(text.trim())).transpose()?;
@@ -154,7 +153,7 @@ pub(crate) fn no_ttl(headers: &HeaderMap) -> Result<(), Failure> {
     }
 }
 
-/// Parses `<name>;token=<n>`, the name escaped as in an address.
+/// Parses `<name>;token=<n>`, where the name is percent-encoded.
 fn guard(text: &str) -> Result<Guard, Failure> {
     let parts = text.rsplit_once(";token=");
     let Some((name, token)) = parts else {
@@ -198,7 +197,7 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, Failure> {
     })
 }
 
-/// Takes the most entries that a page may have out.
+/// Consumes `limit`, the page size.
 pub(crate) fn limit(params: &mut Params<'_>) -> Result<Option<usize>, Failure> {
     let Some(limit) = params.take_number("limit")? else {
         return Ok(None);
@@ -214,7 +213,7 @@ pub(crate) fn limit(params: &mut Params<'_>) -> Result<Option<usize>, Failure> {
     }
 }
 
-/// Takes `redirect=true` out.
+/// Consumes `redirect=true`.
 pub(crate) fn routing(params: &mut Params<'_>) -> Result<Routing, Failure> {
     Ok(if params.is_on("redirect")? {
         Routing::Redirect
@@ -223,7 +222,7 @@ pub(crate) fn routing(params: &mut Params<'_>) -> Result<Routing, Failure> {
     })
 }
 
-/// Who asks for a write, and how it travels.
+/// The options that all writes share.
 #[derive(Debug, Clone)]
 pub(crate) struct WriteFrame {
     request_id: Option<RequestId>,
@@ -276,7 +275,7 @@ impl WriteFrame {
     }
 }
 
-/// Returns a header that may stand once, as text.
+/// Returns a header as text, and refuses duplicates.
 pub(crate) fn header<'h>(
     headers: &'h HeaderMap,
     name: &HeaderName,

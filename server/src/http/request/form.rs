@@ -77,7 +77,7 @@ fn checked(headers: &HeaderMap, submitted: Submitted) -> Result<Submitted, Failu
     Ok(submitted)
 }
 
-/// Refuses a part of a value, as `curl -C` sends it: it would take the place of the whole (RFC 9110 §14.5).
+/// Refuses a partial upload (`curl -C`), which would replace the whole value (RFC 9110 §14.5).
 fn whole(headers: &HeaderMap) -> Result<(), Failure> {
     if headers.contains_key(CONTENT_RANGE) {
         return Err(Failure::invalid(
@@ -184,12 +184,12 @@ fn decode_field((name, text): (&[u8], &[u8])) -> FormField {
 fn split_field(field: &[u8]) -> (&[u8], &[u8]) {
     match field.iter().position(|b| *b == b'=') {
         Some(at) => (&field[..at], &field[at + 1..]),
-        // A name without `=` carries no value: it is some other text.
+        // Text without `=` is not a form field.
         None => (b"", field),
     }
 }
 
-/// Decodes as browsers do: a broken escape stands for itself.
+/// Decodes as browsers do: an invalid escape is kept literally.
 fn decode(text: &[u8]) -> Vec<u8> {
     let spaced: Vec<u8> = text
         .iter()

@@ -1,7 +1,7 @@
 //! Query parameters and form fields: strict where a silent guess could lose data.
 //!
-//! A parameter is taken at most once by whoever knows it. A duplicate is an error, a broken escape
-//! is an error, and on writes a parameter that nobody took is an error too.
+//! Reading a parameter removes it. Duplicates and invalid escapes are errors. On writes, leftover parameters are errors
+//! too.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::http::error::Failure;
 
-/// Most parameters of one request.
+/// Maximum number of parameters per request.
 const MOST: usize = 64;
 
 /// The parameters of one request, in their order.
@@ -53,7 +53,7 @@ impl<'q> Params<'q> {
         Ok(Self(params))
     }
 
-    /// Adds a form field as if it stood in the query.
+    /// Adds a form field as a query parameter.
     pub(crate) fn add(&mut self, name: String, value: String) {
         self.0.push(Param {
             name: Cow::Owned(name),
@@ -61,7 +61,7 @@ impl<'q> Params<'q> {
         });
     }
 
-    /// Takes a parameter with its value out.
+    /// Removes a parameter and returns its value.
     ///
     /// # Errors
     ///
@@ -76,7 +76,7 @@ impl<'q> Params<'q> {
         }
     }
 
-    /// Takes all values of a parameter out that may stand more than once.
+    /// Removes a repeatable parameter and returns all its values.
     pub(crate) fn take_all(&mut self, name: &str) -> Result<Vec<Cow<'q, str>>, Failure> {
         let mut values = Vec::new();
         while let Some(at) = self.0.iter().position(|param| param.name == name) {
@@ -92,7 +92,7 @@ impl<'q> Params<'q> {
         Ok(values)
     }
 
-    /// Takes a switch out: `?name`, `?name=true` or `?name=false`.
+    /// Removes and parses a boolean: `?name`, `?name=true` or `?name=false`.
     pub(crate) fn take_switch(&mut self, name: &str) -> Result<Option<bool>, Failure> {
         match self.take_bare(name)? {
             None => Ok(None),
@@ -112,17 +112,17 @@ impl<'q> Params<'q> {
         Ok(self.take_switch(name)?.unwrap_or(false))
     }
 
-    /// Takes a whole number out.
+    /// Removes and parses an unsigned integer.
     pub(crate) fn take_number(&mut self, name: &str) -> Result<Option<u64>, Failure> {
         self.take(name)?.map(|text| number(name, &text)).transpose()
     }
 
-    /// Returns true when the parameter is there; it stays.
+    /// Returns whether the parameter is present, without removing it.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.0.iter().any(|param| param.name == name)
     }
 
-    /// Ends a write's parsing: a parameter that nobody took would be a wish ignored in silence.
+    /// Refuses leftover parameters, so that no option of a write is silently ignored.
     pub(crate) fn finish(self) -> Result<(), Failure> {
         match self.0.first() {
             None => Ok(()),
@@ -135,7 +135,7 @@ impl<'q> Params<'q> {
         }
     }
 
-    /// Takes a parameter out that may stand there without a value.
+    /// Removes and returns a parameter whose value is optional.
     pub(crate) fn take_bare(
         &mut self,
         name: &str,
@@ -182,9 +182,7 @@ pub(crate) fn decode_path(text: &str) -> Result<Cow<'_, str>, Failure> {
     }
     match percent_decode_str(text).decode_utf8() {
         Ok(text) => Ok(text),
-        Err(error) => Err(Failure::invalid(format!(
-            "the URL is not UTF-8: {error}"
-        ))),
+        Err(error) => Err(Failure::invalid(format!("the URL is not UTF-8: {error}"))),
     }
 }
 
