@@ -35,7 +35,7 @@ pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
                     if ends_with_terminal {
                         break "SIGHUP";
                     }
-                    tracing::info!("SIGHUP: a node without a terminal continues");
+                    tracing::info!("SIGHUP: ignored, the node is not tied to a terminal");
                 }
             }
         };

@@ -37,7 +37,7 @@ pub struct Logging {
 /// The filter cannot be parsed, or logging was started before.
 pub fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
     let filter = EnvFilter::try_new(format!("{QUIET},{filter}"))
-        .map_err(|error| format!("-log: `{filter}` is no filter: {error}"))?;
+        .map_err(|error| format!("-log: `{filter}` is not a valid filter: {error}"))?;
     let (lines, writer) = NonBlockingBuilder::default()
         .buffered_lines_limit(WAITING)
         .thread_name("log")

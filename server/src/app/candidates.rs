@@ -87,7 +87,7 @@ impl Candidates<'_> {
                 Err(error) => {
                     round
                         .problems
-                        .push(format!("{name} does not answer at {raft} ({error})"));
+                        .push(format!("{name} is unreachable at {raft} ({error})"));
                     self.forget(&raft);
                 }
             }
@@ -119,7 +119,8 @@ impl Candidates<'_> {
             || member.raft == name;
         let problem = problem.or_else(|| {
             let http = &member.http;
-            (!is_listed).then(|| format!("the node at {name} calls itself {http}: list it so"))
+            (!is_listed)
+                .then(|| format!("the node at {name} advertises {http}: use that in -cluster"))
         });
         round.problems.extend(problem);
         round.replies.push(reply);
@@ -151,7 +152,7 @@ fn several_clusters(replies: &[Reply]) -> Option<String> {
         .iter()
         .map(|(cluster, name)| format!("`{name}` in {cluster}"))
         .collect();
-    let text = format!("they belong to several clusters: {}", names.join(", "));
+    let text = format!("the nodes belong to several clusters: {}", names.join(", "));
     (names.len() > 1).then_some(text)
 }
 
@@ -169,14 +170,14 @@ fn differs(question: &Question, reply: &Reply, theirs: &Group) -> Option<String>
             let more = text(theirs.difference(&ours).collect());
             let less = text(ours.difference(&theirs).collect());
             Some(format!(
-                "`{name}` has another -cluster list (only there: [{more}]; only here: [{less}])"
+                "`{name}` has a different -cluster list (only there: [{more}]; only here: [{less}])"
             ))
         }
         (Group::Environment { name: env, .. }, Group::Environment { expect, .. }) => Some(format!(
             "`{name}` expects {expect} nodes in environment `{env}`: -expect must be the same"
         )),
         _ => Some(format!(
-            "`{name}` forms its cluster in another way (-cluster or -discover)"
+            "`{name}` uses a different bootstrap method (-cluster or -discover)"
         )),
     }
 }
@@ -185,9 +186,9 @@ fn differs(question: &Question, reply: &Reply, theirs: &Group) -> Option<String>
 async fn learn(other: &HostPort) -> Result<String, String> {
     let answer = tokio::time::timeout(ANSWER, client::send(other, "/api/cluster/here", None)).await;
     let (status, body) = match answer {
-        Err(_elapsed) => return Err(format!("{other} does not answer in time")),
+        Err(_elapsed) => return Err(format!("{other} is unreachable (timed out)")),
         Ok(Err(HttpFailure::Connect(error))) => {
-            return Err(format!("{other} does not answer ({error})"));
+            return Err(format!("{other} is unreachable ({error})"));
         }
         Ok(Err(HttpFailure::NoHttp)) => return Err(format!("{other} does not speak HTTP")),
         Ok(Ok(answer)) => answer,
@@ -196,7 +197,7 @@ async fn learn(other: &HostPort) -> Result<String, String> {
     match here.filter(|here| !here.raft.is_empty()) {
         Some(here) => Ok(here.raft),
         None => Err(format!(
-            "{other} answers {status} and is no Conclave node, or of another version"
+            "{other} returned {status}: not a Conclave node, or a different version"
         )),
     }
 }

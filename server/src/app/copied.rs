@@ -47,13 +47,14 @@ pub(super) async fn wait_for_original(
             let name = &identity.name;
             if clock::now() >= until {
                 bail!(
-                    "the data directory is a copy: `{name}` runs at {last}, and would run at {here} as well. Stop one \
-                     of them; for another member start with an empty data directory and -join {last}"
+                    "the data directory is a copy: `{name}` runs at {last} and would also run at \
+                     {here}. Stop one of them. To add a member, start it with an empty data \
+                     directory and -join {last}"
                 );
             }
             if !is_told {
                 tracing::warn!(
-                    "`{name}` still answers at {last}: waiting up to {limit:?} for its end"
+                    "`{name}` is still running at {last}: waiting up to {limit:?} for it to stop"
                 );
                 parts
                     .edge

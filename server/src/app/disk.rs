@@ -24,7 +24,7 @@ pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
         return Ok(DiskSpace::default());
     };
     DiskSpace::of(directory, config.disk_reserve)
-        .with_context(|| format!("cannot ask for the free space of `{}`", directory.display()))
+        .with_context(|| format!("cannot read the free space of `{}`", directory.display()))
 }
 
 /// Looks until it is dropped. Where little is left it takes what the log needs next before others do.
@@ -51,7 +51,7 @@ async fn secure(log: &LogStore) {
     let log = log.clone();
     let secured = runtime::blocking(move || log.secure()).await;
     if let Err(error) = secured.and_then(|secured| secured) {
-        tracing::debug!(%error, "no room is set aside for the log: {error}");
+        tracing::debug!(%error, "cannot preallocate space for the log: {error}");
     }
 }
 
@@ -63,12 +63,12 @@ fn say(disk: &DiskSpace, state: DiskState) {
     match state {
         DiskState::Ok => tracing::info!("the disk has room again: {free} MiB are free"),
         DiskState::Low => tracing::warn!(
-            "the disk is nearly full: of the {reserve} MiB that this node leaves free there are \
-             {free}. It takes no changes as a leader until there is space again; reads go on"
+            "the disk is nearly full: {free} MiB free, the reserve is {reserve} MiB. As leader, \
+             this node refuses writes until space is freed; reads still work"
         ),
         DiskState::Full => tracing::error!(
-            "the disk is full: of the {reserve} MiB that this node leaves free there are {free}. \
-             It takes no changes from its leader either until there is space again"
+            "the disk is full: {free} MiB free, the reserve is {reserve} MiB. This node also \
+             refuses log entries from the leader until space is freed"
         ),
     }
 }

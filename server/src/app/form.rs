@@ -88,9 +88,9 @@ pub(super) async fn find(
         // Until it has another id, the next start goes back to this.
         let left = directory
             .set_aside()
-            .context("cannot set the join aside that was never finished")?;
+            .context("cannot set aside the files of an unfinished join")?;
         tracing::warn!(
-            "the cluster {} has never added this node, whose files are now in `{}`: it joins anew",
+            "cluster {} never added this node: moved its files to `{}`, joining again",
             removed.cluster,
             left.display()
         );
@@ -110,9 +110,9 @@ pub(super) async fn find(
             && gather::group(config).is_none()
         {
             anyhow::bail!(
-                "data directory `{}` was invited to cluster {} as `{}`, and the join was never \
-                 finished: start it with -join and a member's address, or as it was started before; \
-                 it holds nothing, and may be emptied as well",
+                "data directory `{}` was invited to cluster {} as `{}`, but the join was never \
+                 finished. Start the node with -join and a member's address, or with its previous \
+                 flags. The directory holds no data, so you can also empty it",
                 directory.path().display(),
                 invited.cluster,
                 invited.name
@@ -169,7 +169,7 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
     if let Some(identity) = found.identity {
         if !config.join.is_empty() || group.is_some() {
             tracing::info!(
-                "the data directory is a member already: -join and -cluster only say where others may be"
+                "this node is already a member: -join and -cluster are only used to locate peers"
             );
         }
         return resume(parts, storage, identity).await;
@@ -185,8 +185,8 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
         .filter(|kept| group.is_none() && !kept.leads())
     {
         anyhow::bail!(
-            "the data directory is pledged to `{}` at {}, which may count it for a cluster: start \
-             with -cluster or -discover as before, or name an empty directory",
+            "the data directory is pledged to `{}` at {}, which may count it as a founding \
+             member: start with -cluster or -discover as before, or use an empty directory",
             pledged.pledge.name,
             pledged.pledge.raft
         );
@@ -197,7 +197,9 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
             "waiting to join through {}",
             join::list(&config.join)
         ));
-        parts.presence.elsewhere("it waits to join with -join");
+        parts
+            .presence
+            .elsewhere("it was started with -join and is waiting to be added");
         let through = Through::new(&config.join, config.join_timeout);
         let joined = join(parts, storage, through, own).await;
         return joined.map_err(|failed| failed.error);
@@ -295,7 +297,9 @@ pub(super) fn keep(directory: Option<&DataDirectory>, identity: &Identity) -> an
     directory
         .write_identity(identity)
         .context("cannot write the node's identity")?;
-    directory.end_move().context("cannot end a move")
+    directory
+        .end_move()
+        .context("cannot finish the move to another cluster")
 }
 
 /// Starts the node that an identity names.
@@ -310,7 +314,7 @@ pub(super) async fn start(
         && let Err(error) = directory.note_address(&http)
     {
         // On a full disk a node starts all the same.
-        tracing::warn!(%error, "cannot note this node's address in its directory: {error}");
+        tracing::warn!(%error, "cannot record this node's address in the data directory: {error}");
     }
     let keeping = (parts.metrics, parts.multi);
     let started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
@@ -404,7 +408,7 @@ impl NotJoined {
 }
 
 fn take_invitations(invite: mpsc::Sender<Invited>) -> Adopt {
-    let gone = || "the node has given this join up".to_owned();
+    let gone = || "the node has abandoned this join".to_owned();
     Arc::new(move |invitation| {
         let invite = invite.clone();
         Box::pin(async move {

@@ -17,6 +17,9 @@ use crate::storage::{Formation, Identity, Storage};
 const PAUSE: Duration = Duration::from_millis(250);
 /// Longest try to be added; then it looks again who is there.
 const TRY: Duration = Duration::from_secs(5);
+/// The reason given to peers that connect, or try to add this node, during bootstrap.
+const NOT_JOINABLE: &str = "it was started with -cluster or -discover and has no cluster yet; \
+                            to add it by hand, start it with -join instead";
 
 /// Returns who belongs together, as the flags say it; `None` when nobody else does.
 pub(super) fn group(config: &Config) -> Option<Group> {
@@ -71,12 +74,12 @@ pub(super) async fn gather(
     let path = parts.directory.map(|directory| directory.path().to_owned());
     let sought = parts.presence.seek(group, kept, path).await;
     sought.context("cannot write to the data directory")?;
-    parts.peers.wait("it is looking for its cluster");
+    parts.peers.wait(NOT_JOINABLE);
     let mut candidates = candidates(parts);
     let mut last = String::new();
     loop {
         let Some((question, kept)) = parts.presence.question() else {
-            anyhow::bail!("this node became a member by another way");
+            anyhow::bail!("this node unexpectedly became a member during bootstrap");
         };
         let Round { replies, problems } = candidates.ask(&question, &kept).await;
         let step = parts.presence.decide(replies).await;
@@ -104,7 +107,7 @@ pub(super) async fn gather(
                     }
                 }
                 parts.presence.seek_again();
-                parts.peers.wait("it is looking for its cluster");
+                parts.peers.wait(NOT_JOINABLE);
             }
         }
         tokio::time::sleep(PAUSE).await;
@@ -131,7 +134,7 @@ fn targets(members: &[Member]) -> Vec<HostPort> {
 
 fn identity(parts: &Parts<'_>, kept: &Seeking, founding: Founding) -> anyhow::Result<Identity> {
     let founder = founding.founder(kept.directory);
-    let id = founder.context("this directory is no founder")?.id;
+    let id = founder.context("this node is not a founding member")?.id;
     let names: Vec<_> = founding
         .founders
         .iter()
@@ -139,7 +142,7 @@ fn identity(parts: &Parts<'_>, kept: &Seeking, founding: Founding) -> anyhow::Re
         .collect();
     tracing::info!(
         cluster = %founding.cluster,
-        "forming cluster {} of {}", founding.cluster, names.join(", ")
+        "forming cluster {} with members {}", founding.cluster, names.join(", ")
     );
     Ok(Identity {
         cluster: founding.cluster,

@@ -177,7 +177,7 @@ pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
             Ok(()) | Err(NotAdded::Late { .. }) => {}
             Err(error) if error.may_pass() => {}
             Err(error) => {
-                tracing::warn!(%error, "the join of an earlier start is not finished: {error}");
+                tracing::warn!(%error, "cannot finish the join begun before the restart: {error}");
                 return;
             }
         }
@@ -238,7 +238,7 @@ async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) ->
         .saturating_duration_since(clock::now())
         .clamp(PAUSE, ANSWER);
     match tokio::time::timeout(left, ask_http(target, request)).await {
-        Err(_elapsed) => Said::Later("no answer in time".to_owned()),
+        Err(_elapsed) => Said::Later("the request timed out".to_owned()),
         Ok(Ok(said)) => said,
         Ok(Err(HttpFailure::Connect(error))) => Said::Later(error),
         // Somebody listens there, but not for HTTP: a Raft address.
@@ -265,7 +265,7 @@ async fn ask_http(target: &HostPort, request: &JoinRequest) -> Result<Said, Http
     }
     Ok(match serde_json::from_slice::<Problem>(&body) {
         Ok(problem) => Said::of(problem.code, problem.detail),
-        Err(_no_problem) => Said::No(None, format!("it answers {status} and is no Conclave node")),
+        Err(_no_problem) => Said::No(None, format!("not a Conclave node (it returned {status})")),
     })
 }
 

@@ -86,7 +86,7 @@ async fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<Tcp
             Err(error) => {
                 let what_to_do = match error.kind() {
                     std::io::ErrorKind::AddrInUse => {
-                        " (stop what listens there, or choose another address)"
+                        " (stop the process using it, or choose another address)"
                     }
                     _ => "",
                 };

@@ -68,7 +68,7 @@ pub async fn run(
     if let Some(directory) = &directory
         && moving::undo(directory)?
     {
-        tracing::warn!("a move to another cluster was cut off: this is the node that it was");
+        tracing::warn!("a move to another cluster was interrupted and has been rolled back");
     }
     let metrics = Metrics::default();
     metrics.count_lost_lines(telemetry::lost_lines);
@@ -206,7 +206,7 @@ async fn live(
                 continue;
             }
             Event::Stop => Ok(()),
-            Event::Fatal(reason) => Err(anyhow::anyhow!("this node cannot go on: {reason}")),
+            Event::Fatal(reason) => Err(anyhow::anyhow!("this node cannot continue: {reason}")),
         };
         parts.edge.drain();
         if result.is_ok() && parts.config.leave_on_stop && !started.node.is_removed() {
@@ -239,7 +239,7 @@ async fn serve(
     let url = &parts.config.http;
     let data = match &parts.config.data_dir {
         Some(directory) => format!("data in {}", directory.display()),
-        None => "nothing is written".to_owned(),
+        None => "data in memory only".to_owned(),
     };
     tracing::info!(
         "node `{}` is up: dashboard at http://{url}/ui/, {data}",
@@ -250,7 +250,7 @@ async fn serve(
         // A member needs to find nobody; others find it.
         discovery.rest();
         if let Err(error) = discovery.advertise(&advert(parts.config, Some(cluster))) {
-            tracing::warn!(%error, "this node is not advertised any more: {error}");
+            tracing::warn!(%error, "cannot advertise this node over mDNS: {error}");
         }
     }
     let member = form::member(parts.config);
@@ -273,7 +273,8 @@ fn discover(config: &Config) -> anyhow::Result<Option<Discovery>> {
         .any(|address| address.is_loopback())
     {
         tracing::info!(
-            "only nodes of this machine can dial {} and {}: -haddr and -raddr name what others use",
+            "{} and {} are only reachable from this machine: set -haddr and -raddr to addresses \
+             that other machines can reach",
             config.http,
             config.raft
         );
@@ -316,10 +317,12 @@ async fn watch_over(started: &Started, directory: Option<&DataDirectory>) -> Str
 async fn leave(started: &Started) {
     match tokio::time::timeout(LEAVE, started.node.leave()).await {
         Ok(Ok(plan)) => {
-            tracing::info!("has left the cluster: {}", plan.text);
+            tracing::info!("left the cluster: {}", plan.text);
         }
-        Ok(Err(error)) => tracing::warn!(%error, "stops without leaving: {error}"),
-        Err(_elapsed) => tracing::warn!("stops without leaving: no answer within {LEAVE:?}"),
+        Ok(Err(error)) => tracing::warn!(%error, "stopping without leaving the cluster: {error}"),
+        Err(_elapsed) => {
+            tracing::warn!("stopping without leaving the cluster: no response within {LEAVE:?}")
+        }
     }
 }
 
@@ -327,13 +330,13 @@ async fn leave(started: &Started) {
 fn note_confirmed(directory: Option<&DataDirectory>) {
     if let Some(Err(error)) = directory.map(DataDirectory::mark_confirmed) {
         // Its log says so as well before it votes.
-        tracing::warn!(%error, "cannot note in the data directory that it is a member: {error}");
+        tracing::warn!(%error, "cannot record this node's membership in the data directory: {error}");
     }
 }
 
 /// Keeps the directory from being started again.
 fn note_removed(directory: Option<&DataDirectory>) {
     if let Some(Err(error)) = directory.map(DataDirectory::mark_removed) {
-        tracing::warn!(%error, "cannot note in the data directory that it was removed: {error}");
+        tracing::warn!(%error, "cannot record this node's removal in the data directory: {error}");
     }
 }

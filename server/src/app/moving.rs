@@ -48,9 +48,9 @@ pub(super) async fn carry_out(
     {
         // Before whoever notes it is stopped: the way back needs it.
         let marked = directory.mark_removed();
-        marked.context("cannot note that the node was removed")?;
+        marked.context("cannot record this node's removal")?;
     }
-    tracing::info!("leaving the own cluster to join {}", peers.join(", "));
+    tracing::info!("leaving the current cluster to join {}", peers.join(", "));
     let text = format!("it is joining the cluster of {}", peers.join(", "));
     parts.edge.detach(text.clone());
     parts.presence.elsewhere(&text);
@@ -95,11 +95,11 @@ pub(super) async fn change_identity(
         Ok(started) => Ok(Ok(started)),
         Err(failed) => {
             drop(failed.storage);
-            parts.peers.wait("it is going back to its own cluster");
+            parts.peers.wait("it is returning to its previous cluster");
             if let (Some(directory), Some(left)) = (parts.directory, left) {
                 directory
                     .bring_back(&left)
-                    .context("cannot bring files back")?;
+                    .context("cannot restore the files that were set aside")?;
             }
             Ok(Err(failed.error))
         }
@@ -174,8 +174,7 @@ async fn check(
     may_go(node)?;
     let seeks = !parts.config.join.is_empty() || parts.config.forming != Forming::Alone;
     if parts.directory.is_none() && seeks {
-        let why = "it keeps nothing on disk, so there is no way back if the other cluster refuses it: start \
-                   it anew with -join";
+        let why = "this node runs with -inmem and cannot roll back if the other cluster refuses it: restart it with -join";
         return Err(ServiceError::MembershipConflict(why.to_owned()));
     }
     let own = node.status().cluster_id;
@@ -190,7 +189,7 @@ async fn check(
         match who(parts, &target).await {
             Ok(Some(cluster)) if cluster != own => targets.push(target),
             Ok(Some(_)) => problem = format!("{peer} is a member of this node's own cluster"),
-            Ok(None) => problem = format!("{peer} has no cluster itself"),
+            Ok(None) => problem = format!("{peer} is not a member of any cluster"),
             Err(error) => problem = format!("{peer}: {error}"),
         }
     }
@@ -208,12 +207,12 @@ async fn who(parts: &Parts<'_>, target: &HostPort) -> Result<Option<String>, Str
     }
     let asked = client::send(target, "/api/cluster/here", None);
     let raft = match tokio::time::timeout(ANSWER, asked).await {
-        Err(_elapsed) => return Err("it does not answer in time".to_owned()),
+        Err(_elapsed) => return Err("the request timed out".to_owned()),
         Ok(Err(HttpFailure::Connect(error))) => return Err(error),
         Ok(Err(HttpFailure::NoHttp)) => target.to_string(),
         Ok(Ok((status, body))) => match serde_json::from_slice::<Here>(&body) {
             Ok(here) => here.raft,
-            Err(_other) => return Err(format!("it answers {status} and is no Conclave node")),
+            Err(_other) => return Err(format!("not a Conclave node (it returned {status})")),
         },
     };
     let question = Question::who(form::member(parts.config));

@@ -40,13 +40,13 @@ pub(super) async fn rejoin(
     let addresses = others.filter_map(|member| member.http.parse::<HostPort>().ok());
     let targets: Vec<_> = addresses.collect();
     tracing::warn!(
-        "the data directory is an older copy: its log ends at entry {last}, and the leader has had entry {confirmed} \
-         confirmed. The node joins again as a new member"
+        "the data directory is an older copy: its log ends at entry {last}, but this node had \
+         acknowledged entry {confirmed} to the leader. Rejoining as a new member"
     );
-    let text = "its data directory is an older copy, and it joins again as a new member";
+    let text = "its data directory is an older copy, so it is rejoining as a new member";
     parts.edge.detach(text.to_owned());
     parts.presence.elsewhere(text);
-    started.stop(parts.peers, "it joins again").await;
+    started.stop(parts.peers, "it is rejoining").await;
     let through = Through {
         replaces: true,
         ..Through::new(&targets, parts.config.join_timeout)
@@ -55,8 +55,8 @@ pub(super) async fn rejoin(
         Ok(started) => Ok((started, true)),
         Err(error) => {
             tracing::error!(
-                "the cluster has not taken this node again: {error:#}. It needs a majority of its voters without this \
-                 one: start the others. The next attempt follows in {AGAIN:?}"
+                "cannot rejoin the cluster: {error:#}. The cluster needs a majority of its voters \
+                 without this node: start the other nodes. Retrying in {AGAIN:?}"
             );
             Ok((form::back(parts).await?, false))
         }

@@ -47,7 +47,7 @@ pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
             continue;
         }
         let text = format!(
-            "of {voters} voters {} are here, and {} are needed; waiting for {}",
+            "{} of {voters} voters are reachable, {} are needed; waiting for {}",
             voters - away.len(),
             voters / 2 + 1,
             away.join("; ")
@@ -64,7 +64,7 @@ pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
 async fn ask(me: &Member, name: &str, raft: &str, cluster: &str) -> Option<String> {
     let question = Question::who(me.clone());
     match ask_forming(raft, &question, ANSWER).await {
-        Err(error) => Some(format!("`{name}` at {raft} (no answer: {error})")),
+        Err(error) => Some(format!("`{name}` at {raft} (unreachable: {error})")),
         Ok(reply) => match reply.standing {
             Standing::Member { cluster: other, .. } if other.to_string() == cluster => None,
             Standing::Member { cluster: other, .. } => {

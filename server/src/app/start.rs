@@ -190,7 +190,7 @@ async fn outlast_lease(
     lease: Duration,
 ) -> io::Result<()> {
     if may_be_bound(&mut log.clone(), published, id).await? {
-        tracing::info!("staying silent for {lease:?}: a lease may still be running");
+        tracing::info!("delaying Raft for {lease:?}: a leader lease may still be running");
         runtime::sleep(lease).await;
     }
     Ok(())
@@ -245,7 +245,10 @@ fn network(
     .silent_while(move || silent.get().is_some_and(Consensus::is_silent))
     .telling(move |member| {
         if returned.try_send(member).is_err() {
-            tracing::debug!(member, "it is offered a connection when it returns again");
+            tracing::debug!(
+                member,
+                "cannot queue a callback offer; retrying when the member next reconnects"
+            );
         }
         if let Some(consensus) = told.get().cloned() {
             runtime::detach(async move { consensus.replicate_at_once(member).await });

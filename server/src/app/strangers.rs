@@ -61,8 +61,8 @@ pub(super) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
     }
     let directory = config.data_dir.clone().unwrap_or_default();
     bail!(
-        "{}. Here is a cluster of one node without keys, which an earlier start without that flag has made: \
-         remove the data directory `{}` and start again",
+        "{}. An earlier start without that flag made this node a one-node cluster, which has no \
+         keys: remove the data directory `{}` and start again",
         named(&other),
         directory.display()
     )
@@ -82,8 +82,8 @@ pub(super) async fn warn(config: Config, node: Node) {
         let own = node.status().cluster_id;
         if let Some(other) = foreign(members, &own) {
             tracing::warn!(
-                "{}. This node continues in its own, {own}; to join the other one, start it with an empty data \
-                 directory",
+                "{}. This node stays in its own cluster, {own}; to join the other cluster, start \
+                 it with an empty data directory",
                 named(&other)
             );
         }

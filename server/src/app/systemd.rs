@@ -24,7 +24,7 @@ pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHan
     let socket = manager()?;
     let send = move |state: &str| {
         if let Err(error) = socket.send(state.as_bytes()) {
-            tracing::debug!(%error, "the service manager was not told {state}");
+            tracing::debug!(%error, "cannot send {state} to the service manager");
         }
     };
     send("READY=1");

@@ -17,14 +17,14 @@ use crate::storage::IDENTITY_FILE;
 
 /// Distributed key-value and lock store.
 ///
-/// Without -join, -cluster and -discover an empty data directory becomes a new one-node cluster; a
-/// used one goes on where it was. Every flag may be written with one dash or two.
+/// Without -join, -cluster or -discover, an empty data directory starts a new one-node cluster. A node with existing
+/// data resumes in its cluster. Flags take one dash or two.
 #[derive(Debug, Parser)]
 #[command(name = "conclave", version, max_term_width = 100, after_help = AFTER_HELP,
           override_usage = "conclave [FLAGS] [DATA_DIR]\n       conclave COMMAND …")]
 pub(super) struct Flags {
-    /// Read settings from this TOML file; its keys are the names of the flags below. Flags win over
-    /// the environment, and the environment over the file.
+    /// Read settings from this TOML file; its keys are the flag names. Flags override environment variables, which
+    /// override the file.
     #[arg(short = 'c', long, env = "CONCLAVE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
 
@@ -32,24 +32,24 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_ID", value_name = "NAME")]
     id: Option<String>,
 
-    /// Client API and dashboard: the address that others dial, and that is bound
-    /// [default: localhost:11000, or the port of the environment's PORT].
+    /// Address to advertise and listen on for the client API and dashboard [default: localhost:11000, or the port in
+    /// the PORT variable].
     #[arg(long, env = "CONCLAVE_HADDR", value_name = "HOST:PORT")]
     haddr: Option<String>,
 
-    /// Peer protocol: the address that others dial, and that is bound [default: localhost:12000].
+    /// Address to advertise and listen on for peer traffic [default: localhost:12000].
     #[arg(long, env = "CONCLAVE_RADDR", value_name = "HOST:PORT")]
     raddr: Option<String>,
 
-    /// Bind the client API here instead, for example on 0.0.0.0:11000.
+    /// Listen for clients here instead of on -haddr, for example on 0.0.0.0:11000.
     #[arg(long, env = "CONCLAVE_HLISTEN", value_name = "HOST:PORT")]
     hlisten: Option<String>,
 
-    /// Bind the peer protocol here instead.
+    /// Listen for peers here instead of on -raddr.
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
 
-    /// Further host names under which browsers reach this node, such as kv.example.com or *.example.com.
+    /// Additional host names that browsers use for this node, such as kv.example.com or *.example.com.
     #[arg(long, env = "CONCLAVE_HOSTS", value_name = "NAME,…", value_delimiter = ',',
           value_parser = host_name)]
     hosts: Vec<String>,
@@ -64,8 +64,8 @@ pub(super) struct Flags {
     )]
     join: Vec<String>,
 
-    /// Form a cluster with these nodes, or join theirs: the HTTP addresses of all, this one's may
-    /// be among them. Nothing is formed before all of them answer.
+    /// Form a cluster with these nodes, or join theirs. List every node's HTTP address; this node's is optional. The
+    /// cluster forms only once all of them are reachable.
     #[arg(
         long,
         env = "CONCLAVE_CLUSTER",
@@ -78,7 +78,7 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_DISCOVER", value_name = "HOW")]
     discover: Option<Discover>,
 
-    /// Empty nodes that form a cluster when they have found each other.
+    /// Number of empty nodes that -discover needs to form a new cluster.
     #[arg(long, env = "CONCLAVE_EXPECT", value_name = "N", default_value_t = 3,
           value_parser = clap::value_parser!(u64).range(1..=limits::VOTERS as u64))]
     expect: u64,
@@ -95,12 +95,12 @@ pub(super) struct Flags {
           value_parser = BoolishValueParser::new())]
     inmem: bool,
 
-    /// Name of the environment: shown in the status, and whom -discover looks for.
+    /// Environment name, shown in the status. -discover only finds nodes of the same environment.
     #[arg(long, env = "CONCLAVE_ENV", value_name = "NAME", default_value = "dev")]
     env: String,
 
-    /// Longest way from one node to another and back, 50ms to 2s; the same on all nodes. Heartbeats and
-    /// elections take their time from it.
+    /// Maximum round-trip time between nodes, 50ms to 2s; use the same value on all nodes. The heartbeat interval and
+    /// election timeout are derived from it.
     #[arg(long, env = "CONCLAVE_ROUND_TRIP", value_name = "TIME", default_value = "50ms",
           value_parser = round_trip)]
     round_trip: Duration,
@@ -110,42 +110,41 @@ pub(super) struct Flags {
           default_value_t = RaftOptions::default().snapshot_log_bytes)]
     snapshot_log_bytes: u64,
 
-    /// Log entries kept below a snapshot for members that were away briefly, while they are smaller than
-    /// the snapshot or -snapshot-log-bytes.
+    /// Log entries to keep behind a snapshot so that lagging members can catch up, as long as the entries are smaller
+    /// than the snapshot or -snapshot-log-bytes.
     #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_KEEP", value_name = "ENTRIES",
           default_value_t = RaftOptions::default().snapshot_log_keep)]
     snapshot_log_keep: u64,
 
-    /// Free space on the data directory's disk below which this node takes no changes; 0 for none
-    /// [default: a 16th of the disk, at least 8 MiB, at most 128 MiB].
+    /// Refuse writes when the data directory's disk has less free space than this; 0 disables the reserve [default: a
+    /// 16th of the disk, at least 8 MiB, at most 128 MiB].
     #[arg(long, env = "CONCLAVE_DISK_RESERVE_BYTES", value_name = "BYTES", value_parser = size)]
     disk_reserve_bytes: Option<u64>,
 
-    /// Revisions that the history keeps at most.
+    /// Maximum number of revisions in the history.
     #[arg(long, env = "CONCLAVE_HISTORY_REVISIONS", value_name = "N",
           default_value_t = HistoryOptions::default().revisions)]
     history_revisions: u64,
 
-    /// Bytes of changes that the history keeps at most.
+    /// Maximum size of the changes in the history.
     #[arg(long, env = "CONCLAVE_HISTORY_BYTES", value_name = "BYTES", value_parser = size,
           default_value_t = HistoryOptions::default().bytes)]
     history_bytes: u64,
 
-    /// Age up to which the history keeps changes.
+    /// Maximum age of the changes in the history.
     #[arg(long, env = "CONCLAVE_HISTORY_AGE", value_name = "TIME", default_value = "168h",
           value_parser = duration)]
     history_age: Duration,
 
-    /// Remove a member that has not answered the leader for this long, such as 24h; set it on all
-    /// nodes [default: never].
+    /// Remove a member that the leader cannot reach for this long, such as 24h; set it on all nodes [default: never].
     #[arg(long, env = "CONCLAVE_REMOVE_DEAD_AFTER", value_name = "TIME", value_parser = dead_after)]
     remove_dead_after: Option<Duration>,
 
-    /// Leave the cluster for good before a clean stop.
+    /// Leave the cluster permanently on a clean shutdown.
     #[arg(long, env = "CONCLAVE_LEAVE_ON_STOP")]
     leave_on_stop: bool,
 
-    /// Refuse all changes that clients of this node ask for; it votes and replicates as others do.
+    /// Refuse all writes from this node's clients. The node still votes and replicates.
     #[arg(long, env = "CONCLAVE_READ_ONLY", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,
@@ -161,11 +160,11 @@ pub(super) struct Flags {
     )]
     log: String,
 
-    /// Form of the log lines.
+    /// Log format.
     #[arg(long, env = "CONCLAVE_LOG_FORMAT", value_enum, default_value = "text")]
     log_format: LogFormat,
 
-    /// Data directory, written as a flag [default: ./data/ID].
+    /// Data directory, as an alternative to the argument [default: ./data/ID].
     #[arg(long, env = "CONCLAVE_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
@@ -176,16 +175,16 @@ pub(super) struct Flags {
 
 /// What stands below the flags.
 const AFTER_HELP: &str = "\
-Commands, each with a --help of its own:
-  conclave config   prints the configuration that these flags, variables and files come to
-  conclave doctor   looks for what would keep a node from running well here
+Commands (each has its own --help):
+  conclave config   prints the effective configuration from flags, environment and file
+  conclave doctor   checks this machine and the configuration for problems
   conclave backup   saves the state of a running or stopped node in a file
-  conclave restore  makes a new one-node cluster out of such a file
-  conclave recover  makes a new one-node cluster out of the directory of one dead member
-A data directory of such a name is written as a path: ./backup.
+  conclave restore  creates a new one-node cluster from a backup
+  conclave recover  creates a new one-node cluster from the data directory of a dead member
+If a data directory is named like a command, write it as a path: ./backup.
 
-Exit codes: 0 clean stop, 1 cannot start or go on, 64 wrong command line,
-78 wrong configuration file.";
+Exit codes: 0 clean stop, 1 cannot start or continue, 64 invalid command line,
+78 invalid configuration file.";
 impl Flags {
     fn asked(&self) -> Asked<'_> {
         Asked {
@@ -205,7 +204,7 @@ enum Discover {
 /// Form of the log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable lines.
     Text,
     /// One JSON object per line.
     Json,
@@ -281,8 +280,8 @@ pub enum ConfigError {
         source: InvalidAddress,
     },
     #[error(
-        "{flag} {address}: nobody can dial an unspecified address; name the one that others use, \
-         and bind {address} with {listen}"
+        "{flag} {address}: cannot advertise an unspecified address; use one that other nodes can \
+         reach, and bind {address} with {listen}"
     )]
     Unspecified {
         flag: &'static str,
@@ -290,7 +289,7 @@ pub enum ConfigError {
         address: HostPort,
     },
     #[error(
-        "-id: a node name has 1 to {} bytes, without control characters",
+        "-id: a node name must have 1 to {} bytes and no control characters",
         limits::NODE_NAME_BYTES
     )]
     Name,
@@ -300,14 +299,14 @@ pub enum ConfigError {
         "-join: {0} is this node's own address; name another member, or leave -join out to start a new cluster"
     )]
     JoinSelf(HostPort),
-    #[error("{0} and {1} exclude each other: name one")]
+    #[error("{0} and {1} cannot be used together")]
     Both(&'static str, &'static str),
-    #[error("JOIN is `{0}`, and neither `true` nor `false`")]
+    #[error("JOIN must be `true` or `false`, not `{0}`")]
     Join(String),
-    #[error("JOIN=true needs CLUSTER: the node to join through is its first")]
+    #[error("JOIN=true needs CLUSTER: the node joins through its first address")]
     JoinNobody,
     #[error(
-        "-env: a name has 1 to {} bytes, without control characters",
+        "-env: the name must have 1 to {} bytes and no control characters",
         limits::NODE_NAME_BYTES
     )]
     Env,

@@ -106,7 +106,7 @@ pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> 
     let bytes = std::fs::metadata(path).map_err(cannot)?.len();
     if bytes > FILE_BYTES {
         return Err(format!(
-            "`{shown}` has {bytes} bytes: it is no configuration file"
+            "`{shown}` is too large for a configuration file: {bytes} bytes"
         ));
     }
     let bytes = std::fs::read(path).map_err(cannot)?;
@@ -137,7 +137,7 @@ fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String>
         let kind = Kind::of(flag);
         let values = values(kind, value.get_ref()).ok_or_else(|| {
             let (wanted, found) = (kind.wanted(), value.get_ref().type_str());
-            format!("{place}: `{name}` is {wanted}, and not of type {found}")
+            format!("{place}: `{name}` must be {wanted}, found {found}")
         })?;
         settings.push(Setting {
             key: name.to_owned(),
@@ -173,7 +173,7 @@ fn unknown(name: &str, flags: &[&Arg]) -> String {
         .filter(|(distance, known)| *distance <= NEAR && *distance < known.len())
         .min();
     match near {
-        Some((_, known)) => format!("unknown key `{name}`: is `{known}` meant?"),
+        Some((_, known)) => format!("unknown key `{name}`: did you mean `{known}`?"),
         None => {
             format!("unknown key `{name}`: keys are the flags of conclave --help without dashes")
         }
@@ -240,31 +240,37 @@ mod tests {
         for (text, wanted) in [
             (
                 "haddr = 1",
-                "f.toml:1: `haddr` is a string in quotes, and not of type integer",
+                "f.toml:1: `haddr` must be a string in quotes, found integer",
             ),
-            ("\n\ninmem = \"yes\"", "f.toml:3: `inmem` is true or false"),
-            ("join = \"a:1\"", "f.toml:1: `join` is a list of strings"),
-            ("join = [1]", "f.toml:1: `join` is a list of strings"),
+            (
+                "\n\ninmem = \"yes\"",
+                "f.toml:3: `inmem` must be true or false",
+            ),
+            (
+                "join = \"a:1\"",
+                "f.toml:1: `join` must be a list of strings",
+            ),
+            ("join = [1]", "f.toml:1: `join` must be a list of strings"),
             (
                 "snapshot-log-keep = -1",
-                "f.toml:1: `snapshot-log-keep` is a whole number",
+                "f.toml:1: `snapshot-log-keep` must be a whole number",
             ),
             (
                 "snapshot-log-keep = 1.5",
-                "f.toml:1: `snapshot-log-keep` is a whole number",
+                "f.toml:1: `snapshot-log-keep` must be a whole number",
             ),
             (
                 "inmem = true\nhadr = \"\"",
-                "f.toml:2: unknown key `hadr`: is `haddr` meant?",
+                "f.toml:2: unknown key `hadr`: did you mean `haddr`?",
             ),
-            ("snapshot_log_keep = 1", "is `snapshot-log-keep` meant?"),
+            ("snapshot_log_keep = 1", "did you mean `snapshot-log-keep`?"),
             (
                 "[cluster]\nname = 1",
                 "f.toml:1: unknown key `cluster`: keys are",
             ),
             (
                 "haddr.port = 1",
-                "f.toml:1: `haddr` is a string in quotes, and not of type table",
+                "f.toml:1: `haddr` must be a string in quotes, found table",
             ),
             (
                 "haddr = \"a:1\"\nhaddr = \"b:1\"",

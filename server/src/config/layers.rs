@@ -169,7 +169,7 @@ impl Layers {
     /// from others, `name` is the node's.
     pub(super) fn effective(&self, name: &str, derived: &[(&str, String)]) -> String {
         let mut out = String::from(
-            "# What counts here. A flag wins over the environment, the environment over a file.\n\
+            "# Effective configuration. Flags override the environment, which overrides the file.\n\
              # Start a node with it: conclave -c FILE\n",
         );
         for flag in settings(&self.command) {

@@ -83,7 +83,7 @@ fn node(arguments: &[OsString], seeds: &SeedEnvironment) -> Result<Parsed, Unusa
             .find(|name| directory.as_os_str() == **name)
     {
         return Err(Unusable::Wrong(ConfigError::Usage(format!(
-            "`{name}` is a command and comes first: conclave {name} …; for a directory of that \
+            "`{name}` is a command and must come first: conclave {name} …; for a directory of that \
              name write ./{name}"
         ))));
     }
@@ -246,7 +246,7 @@ mod tests {
             ("id = \"\"", "node.toml:1: "),
             (
                 "\n\njoinn = []",
-                "node.toml:3: unknown key `joinn`: is `join` meant?",
+                "node.toml:3: unknown key `joinn`: did you mean `join`?",
             ),
             ("config = \"x\"", "node.toml:1: unknown key `config`"),
         ] {

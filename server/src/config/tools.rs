@@ -22,10 +22,9 @@ pub enum Tool {
     Recover(Recover),
 }
 
-/// Prints the configuration that flags, environment and file come to, as a file for -c.
+/// Prints the effective configuration from flags, environment and file, in the format that -c reads.
 ///
-/// Behind each value stands where it comes from. Nothing is started or written. The flags are those
-/// of a node.
+/// A comment after each value shows its source. Takes the same flags as a node. Nothing is started or written.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave config",
@@ -36,18 +35,17 @@ Examples:
   conclave config -c node1.toml
   conclave config -id node1 -join n0:11000 > node1.toml && conclave -c node1.toml
 
-Exit codes: 0 printed, 64 wrong command line, 78 wrong configuration file."
+Exit codes: 0 printed, 64 invalid command line, 78 invalid configuration file."
 )]
 pub(super) struct ConfigFlags {
     #[command(flatten)]
     pub(super) flags: Flags,
 }
 
-/// Looks for what would keep a node with these flags from running well on this machine.
+/// Checks this machine and the configuration for problems that would affect a node.
 ///
-/// Prints a line for each thing: `ok`, `warn` or `FAIL`, the figure, and what to do. The flags are
-/// those of a node; give the same ones. Nothing is changed: the disk is measured with a file that has
-/// no name. It can be asked beside a running node.
+/// Prints one line per check: `ok`, `warn` or `FAIL`, the result, and what to do. Pass the same flags as to the node.
+/// Safe to run while the node is running: nothing is changed, and the disk test uses an unnamed temporary file.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave doctor",
@@ -59,7 +57,8 @@ Examples:
   conclave doctor -id node1 -haddr n1:11000 -raddr n1:12000 -join n0:11000 /var/lib/conclave
   conclave doctor --json ./data | jq '.checks[] | select(.verdict != \"ok\")'
 
-Exit codes: 0 nothing fails, 1 something does, 64 wrong command line, 78 wrong configuration file."
+Exit codes: 0 no check failed, 1 a check failed, 64 invalid command line,
+78 invalid configuration file."
 )]
 pub(super) struct DoctorFlags {
     #[command(flatten)]
@@ -72,9 +71,9 @@ pub(super) struct DoctorFlags {
 
 /// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
 ///
-/// From a running node, over its HTTP port, while it serves: everything that was acknowledged before
-/// is in the file. Or from the directory of a stopped one. The file is checked before it gets its
-/// name, and never replaces another one. Multi-master keys, if there are any, are saved in FILE.multi.
+/// Reads from a running node over HTTP without interrupting it, or from the data directory of a stopped node. A backup
+/// of a running node contains every write acknowledged before it began. The file is verified before it gets its final
+/// name, and never overwrites an existing file. Any multi-master keys are saved in FILE.multi.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave backup",
@@ -87,11 +86,11 @@ Examples:
   conclave backup --data-dir ./node0 --out node0.snap                      (the node is stopped)
   conclave backup --from localhost:11000 --out - | ssh vault 'cat > conclave.snap'
 
-What the history kept of the past is not in it. conclave restore reads it.
+A backup does not include the history. Use conclave restore to restore it.
 
-Exit codes: 0 saved, 64 wrong command line, 65 what came or was there is damaged,
-66 no such directory, 69 the node cannot be reached or refuses, 73 the file is there already or
-cannot be made, 74 the disk fails, 75 a node runs on the directory."
+Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged,
+66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
+cannot be created, 74 disk error, 75 the directory is in use by a node."
 )]
 pub struct Backup {
     #[command(flatten)]
@@ -101,7 +100,7 @@ pub struct Backup {
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
 
-    /// How fresh the state must be: `consistent`, `default`, or `stale` for what the node has.
+    /// Read level: `consistent`, `default`, or `stale` for the node's local state.
     #[arg(long, value_name = "LEVEL", default_value = "consistent")]
     pub level: ReadLevel,
 }
@@ -141,11 +140,10 @@ impl Backup {
     }
 }
 
-/// Makes a new one-node cluster out of a backup.
+/// Creates a new one-node cluster from a backup.
 ///
-/// The new node has an identity of its own, and what the backup has of keys, locks and request
-/// outcomes. Start it, and have others join it with empty directories. Members of the cluster that
-/// the backup came from are never spoken to.
+/// The node gets a new identity and the backup's keys, locks and request outcomes. Start it, then join other nodes with
+/// empty data directories. It never contacts members of the original cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",
@@ -157,15 +155,15 @@ Examples:
   conclave -id node0 ./node0
   conclave -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ./node1
 
-Exit codes: 0 restored, 64 wrong command line, 65 the file is damaged or no backup,
-66 no such file, 73 the directory is not empty or cannot be made, 74 the disk fails."
+Exit codes: 0 restored, 64 invalid command line, 65 the file is damaged or not a backup,
+66 no such file, 73 the directory is not empty or cannot be created, 74 disk error."
 )]
 pub struct Restore {
     /// The backup, or `-` for standard input. FILE.multi is restored too, if it exists.
     #[arg(long, value_name = "FILE")]
     pub r#in: PathBuf,
 
-    /// Data directory to make. It must not exist, or be empty.
+    /// Data directory to create. It must be empty or not exist.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
 
@@ -173,13 +171,12 @@ pub struct Restore {
     pub node: NewNode,
 }
 
-/// Makes a new one-node cluster out of the data directory of one dead member.
+/// Creates a new one-node cluster from the data directory of a dead member.
 ///
-/// For the day on which a majority of the disks is lost. The directory of the member is read whole
-/// and never changed; its last entries are taken along even where nobody can tell any more whether
-/// they were committed. Try every directory that is left with --dry-run first, and take the one with
-/// the highest last entry (term, then index). Members of the old cluster are refused by the new one:
-/// start them again with empty directories and -join.
+/// Use this when a majority of the disks is lost. The member's directory is read in full and never modified. Its last
+/// log entries are included even if they may not have been committed. Run --dry-run on every surviving directory first,
+/// and pick the one with the highest last entry (term, then index). The new cluster refuses members of the old one:
+/// restart them with empty directories and -join.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave recover",
@@ -191,20 +188,20 @@ Examples:
   conclave recover --data-dir ./node2 --out ./node2-new
   conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 ./node2-new
 
-Exit codes: 0 recovered, 64 wrong command line, 65 the directory is damaged or holds nothing,
-66 no such directory, 73 the new directory is not empty or cannot be made, 74 the disk fails,
-75 a node runs on the directory."
+Exit codes: 0 recovered, 64 invalid command line, 65 the directory is damaged or holds nothing,
+66 no such directory, 73 the new directory is not empty or cannot be created, 74 disk error,
+75 the directory is in use by a node."
 )]
 pub struct Recover {
     /// Data directory of the dead member. It is only read.
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
 
-    /// Data directory to make. It must not exist, or be empty.
+    /// Data directory to create. It must be empty or not exist.
     #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
     pub out: Option<PathBuf>,
 
-    /// Only say what would be recovered.
+    /// Only print what would be recovered.
     #[arg(long)]
     pub dry_run: bool,
 
@@ -219,11 +216,11 @@ pub struct NewNode {
     #[arg(long, value_name = "NAME")]
     pub id: Option<String>,
 
-    /// Its HTTP address [default: as before, or else localhost:11000].
+    /// HTTP address of the new node [default: as before, or else localhost:11000].
     #[arg(long, value_name = "HOST:PORT")]
     pub haddr: Option<HostPort>,
 
-    /// Its Raft address [default: as before, or else localhost:12000].
+    /// Raft address of the new node [default: as before, or else localhost:12000].
     #[arg(long, value_name = "HOST:PORT")]
     pub raddr: Option<HostPort>,
 }

@@ -181,7 +181,7 @@ impl<L: Ledger> Seeker<L> {
         let members = self.members(replies);
         if !members.is_empty() {
             if !self.kept.leads() {
-                let text = "there is a cluster, but this directory is pledged".to_owned();
+                let text = "a cluster exists, but this node is pledged".to_owned();
                 return Ok(Step::Wait(self.waits_for_leader(&text)));
             }
             // Whoever is pledged to this attempt must be free to join as well.
@@ -195,7 +195,7 @@ impl<L: Ledger> Seeker<L> {
         if let Some(better) = self.better_leader(replies) {
             tracing::info!(
                 leader = %better.name,
-                "pledged to `{}`, which leads the forming of a cluster", better.name
+                "pledged to `{}` as a founding member of its cluster", better.name
             );
             self.keep(better)?;
             return Ok(Step::Again);
@@ -369,8 +369,9 @@ impl<L: Ledger> Seeker<L> {
     fn waits_for_leader(&self, what: &str) -> String {
         let Pledge { name, raft, .. } = &self.kept.pledge;
         format!(
-            "{what} to `{name}` at {raft}: waiting for it to form the cluster or to say that it \
-             does not; if its disk is lost, empty this node's directory, which holds nothing yet"
+            "{what} to `{name}` at {raft} as a founding member: waiting for that node to form the \
+             cluster or give up. If its disk is lost, empty this node's data directory, which \
+             holds no data yet"
         )
     }
 
@@ -380,13 +381,15 @@ impl<L: Ledger> Seeker<L> {
             .map(|(_, member)| format!("`{}`", member.name))
             .collect();
         let here = match names.as_slice() {
-            [] => "nobody else is ready yet".to_owned(),
+            [] => "no other node is ready yet".to_owned(),
             names => format!("ready: {}", names.join(", ")),
         };
         match &self.group {
             Group::List(list) if list.first() != Some(&normalised(&self.me.http)) => {
                 let first = list.first().map_or("", String::as_str);
-                format!("a cluster is formed by {first}, the first of the list, when all are there")
+                format!(
+                    "{first}, first in the sorted list, forms the cluster once all nodes are up"
+                )
             }
             Group::List(_) => {
                 format!("a cluster is formed when all listed nodes are empty and ready; {here}")
@@ -395,7 +398,7 @@ impl<L: Ledger> Seeker<L> {
                 let seen = replies.len();
                 format!(
                     "environment `{name}` needs {expect} empty nodes to form a cluster; {here}; \
-                     {seen} others answer"
+                     {seen} other nodes are reachable"
                 )
             }
         }

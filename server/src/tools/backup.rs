@@ -117,7 +117,7 @@ async fn save_multi(options: &Backup, new: &mut NewFile, say: fn(&str)) -> Resul
 fn no_backup(node: &HostPort, reason: &str) -> Failure {
     Failure::new(
         Status::Unavailable,
-        format!("no backup from {node}: {reason}"),
+        format!("cannot back up {node}: {reason}"),
     )
 }
 
@@ -155,9 +155,9 @@ async fn download(
         }
     }
     match answer.length {
-        Some(length) if length != bytes => {
-            Err(unavailable(format!("{bytes} bytes came, and not {length}")))
-        }
+        Some(length) if length != bytes => Err(unavailable(format!(
+            "received {bytes} bytes, expected {length}"
+        ))),
         _ => Ok(()),
     }
 }

@@ -36,7 +36,7 @@ pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<
     let connect = TcpStream::connect((node.host.as_str(), node.port));
     let stream = tokio::time::timeout(CONNECT.min(limit), connect)
         .await
-        .map_err(|_elapsed| late("no connection in time"))?
+        .map_err(|_elapsed| late("the connection timed out"))?
         .map_err(|error| late(&error.to_string()))?;
     let request = Request::get(path)
         .header("host", node.to_string())
@@ -54,7 +54,7 @@ pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<
     };
     let (response, connection) = tokio::time::timeout(limit, ask)
         .await
-        .map_err(|_elapsed| late("no answer in time"))?
+        .map_err(|_elapsed| late("the request timed out"))?
         .map_err(|error| late(&format!("it does not speak HTTP: {error}")))?;
     let length = response.headers().get("content-length");
     Ok(Answer {
@@ -71,7 +71,7 @@ impl Answer {
         loop {
             let frame = tokio::time::timeout(PIECE, self.body.frame())
                 .await
-                .map_err(|_elapsed| format!("nothing came for {PIECE:?}"))?;
+                .map_err(|_elapsed| format!("no data received for {PIECE:?}"))?;
             match frame {
                 None => return Ok(None),
                 Some(Err(error)) => return Err(error.to_string()),
@@ -90,7 +90,7 @@ impl Answer {
         while let Some(piece) = self.next().await? {
             body.extend_from_slice(&piece);
             if body.len() > SHORT {
-                return Err(format!("an answer of more than {SHORT} bytes"));
+                return Err(format!("the response is larger than {SHORT} bytes"));
             }
         }
         Ok(body)
@@ -102,7 +102,7 @@ impl Answer {
         let body = self.whole().await.unwrap_or_default();
         match serde_json::from_slice::<Problem>(&body) {
             Ok(problem) => format!("{status} {}: {}", problem.code, problem.detail),
-            Err(_no_problem) => format!("it answers {status} and may be no Conclave node"),
+            Err(_no_problem) => format!("it returned {status} and may not be a Conclave node"),
         }
     }
 }

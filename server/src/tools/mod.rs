@@ -179,7 +179,7 @@ fn summary(figures: &Figures) -> String {
         })
         .collect();
     format!(
-        "revision {revision}, keys {keys}, locks {locks}, last entry {} of term {}\n  members then: {}",
+        "revision {revision}, keys {keys}, locks {locks}, last entry {} of term {}\n  previous members: {}",
         last.index,
         last.term,
         members.join(", ")
@@ -191,7 +191,7 @@ fn how_to_start(member: &Member, out: &Path) -> String {
     let Member { name, http, raft } = member;
     format!(
         "start it:   conclave -id {name} -haddr {http} -raddr {raft} {}\n\
-         then others, with empty directories:   conclave -id NAME … -join {http} DIR",
+         then add nodes with empty directories:   conclave -id NAME … -join {http} DIR",
         out.display()
     )
 }

@@ -24,14 +24,15 @@ impl NewDirectory {
                     let entry = entry.map_err(|error| cannot(error.to_string()))?;
                     let name = entry.file_name().to_string_lossy().into_owned();
                     return Err(cannot(format!(
-                        "it is not empty: it holds `{name}`; name an empty or a new directory"
+                        "it is not empty (it contains `{name}`); use an empty or new directory"
                     )));
                 }
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(cannot(error.to_string())),
         }
-        let folder = unfinished(out).ok_or_else(|| cannot("it has no name".to_owned()))?;
+        let folder =
+            unfinished(out).ok_or_else(|| cannot("the path has no file name".to_owned()))?;
         let parent = parent(out);
         let made = fs::create_dir_all(parent)
             .and_then(|()| fs::create_dir(&folder))
@@ -84,9 +85,11 @@ impl NewFile {
     pub(super) fn at(out: &Path) -> Result<Self, Failure> {
         let cannot = |reason: String| cannot_make(out, &reason);
         if out.symlink_metadata().is_ok() {
-            return Err(cannot("it is there already; name a new file".to_owned()));
+            return Err(cannot(
+                "it already exists; choose another file name".to_owned(),
+            ));
         }
-        let path = unfinished(out).ok_or_else(|| cannot("it has no name".to_owned()))?;
+        let path = unfinished(out).ok_or_else(|| cannot("the path has no file name".to_owned()))?;
         let file = create(&path).map_err(|error| cannot(error.to_string()))?;
         Ok(Self {
             path,
@@ -116,7 +119,10 @@ impl NewFile {
             return Ok(());
         };
         if out.symlink_metadata().is_ok() {
-            return Err(cannot_make(out, "it is there by now"));
+            return Err(cannot_make(
+                out,
+                "another process created it in the meantime",
+            ));
         }
         let published = self
             .file
@@ -135,7 +141,7 @@ impl Drop for NewFile {
 }
 
 fn cannot_make(out: &Path, reason: &str) -> Failure {
-    let text = format!("cannot make `{}`: {reason}", out.display());
+    let text = format!("cannot create `{}`: {reason}", out.display());
     Failure::new(Status::CannotCreate, text)
 }
 

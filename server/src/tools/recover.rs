@@ -13,7 +13,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
     let dead = DataDirectory::open_stopped(&options.data_dir)?;
     let identity = dead.identity(None)?.ok_or_else(|| {
         let path = options.data_dir.display();
-        let text = format!("`{path}` is the directory of no node: it has no node.json");
+        let text = format!("`{path}` is not a data directory: it has no node.json");
         Failure::new(Status::Data, text)
     })?;
     let out = match &options.out {
@@ -34,7 +34,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
     let Some(out) = out else {
         let multi = copy_multi(dead.path(), &new.scratch())?;
         return Ok(Report::new(format!(
-            "{found}{multi}\nnothing was made: --dry-run"
+            "{found}{multi}\nnothing was created: --dry-run"
         )));
     };
     let before = figures.members.get(&identity.id).map(|(member, _)| member);
@@ -48,7 +48,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
     let multi = copy_multi(dead.path(), &new.path())?;
     new.publish()?;
     Ok(Report::new(format!(
-        "{found}{multi}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is as it was\n{}\n\
+        "{found}{multi}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
          members of the old cluster are refused: start them with empty directories too",
         made.cluster,
         made.name,
@@ -85,7 +85,7 @@ fn refuse_inside(out: &Path, dead: &Path) -> Result<(), Failure> {
         true => Err(Failure::new(
             Status::Usage,
             format!(
-                "--out `{}` is inside of --data-dir, which is not changed",
+                "--out `{}` must not be inside --data-dir, which is never modified",
                 out.display()
             ),
         )),
@@ -103,19 +103,19 @@ fn describe(identity: &Identity, figures: &Figures, end: LogEnd) -> String {
     let known = end.committed.max(end.snapshot).min(last.index);
     let above = last.index - known;
     let suffix = match above {
-        0 => "every entry of it is known to be committed".to_owned(),
+        0 => "every entry is known to be committed".to_owned(),
         _ => format!(
-            "entries {}..={} ({above}) are taken along, but only up to {known} this node knows that \
-             they are committed:\n  some of them may never have been acknowledged, or be others \
-             elsewhere",
+            "entries {}..={} ({above}) are included, but only entries up to {known} are known to \
+             be committed:\n  later ones may never have been acknowledged, or may differ on other \
+             members",
             known + 1,
             last.index
         ),
     };
     format!(
-        "read node `{name}` (id {id}) of cluster {cluster}: {}\n  {from}, log up to entry {} of term \
-         {}, votes up to term {}\n  {suffix}\n  what the others acknowledged after entry {} without \
-         this node is not here",
+        "read node `{name}` (id {id}) of cluster {cluster}: {}\n  {from}, log up to entry {} of \
+         term {}, votes up to term {}\n  {suffix}\n  any writes that other members acknowledged \
+         after entry {} are missing",
         summary(figures),
         last.index,
         last.term,

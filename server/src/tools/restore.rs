@@ -35,7 +35,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Fail
             let reason = error
                 .rsplit_once("`: ")
                 .map_or(&*error, |(_, reason)| reason);
-            let text = format!("`{name}` is no backup, or is damaged or cut off: {reason}");
+            let text = format!("`{name}` is damaged, truncated or not a backup: {reason}");
             Failure::new(Status::Data, text)
         }
         _ => Failure::reading(&options.r#in, &error),

@@ -31,7 +31,7 @@ pub(super) fn examine(config: &Config) -> (Place, Vec<Finding>) {
         ..Place::default()
     };
     if !path.exists() {
-        let text = format!("`{shown}` is not there yet: a start makes it");
+        let text = format!("`{shown}` does not exist yet: the node creates it at startup");
         return (place, vec![Finding::ok(WHAT, text)]);
     }
     let locked = match DataDirectory::open_stopped(path) {
@@ -46,13 +46,13 @@ pub(super) fn examine(config: &Config) -> (Place, Vec<Finding>) {
         directory.identity(name)
     });
     let use_of_it = if place.is_in_use {
-        "; a process runs on it"
+        "; in use by a running process"
     } else {
         ""
     };
     let finding = match found {
         Err(error) => Finding::fail(WHAT, error.to_string()),
-        Ok(None) => Finding::ok(WHAT, format!("`{shown}` belongs to nobody yet{use_of_it}")),
+        Ok(None) => Finding::ok(WHAT, format!("`{shown}` is not initialised yet{use_of_it}")),
         Ok(Some(identity)) => {
             let Identity {
                 cluster, id, name, ..

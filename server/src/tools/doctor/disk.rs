@@ -36,18 +36,18 @@ fn space(path: &Path) -> Finding {
     const WHAT: &str = "free space";
     let shown = path.display();
     match statvfs(path) {
-        Err(error) => Finding::fail(WHAT, format!("cannot ask for that of `{shown}`: {error}")),
+        Err(error) => Finding::fail(WHAT, format!("cannot be read for `{shown}`: {error}")),
         Ok(found) => {
             let free = found.f_bavail.saturating_mul(found.f_frsize);
             let text = format!("{} MiB at `{shown}`", free / MIB);
             match free {
                 free if free < TOO_LITTLE => Finding::fail(
                     WHAT,
-                    format!("{text}: a node takes no changes with so little left; make room"),
+                    format!("{text}: too little for a node to accept writes; free some space"),
                 ),
                 free if free < LITTLE => Finding::warn(
                     WHAT,
-                    format!("{text}: log, snapshots and history may need more; 1 GiB is little"),
+                    format!("{text}: less than 1 GiB; log, snapshots and history may need more"),
                 ),
                 _ => Finding::ok(WHAT, text),
             }
@@ -77,13 +77,13 @@ fn sync(path: &Path) -> Finding {
     if p50 > TOO_SLOW {
         Finding::fail(
             WHAT,
-            format!("{text}: above the time between heartbeats; use another disk"),
+            format!("{text}: longer than the heartbeat interval; use a faster disk"),
         )
     } else if p99 > SLOW {
         Finding::warn(
             WHAT,
             format!(
-                "{text}: every write waits that long; use a local SSD, or see what else writes"
+                "{text}: every write waits for a sync; use a local SSD, or check for other disk load"
             ),
         )
     } else {

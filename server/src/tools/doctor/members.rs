@@ -62,7 +62,7 @@ async fn ask(node: &HostPort) -> Result<Asked, String> {
     }
     let body = answer.whole().await?;
     let status: NodeStatus = serde_json::from_slice(&body)
-        .map_err(|_other| "what answers is no Conclave node".to_owned())?;
+        .map_err(|_other| "the server is not a Conclave node".to_owned())?;
     Ok(Asked {
         ahead_ms: i128::from(status.now_ms) - i128::from(before + round / 2),
         uncertain_ms: i128::from(round / 2 + 1),
@@ -136,7 +136,7 @@ pub(super) async fn examine(
         }
     }
     if needs_one && !answered {
-        let text = "none of -join answers over HTTP; without one of them this node cannot start";
+        let text = "no -join address responds over HTTP; this node needs at least one to start";
         findings.push(Finding::warn("members", text));
     }
     findings
@@ -154,15 +154,18 @@ fn judge(what: String, asked: &Asked, own: Option<&str>, round_trip: Duration) -
         status.node, status.version
     );
     if let Some(distance) = distance {
-        text.push_str(&format!(", {distance:.1?} there and back"));
+        text.push_str(&format!(", round trip {distance:.1?}"));
     }
     if own.is_some_and(|own| own != status.cluster_id) {
         let cluster = &status.cluster_id;
-        return Finding::fail(what, format!("{text}: it is of another cluster, {cluster}"));
+        return Finding::fail(
+            what,
+            format!("{text}: it belongs to another cluster, {cluster}"),
+        );
     }
     if status.version != env!("CARGO_PKG_VERSION") {
         let own = env!("CARGO_PKG_VERSION");
-        return Finding::warn(what, format!("{text}: this program is {own}"));
+        return Finding::warn(what, format!("{text}: this binary is version {own}"));
     }
     let theirs = Duration::from_millis(status.round_trip_ms).max(RaftOptions::ROUND_TRIP);
     if let Some(distance) = distance.filter(|distance| *distance > round_trip) {

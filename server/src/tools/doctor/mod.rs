@@ -113,7 +113,7 @@ impl Findings {
         }
         let (warnings, failures) = (self.warnings, self.failures);
         text.push_str(&match (failures, warnings) {
-            (0, 0) => "nothing is wrong".to_owned(),
+            (0, 0) => "no problems found".to_owned(),
             (0, _) => format!("warnings: {warnings}"),
             _ => format!("failures: {failures}, warnings: {warnings}"),
         });

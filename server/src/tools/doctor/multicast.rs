@@ -62,17 +62,12 @@ fn judge(tried: Vec<(String, io::Result<Duration>)>, need: Need) -> Vec<Finding>
     let bad = |what: String, text: String| match must {
         true => Finding::fail(
             what,
-            format!(
-                "{text}, and -discover finds nobody without it: allow UDP port 5353, or use -cluster"
-            ),
+            format!("{text}; -discover needs multicast: allow UDP port 5353, or use -cluster"),
         ),
-        false => Finding::warn(
-            what,
-            format!("{text}; only a search on the network needs it"),
-        ),
+        false => Finding::warn(what, format!("{text}; only -discover needs multicast")),
     };
     if tried.is_empty() {
-        let text = "no interface but the machine's own".to_owned();
+        let text = "no multicast interface other than loopback".to_owned();
         return vec![bad("multicast".to_owned(), text)];
     }
     let finding = |(name, echo): (String, io::Result<Duration>)| {
@@ -82,7 +77,7 @@ fn judge(tried: Vec<(String, io::Result<Duration>)>, need: Need) -> Vec<Finding>
                 let ms = took.as_secs_f64() * 1e3;
                 Finding::ok(what, format!("an mDNS packet came back in {ms:.1} ms"))
             }
-            Err(error) => bad(what, format!("no mDNS there: {error}")),
+            Err(error) => bad(what, format!("mDNS does not work: {error}")),
         }
     };
     tried.into_iter().map(finding).collect()

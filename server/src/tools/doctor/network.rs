@@ -44,8 +44,8 @@ pub(super) async fn names(config: &Config) -> Vec<Finding> {
             Ok(found) if raft_is_local && found.iter().any(|one| !one.ip().is_loopback()) => {
                 let raft = &config.raft;
                 let text = format!(
-                    "{}: it is another machine, which cannot dial {raft}; set -raddr and -haddr to \
-                     what it can",
+                    "{}: this is another machine, which cannot reach {raft}; set -raddr and \
+                     -haddr to addresses that it can reach",
                     list(&found)
                 );
                 Finding::warn(what, text)
@@ -108,7 +108,9 @@ pub(super) async fn ports(
             }
             (Err(error), _) => Finding::fail(
                 what,
-                format!("cannot be bound: {error}; end what holds it, or choose another"),
+                format!(
+                    "cannot be bound: {error}; stop the process using it, or choose another port"
+                ),
             ),
         });
     }
