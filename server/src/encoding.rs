@@ -1,4 +1,4 @@
-//! Postcard at the end of a buffer that is already there.
+//! Appends postcard encodings to an existing buffer.
 //!
 //! postcard's own flavor for that, `to_extend`, copies byte by byte.
 

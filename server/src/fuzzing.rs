@@ -1,8 +1,7 @@
-//! What the fuzzer calls: bytes from a disk, from a peer and from a client, whoever made them.
+//! Fuzz targets for untrusted bytes from disk, peers and clients.
 //!
-//! A panic is a finding, and so is something that is accepted and then read differently once it was
-//! written again. The programs are in `tests/fuzz`, and `cargo xtask fuzz` runs them. Only tests and the
-//! feature `fuzzing` compile this: never for a node.
+//! A target fails if it panics, or if accepted input does not survive a round trip. The programs are in `tests/fuzz`,
+//! and `cargo xtask fuzz` runs them. Compiled only for tests and with the `fuzzing` feature.
 
 pub use crate::http::fuzzing::http;
 pub use crate::network::fuzzing::peer_frame;
@@ -25,11 +24,11 @@ mod tests {
         ("peer_frame", peer_frame),
         ("http", http),
     ];
-    /// Inputs of each target beside its seeds.
+    /// Generated inputs per target, in addition to the seed corpus.
     const INPUTS: usize = 2_000;
-    /// Longest input that is random from its beginning, bytes.
+    /// Maximum length of a fully random input, in bytes.
     const RANDOM_BYTES: usize = 200;
-    /// Most seeds of all targets together, bytes.
+    /// Maximum size of the whole seed corpus, in bytes.
     const SEED_BYTES: usize = 50_000;
 
     fn folder(target: &str) -> PathBuf {

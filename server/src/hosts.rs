@@ -1,4 +1,4 @@
-//! The addresses of a host's name.
+//! Host name resolution.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

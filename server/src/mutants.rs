@@ -1,10 +1,10 @@
-//! Defects on purpose, to see that the tests notice them: `cargo xtask mutants`.
+//! Deliberate defects that the tests must detect: `cargo xtask mutants`.
 //!
-//! Each stands where a promise is kept, as one `if mutants::is(…)`. Without the feature `mutants` that is
-//! `if false`, and nothing of it is compiled; with it, `CONCLAVE_MUTANT=M5` chooses the one defect of
-//! a process. The simulation and unit tests choose the one of each of their runs. Never for a node that anybody uses.
+//! Each is an `if mutants::is(…)` where a guarantee is enforced. Without the `mutants` feature it compiles to
+//! nothing; with it, `CONCLAVE_MUTANT=M5` selects one defect for the process. The simulation and unit tests select one
+//! per run. Never enable the feature in production.
 
-/// A defect. The numbers are those of `tests/xtask/src/mutants/table.rs`, which says what notices each.
+/// A defect. The numbers match `tests/xtask/src/mutants/table.rs`, which lists the test that detects each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Mutant {
@@ -14,41 +14,39 @@ pub enum Mutant {
     VoteUnsynced = 2,
     /// M3: a leader answers `consistent` reads without asking a quorum.
     ReadWithoutQuorum = 3,
-    /// M4: a read index is had and not waited for.
+    /// M4: a read does not wait for its read index to be applied.
     ReadBeforeApply = 4,
     /// M5: a repeated request id is applied again.
     DedupeOff = 5,
-    /// M6: a forwarded write of unknown fate is sent again as another request.
+    /// M6: a forwarded write with an unknown outcome is retried as a new request.
     RetryWithoutId = 6,
     /// M7: deadlines come from the clock of the node that applies.
     LocalClock = 7,
     /// M8: the changes of one command are made in an order that differs between processes, as a walk
     /// through a `HashMap` would.
     HashOrder = 8,
-    /// M9: a snapshot is written in its place, without a sync and a rename.
+    /// M9: a snapshot is written in place, without a sync and a rename.
     SnapshotInPlace = 9,
-    /// M10: tokens count the holders of a lock from one on. A free lock does not exist here, and its
-    /// counter ends with it.
+    /// M10: fencing tokens are counted per lock, from 1. A free lock is deleted, which resets its counter.
     TokenPerLock = 10,
-    /// M11: a release ends the holder's claim whoever asks.
+    /// M11: any client can release the holder's lock.
     ReleaseByAnybody = 11,
     /// M12: a stream begins one revision too late.
     ResumeOffByOne = 12,
-    /// M13: a watcher whose place is gone goes on with what is applied next, and is told of no gap.
+    /// M13: a watcher whose resume point is gone skips to the next change, and no gap is reported.
     SilentLag = 13,
-    /// M14: watchers are told of a put when it is proposed.
+    /// M14: watchers receive a put when it is proposed.
     EventBeforeCommit = 14,
-    /// M15: the place in the log that a snapshot carries is taken after its state. There is no other
-    /// pair of state and applied index on disk.
+    /// M15: a snapshot's log index is read after its state. There is no other pair of state and applied index on disk.
     AppliedApart = 15,
     /// M16: an empty directory gets the id that a member of its name had.
     IdReused = 16,
     /// M17: a multi-master write is answered before the sync.
     MultiAckBeforeSync = 17,
-    /// M18: what was replaced before it came is shown when it comes. The tests of `multi` notice this one and
-    /// the next three.
+    /// M18: a value that was overwritten before it arrived becomes visible on arrival. The tests of `multi` detect M18
+    /// to M21.
     NoEarly = 18,
-    /// M19: a copy of another node's keys comes without what was replaced early.
+    /// M19: a copy of another node's keys omits the record of values overwritten before they arrived.
     CopyWithoutEarly = 19,
     /// M20: a node goes on with a run of changes that it has read from its disk.
     RunFromDisk = 20,

@@ -21,29 +21,29 @@ use crate::signals;
 const USAGE: u8 = 64;
 const OUTPUT: u8 = 74;
 const CONFIG: u8 = 78;
-/// One thread for consensus, replication and applying for so many cores. A write goes through many
-/// tasks there: on one thread each simply follows the other, on two they wake each other.
-const CORES_OF_ONE: usize = 4;
+/// Cores per thread for consensus, replication and applying. A write passes through many tasks, so fewer threads mean
+/// fewer cross-thread wake-ups.
+const CORES_PER_THREAD: usize = 4;
 
-/// Open files that a node or a tool may need: the log has one for 4 MiB, each client has one.
+/// Target limit of open files: one per 4 MiB of log, and one per client.
 const FILES: u64 = 65_536;
 
-/// Longest wait until standard error has taken a line.
-const HEARD_WITHIN: Duration = Duration::from_secs(1);
+/// Timeout for writing a line to standard error.
+const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Writes lines to standard output. A reader that has seen enough, such as `head`, is no failure.
+/// Writes lines to standard output. A closed pipe, as with `head`, is not an error.
 fn print(text: &str) -> ExitCode {
     match writeln!(io::stdout(), "{text}") {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            say(&format!("conclave: standard output: {error}"));
+            print_stderr(&format!("conclave: standard output: {error}"));
             ExitCode::from(OUTPUT)
         }
         _ => ExitCode::SUCCESS,
     }
 }
 
-/// Writes a line to standard error. Nobody may read it: the process then ends all the same.
-fn say(text: &str) {
+/// Writes a line to standard error, with a timeout so that a stalled reader cannot block the exit.
+fn print_stderr(text: &str) {
     let line: String = text
         .split('\n')
         .map(|line| escape_controls(line) + "\n")
@@ -53,7 +53,7 @@ fn say(text: &str) {
         drop(io::stderr().write_all(line.as_bytes()));
         let (Ok(()) | Err(_)) = done.send(());
     });
-    let (Ok(()) | Err(_)) = is_done.recv_timeout(HEARD_WITHIN);
+    let (Ok(()) | Err(_)) = is_done.recv_timeout(STDERR_TIMEOUT);
 }
 
 /// Raises the limit of open files, which is often 1,024, as far as this process may.
@@ -62,7 +62,7 @@ fn allow_files() {
     let most = limit.maximum.unwrap_or(FILES).min(FILES);
     if limit.current.is_some_and(|current| current < most) {
         limit.current = Some(most);
-        // What there is must do, then.
+        // Best effort: on failure the current limit stays.
         let (Ok(()) | Err(_)) = setrlimit(Resource::Nofile, limit);
     }
 }
@@ -73,19 +73,19 @@ fn allow_files() {
 )]
 pub(crate) fn main() -> ExitCode {
     allow_files();
-    let seeds = SeedEnvironment {
+    let compat_env = SeedEnvironment {
         port: std::env::var("PORT").ok(),
         cluster: std::env::var("CLUSTER").ok(),
         join: std::env::var("JOIN").ok(),
     };
-    let config = match config::parse(std::env::args_os(), &seeds) {
+    let config = match config::parse(std::env::args_os(), &compat_env) {
         Ok(Parsed::Run(config)) => *config,
         Ok(Parsed::Show(text)) => {
             return print(&text);
         }
         Ok(Parsed::Tool(tool)) => return run_tool(&tool),
         Err(error) => {
-            say(&format!("conclave: {error}"));
+            print_stderr(&format!("conclave: {error}"));
             return ExitCode::from(match error {
                 ConfigError::File(_) => CONFIG,
                 _ => USAGE,
@@ -95,17 +95,17 @@ pub(crate) fn main() -> ExitCode {
     let logging = match telemetry::start(&config.log_filter, config.log_format) {
         Ok(logging) => logging,
         Err(error) => {
-            say(&format!("conclave: {error}"));
+            print_stderr(&format!("conclave: {error}"));
             return ExitCode::from(USAGE);
         }
     };
     let result = run(config);
-    // What is logged stands before the reason for the end.
+    // Flush the log before printing the final error.
     drop(logging);
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            say(&format!("conclave: {error:#}"));
+            print_stderr(&format!("conclave: {error:#}"));
             ExitCode::FAILURE
         }
     }
@@ -118,21 +118,23 @@ fn run_tool(tool: &Tool) -> ExitCode {
     let (runtime, _logging) = match (runtime, telemetry::start("warn", LogFormat::Text)) {
         (Ok(runtime), Ok(logging)) => (runtime, logging),
         (Err(error), _) => {
-            say(&format!("conclave: {error}"));
+            print_stderr(&format!("conclave: {error}"));
             return ExitCode::FAILURE;
         }
         (_, Err(error)) => {
-            say(&format!("conclave: {error}"));
+            print_stderr(&format!("conclave: {error}"));
             return ExitCode::FAILURE;
         }
     };
-    let result = runtime.block_on(tools::run(tool, |line| say(&format!("conclave: {line}"))));
+    let result = runtime.block_on(tools::run(tool, |line| {
+        print_stderr(&format!("conclave: {line}"));
+    }));
     runtime.shutdown_background();
     match result {
         Ok(report) => {
             let printed = match report.is_aside {
                 true => {
-                    say(&report.text);
+                    print_stderr(&report.text);
                     ExitCode::SUCCESS
                 }
                 false => print(&report.text),
@@ -143,7 +145,7 @@ fn run_tool(tool: &Tool) -> ExitCode {
             }
         }
         Err(failure) => {
-            say(&format!("conclave: {failure}"));
+            print_stderr(&format!("conclave: {failure}"));
             ExitCode::from(failure.status as u8)
         }
     }
@@ -153,7 +155,7 @@ fn run(config: config::Config) -> anyhow::Result<()> {
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let clients = Arc::new(Threads::start(cores)?);
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads((cores / CORES_OF_ONE).max(1))
+        .worker_threads((cores / CORES_PER_THREAD).max(1))
         .thread_name("consensus")
         .enable_all()
         .build()?;

@@ -1,24 +1,22 @@
 //! The async runtime below `raft`, `storage` and `node`, chosen when the crate is compiled.
 //!
-//! It is tokio, but with the feature `simulation` openraft's deterministic one: then the same state
-//! machine, read path and forwarding run on a virtual clock, many cluster lifetimes a second, each
-//! reproducible by its seed. Tokio's channels, locks and notifications need no tokio runtime and
-//! stay as they are; what needs one, a task, a timer or a thread, is here and nowhere else in those
-//! modules.
+//! Normally tokio. The `simulation` feature selects openraft's deterministic runtime, which runs the same state
+//! machine, read path and forwarding on a virtual clock, reproducibly from a random seed. Tokio's channels, locks and
+//! notifications work on both. Those modules must get tasks, timers and threads only from here.
 
 use std::time::Duration;
 
 use futures::future::{AbortHandle, abortable};
 use openraft_rt::AsyncRuntime;
 
-/// The runtime, as openraft wants to know it.
+/// The runtime type for openraft.
 #[cfg(not(feature = "simulation"))]
 pub type Runtime = openraft_rt_tokio::TokioRuntime;
-/// The runtime, as openraft wants to know it.
+/// The runtime type for openraft.
 #[cfg(feature = "simulation")]
 pub type Runtime = openraft_rt_sim::SimRuntime;
 
-/// A running task that is stopped with this value.
+/// A running task that is aborted on drop.
 #[derive(Debug)]
 pub struct Task(AbortHandle);
 
@@ -32,7 +30,7 @@ impl Drop for Task {
 #[must_use]
 pub fn spawn(future: impl Future<Output = ()> + Send + 'static) -> Task {
     let (future, handle) = abortable(future);
-    // It ends with its own result or by the handle; nobody waits for either.
+    // The join handle is not needed: the task completes or is aborted.
     drop(Runtime::spawn(future));
     Task(handle)
 }
@@ -60,7 +58,7 @@ pub async fn yield_now() {
     .await;
 }
 
-/// The time was up first.
+/// A timeout expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Elapsed;
 
@@ -78,7 +76,7 @@ pub async fn timeout<T>(
         .map_err(|_elapsed| Elapsed)
 }
 
-/// Runs a function that blocks, on a thread for that; the simulation runs it where it stands.
+/// Runs a blocking function on the blocking thread pool; the simulation runs it inline.
 ///
 /// # Errors
 ///

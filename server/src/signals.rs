@@ -1,4 +1,4 @@
-//! What signals do to a node.
+//! Signal handling.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,8 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Cancels `stop` at the first signal that ends a node.
 ///
-/// SIGHUP ends it only when its terminal is closed. Without one it is a service: logrotate and `systemctl reload`
-/// send the signal to all nodes at once.
+/// SIGHUP stops only a node that is tied to a terminal. A service ignores it, because logrotate and `systemctl reload`
+/// send it to all nodes at once.
 ///
 /// # Errors
 ///
@@ -44,12 +44,12 @@ pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
     }))
 }
 
-/// Says whether a terminal controls this process.
+/// Returns whether this process has a controlling terminal.
 fn has_terminal() -> bool {
     File::open("/dev/tty").is_ok()
 }
 
-/// Says whether this process was started to outlive its terminal, as `nohup` does.
+/// Returns whether this process was started with SIGHUP ignored, as by `nohup`.
 fn ignores_hangup() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

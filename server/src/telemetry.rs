@@ -12,16 +12,16 @@ use tracing_subscriber::EnvFilter;
 
 use crate::config::LogFormat;
 
-/// Libraries that say more than a person wants at `info`. `raft_inner` calls it an error that Raft has stopped,
-/// also after a clean stop; a node that cannot go on names the reason itself.
+/// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a clean stop; the node
+/// reports fatal errors itself.
 const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,raft_log=warn,chunked_wal=warn,\
                      hyper=warn,sled=off";
-/// Lines that wait for a slow reader before further ones are lost: some megabytes.
+/// Lines buffered for a slow reader before further ones are dropped.
 const WAITING: usize = 16_384;
 
-/// Lines that standard error did not take.
+/// Lines that could not be written to standard error.
 static REFUSED: AtomicU64 = AtomicU64::new(0);
-/// Lines for which there was no room.
+/// Lines dropped because the buffer was full.
 static CROWDED: OnceLock<ErrorCounter> = OnceLock::new();
 
 /// Writes the last lines when it is dropped, for at most a second.

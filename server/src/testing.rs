@@ -1,4 +1,4 @@
-//! What unit tests of several modules use.
+//! Helpers shared by unit tests.
 
 /// xorshift64*: enough to vary inputs, and the same on every machine.
 pub(crate) struct Random(u64);

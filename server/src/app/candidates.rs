@@ -1,4 +1,4 @@
-//! Where other nodes of the cluster to be may be found: a list of HTTP addresses, or mDNS.
+//! Finds and polls the other nodes during bootstrap, from a list of HTTP addresses or through mDNS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,24 +14,24 @@ use crate::network::ask_forming;
 
 /// Longest wait for one node's answer.
 const ANSWER: Duration = Duration::from_secs(1);
-/// Questions under way at once.
+/// Maximum number of concurrent requests.
 const AT_ONCE: usize = 16;
 
 /// Where the candidates come from.
 pub(super) enum Candidates<'a> {
     List {
         others: Vec<HostPort>,
-        /// Raft addresses that were learnt.
+        /// Raft addresses by HTTP address.
         learnt: BTreeMap<String, String>,
     },
     Found(&'a Discovery),
 }
 
-/// What came of asking everybody once.
+/// The result of polling every node once.
 #[derive(Debug, Default)]
 pub(super) struct Round {
     pub(super) replies: Vec<Reply>,
-    /// Who does not answer, or not as it should; for a person.
+    /// Messages for the operator about unreachable or misconfigured nodes.
     pub(super) problems: Vec<String>,
 }
 
@@ -42,10 +42,10 @@ struct Here {
 }
 
 impl Candidates<'_> {
-    /// Asks everybody once, and whoever this directory is pledged to.
+    /// Polls every node once, including the node that this directory is pledged to.
     pub(super) async fn ask(&mut self, question: &Question, kept: &Seeking) -> Round {
         let mut round = Round::default();
-        // What to call the node, where to ask it.
+        // Display names by Raft address.
         let mut targets: BTreeMap<String, String> = BTreeMap::new();
         match self {
             Self::Found(discovery) => {
@@ -97,7 +97,7 @@ impl Candidates<'_> {
         round
     }
 
-    /// It may have been started anew with another Raft address.
+    /// Drops a cached Raft address: the node may have restarted with a different one.
     fn forget(&mut self, raft: &str) {
         if let Self::List { learnt, .. } = self {
             learnt.retain(|_, known| known != raft);
@@ -141,7 +141,7 @@ impl Pledged {
     }
 }
 
-/// Says so when the members that answer do not belong together.
+/// Returns a message if the replies come from more than one cluster.
 fn several_clusters(replies: &[Reply]) -> Option<String> {
     let member = |reply: &Reply| match &reply.standing {
         Standing::Member { cluster, .. } => Some((cluster.to_string(), reply.member.name.clone())),
@@ -156,7 +156,7 @@ fn several_clusters(replies: &[Reply]) -> Option<String> {
     (names.len() > 1).then_some(text)
 }
 
-/// Says how an empty node's group differs from the asking one's.
+/// Describes how an empty node's group differs from this node's.
 fn differs(question: &Question, reply: &Reply, theirs: &Group) -> Option<String> {
     let name = &reply.member.name;
     match (question.group.as_ref()?, theirs) {

@@ -10,10 +10,10 @@ use crate::network;
 
 const ANSWER_BYTES: usize = 64 << 10;
 
-/// Why there is no answer.
+/// Why a request got no response.
 pub(super) enum HttpFailure {
     Connect(String),
-    /// Somebody listens there, but does not speak HTTP.
+    /// The port is open, but the server does not speak HTTP.
     NoHttp,
 }
 
@@ -21,7 +21,7 @@ pub(super) enum HttpFailure {
 ///
 /// # Errors
 ///
-/// Nobody listens there, or does not speak HTTP.
+/// The connection fails, or the server does not speak HTTP.
 pub(super) async fn send(
     target: &HostPort,
     path: &str,

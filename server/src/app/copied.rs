@@ -1,4 +1,4 @@
-//! A copy of a data directory that is started beside its original: two nodes would have one id.
+//! Detects a copied data directory whose original is still running, which would give two nodes the same id.
 
 use std::time::Duration;
 
@@ -11,18 +11,18 @@ use crate::clock;
 use crate::config::HostPort;
 use crate::storage::Identity;
 
-/// Longest wait for an answer, and the time between two questions.
+/// Request timeout and polling interval.
 const ANSWER: Duration = Duration::from_secs(1);
 
-/// What `GET /api/status` says of who a node is.
+/// The identity fields of `GET /api/status`.
 #[derive(Debug, Deserialize)]
 struct Who {
     id: u64,
     cluster_id: String,
 }
 
-/// Waits while a node with this identity answers at the address that the directory had last. A node that has moved does
-/// not answer there any more.
+/// Waits while a node with this identity runs at the directory's previous address. If the node has merely moved, that
+/// address no longer responds.
 ///
 /// # Errors
 ///
@@ -41,7 +41,7 @@ pub(super) async fn wait_for_original(
     }
     let limit = parts.config.join_timeout;
     let until = clock::now() + limit;
-    let mut is_told = false;
+    let mut has_warned = false;
     if let Some(last) = last.and_then(|last| last.parse::<HostPort>().ok()) {
         while is_same(&last, identity).await {
             let name = &identity.name;
@@ -52,14 +52,14 @@ pub(super) async fn wait_for_original(
                      directory and -join {last}"
                 );
             }
-            if !is_told {
+            if !has_warned {
                 tracing::warn!(
                     "`{name}` is still running at {last}: waiting up to {limit:?} for it to stop"
                 );
                 parts
                     .edge
                     .set_starting(format!("waiting until `{name}` has stopped at {last}"));
-                is_told = true;
+                has_warned = true;
             }
             tokio::time::sleep(ANSWER).await;
         }
@@ -67,7 +67,7 @@ pub(super) async fn wait_for_original(
     Ok(())
 }
 
-/// Returns whether the node at an address has the identity. This process does not answer such a request yet.
+/// Returns whether the node at `address` has this identity. It cannot be this process, which serves no status yet.
 async fn is_same(address: &HostPort, identity: &Identity) -> bool {
     let asked = client::send(address, "/api/status", None);
     let Ok(Ok((_, body))) = tokio::time::timeout(ANSWER, asked).await else {

@@ -1,4 +1,4 @@
-//! Looking at the disk while a node runs, and saying what it has room for.
+//! Monitors free disk space and logs changes of the disk state.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use crate::config::Config;
 use crate::runtime;
 use crate::storage::{DiskSpace, LogStore};
 
-/// Time between two looks, and where little is left.
-const LOOK: Duration = Duration::from_millis(100);
-const LOOK_NEAR: Duration = Duration::from_millis(10);
+/// Polling intervals: normal, and when free space is near the reserve.
+const POLL: Duration = Duration::from_millis(100);
+const POLL_NEAR: Duration = Duration::from_millis(10);
 const MIB: u64 = 1 << 20;
 
 /// Returns the disk that a node writes to.
 ///
 /// # Errors
 ///
-/// It cannot be asked for its free space.
+/// The free space cannot be read.
 pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
     let Some(directory) = &config.data_dir else {
         return Ok(DiskSpace::default());
@@ -27,21 +27,21 @@ pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
         .with_context(|| format!("cannot read the free space of `{}`", directory.display()))
 }
 
-/// Looks until it is dropped. Where little is left it takes what the log needs next before others do.
+/// Polls until dropped. When space is short, preallocates for the log before other writers use the space up.
 pub(super) async fn watch(disk: DiskSpace, log: LogStore) {
-    let mut said = DiskState::Ok;
+    let mut logged = DiskState::Ok;
     loop {
         let state = disk.look();
-        if state != said {
-            say(&disk, state);
-            said = state;
+        if state != logged {
+            log_state(&disk, state);
+            logged = state;
         }
         let pause = match disk.is_near() {
             true => {
                 secure(&log).await;
-                LOOK_NEAR
+                POLL_NEAR
             }
-            false => LOOK,
+            false => POLL,
         };
         runtime::sleep(pause).await;
     }
@@ -55,7 +55,7 @@ async fn secure(log: &LogStore) {
     }
 }
 
-fn say(disk: &DiskSpace, state: DiskState) {
+fn log_state(disk: &DiskSpace, state: DiskState) {
     let Some(status) = disk.status() else {
         return;
     };

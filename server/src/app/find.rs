@@ -1,5 +1,5 @@
-//! Members that are elsewhere than the membership says. When a majority has moved, nobody can be elected, and
-//! no leader writes the new addresses: the flags may name them.
+//! Locates members whose addresses have changed. If a majority has moved, no leader can be elected to record the new
+//! addresses, so the node tries those in its flags.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use crate::node::Node;
 use crate::raft::Member;
 use crate::runtime;
 
-/// Time between two looks, and for one answer.
-const LOOK: Duration = Duration::from_secs(1);
+/// Polling interval and request timeout.
+const POLL: Duration = Duration::from_secs(1);
 
 /// `GET /api/cluster/here` of a running node.
 #[derive(Debug, Deserialize)]
@@ -26,8 +26,8 @@ pub(super) struct Here {
     pub(super) cluster_id: Option<String>,
 }
 
-/// Asks the nodes that `-join` and `-cluster` name who they are, while this one knows no leader. Members of its
-/// cluster are dialled where they are, and learn from that where this node is.
+/// While there is no leader, identifies the nodes listed in `-join` and `-cluster`. Members of this cluster are then
+/// dialled at their current address, which also gives them this node's address.
 pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addresses) {
     let named = members_named(&config);
     if named.is_empty() {
@@ -35,7 +35,7 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
     }
     let own = super::form::member(&config);
     loop {
-        runtime::sleep(LOOK).await;
+        runtime::sleep(POLL).await;
         let status = node.status();
         if status.leader.is_some() {
             continue;
@@ -50,14 +50,14 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
     }
 }
 
-/// Asks who is at an HTTP or a Raft address.
+/// Identifies the node at an HTTP or Raft address.
 pub(super) async fn who_is_at(address: &HostPort, own: &Member) -> Option<Here> {
-    let answer = runtime::timeout(LOOK, client::send(address, "/api/cluster/here", None)).await;
+    let answer = runtime::timeout(POLL, client::send(address, "/api/cluster/here", None)).await;
     if let Ok(Ok((_, body))) = answer {
         return serde_json::from_slice(&body).ok();
     }
     let question = Question::who(own.clone());
-    let reply = ask_forming(&address.to_string(), &question, LOOK)
+    let reply = ask_forming(&address.to_string(), &question, POLL)
         .await
         .ok()?;
     match reply.standing {

@@ -1,4 +1,4 @@
-//! From a data directory to a running node: resume, join, gather with others, or form alone.
+//! Starts a node from its data directory: it resumes, joins, bootstraps with other nodes, or forms a cluster alone.
 
 use std::io;
 use std::sync::Arc;
@@ -24,14 +24,14 @@ use crate::raft::{ClusterId, Member};
 use crate::runtime;
 use crate::storage::{DataDirectory, DirectoryError, Formation, Identity, Storage};
 
-/// A node that was added sees it within this time.
+/// How long an added node may take to see itself in the membership.
 const SHOWN: Duration = Duration::from_secs(5);
 
-/// Tasks of a node that was stopped have let go of its log in this time.
+/// How long the tasks of a stopped node may take to close its log.
 const LET_GO: Duration = Duration::from_secs(5);
 const LET_GO_PAUSE: Duration = Duration::from_millis(10);
 
-/// What a node is put together from, before it has an identity.
+/// The components that exist before the node has an identity.
 pub(super) struct Parts<'a> {
     pub(super) config: &'a Config,
     pub(super) directory: Option<&'a DataDirectory>,
@@ -43,22 +43,22 @@ pub(super) struct Parts<'a> {
     pub(super) discovery: Option<&'a Discovery>,
 }
 
-/// An invitation, and where to say what came of it.
+/// An invitation and the channel for its result.
 struct Invited {
     invitation: Invitation,
     reply: oneshot::Sender<Result<(), String>>,
 }
 
-/// What the data directory says at start.
+/// The contents of the data directory at startup.
 pub(super) struct Found {
-    /// Who this node is; `None` when it is nobody yet.
+    /// `None` if the node has no identity yet.
     pub(super) identity: Option<Identity>,
-    /// Which directory it was before a join that came to nothing.
+    /// The directory id from before a failed join.
     directory: Option<DirectoryId>,
     pub(super) storage: Storage,
 }
 
-/// Opens the storage and finds out who this node is.
+/// Opens the storage and reads the node's identity.
 pub(super) async fn find(
     config: &Config,
     directory: Option<&DataDirectory>,
@@ -85,7 +85,7 @@ pub(super) async fn find(
             }
             .into());
         }
-        // Until it has another id, the next start goes back to this.
+        // Until the node has a new id, a restart restores these files.
         let left = directory
             .set_aside()
             .context("cannot set aside the files of an unfinished join")?;
@@ -97,8 +97,8 @@ pub(super) async fn find(
         known = removed.directory;
     }
     let storage = open(directory, metrics).await?;
-    // A join that was cut off before the first entry: the id has never voted nor acknowledged
-    // anything, so nobody misses it, and the next join brings another one.
+    // A join interrupted before the first entry: the id has never voted or acknowledged anything, so it is safe to
+    // discard. The next join assigns a new one.
     let unused =
         |identity: &Identity| identity.formation == Formation::Joined && storage.log.is_unused();
     if identity.is_none() && !storage.log.is_unused() {
@@ -131,8 +131,8 @@ pub(super) async fn find(
     })
 }
 
-/// Opens the storage. The directory is locked for this process: whatever has its log open yet are tasks
-/// of a node that was stopped a moment ago.
+/// Opens the storage, retrying while the log is in use. This process holds the directory lock, so only tasks of a node
+/// that has just stopped can have the log open.
 async fn open(directory: &DataDirectory, metrics: &Metrics) -> io::Result<Storage> {
     let until = clock::now() + LET_GO;
     loop {
@@ -145,8 +145,8 @@ async fn open(directory: &DataDirectory, metrics: &Metrics) -> io::Result<Storag
     }
 }
 
-/// Returns whether a removed node certainly was never more than invited: it has seen no committed
-/// membership with itself, and its log has none in which it votes. Nobody counts on what it has.
+/// Returns true if a removed node was only ever invited: it never saw itself in a committed membership, and no
+/// membership in its log makes it a voter. No quorum depends on its data.
 async fn was_never_added(
     directory: &DataDirectory,
     removed: &Identity,
@@ -178,7 +178,7 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
         Some(directory) => directory.seeking()?,
         None => None,
     };
-    // Who is pledged to this directory must hear of it again.
+    // Keep the directory id: nodes pledged to it can only be released by a reply with that id.
     let kept = kept.or_else(|| Some(Seeking::again(found.directory?, &member(config))));
     if let Some(pledged) = kept
         .as_ref()
@@ -222,7 +222,7 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
     start(parts, storage, identity).await
 }
 
-/// Goes on as the member that the data directory names.
+/// Resumes as the member recorded in the data directory.
 async fn resume(
     parts: &Parts<'_>,
     storage: Storage,
@@ -247,7 +247,7 @@ async fn resume(
     Ok(started)
 }
 
-/// Returns the addresses of others that the flags name.
+/// Returns the peer addresses from `-join` or `-cluster`.
 pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
     match &config.forming {
         _ if !config.join.is_empty() => config.join.clone(),
@@ -260,7 +260,7 @@ pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
     }
 }
 
-/// Goes on as the node that the data directory names, also as one that was removed: it was running.
+/// Restarts the previous node after a failed move. A removed node is restarted too, because it was running before.
 ///
 /// # Errors
 ///
@@ -279,7 +279,7 @@ pub(super) async fn back(parts: &Parts<'_>) -> anyhow::Result<Started> {
     again(parts).await
 }
 
-/// Begins again with what the data directory says now.
+/// Reads the data directory again and starts the node from it.
 ///
 /// # Errors
 ///
@@ -289,7 +289,7 @@ pub(super) async fn again(parts: &Parts<'_>) -> anyhow::Result<Started> {
     form(parts, found).await
 }
 
-/// Makes an identity durable before it is used (invariant 10). There is no way back to an earlier one.
+/// Persists an identity before it is used (invariant 10). The previous identity can no longer be restored.
 pub(super) fn keep(directory: Option<&DataDirectory>, identity: &Identity) -> anyhow::Result<()> {
     let Some(directory) = directory else {
         return Ok(());
@@ -302,7 +302,7 @@ pub(super) fn keep(directory: Option<&DataDirectory>, identity: &Identity) -> an
         .context("cannot finish the move to another cluster")
 }
 
-/// Starts the node that an identity names.
+/// Starts the node with this identity.
 pub(super) async fn start(
     parts: &Parts<'_>,
     storage: Storage,
@@ -313,7 +313,7 @@ pub(super) async fn start(
         && directory.last_address().as_ref() != Some(&http)
         && let Err(error) = directory.note_address(&http)
     {
-        // On a full disk a node starts all the same.
+        // Not fatal: a node must be able to start on a full disk.
         tracing::warn!(%error, "cannot record this node's address in the data directory: {error}");
     }
     let keeping = (parts.metrics, parts.multi);
@@ -322,11 +322,11 @@ pub(super) async fn start(
     Ok(started)
 }
 
-/// Asks members to be added; the invited identity becomes durable, and the node starts with it.
+/// Requests to join, persists the identity from the invitation, and starts the node with it.
 ///
 /// # Errors
 ///
-/// The cluster refuses this node, or nobody has answered in time.
+/// The cluster refuses this node, or the join times out.
 pub(super) async fn join(
     parts: &Parts<'_>,
     storage: Storage,
@@ -344,7 +344,7 @@ pub(super) async fn join(
         biased;
         invited = invitations.recv() => Ok((invited, false)),
         answer = &mut asking => match answer {
-            // A cluster that has added this node has invited it before that.
+            // A cluster always invites a node before adding it.
             Ok(()) => Ok((invitations.recv().await, true)),
             Err(error) => Err(error.into()),
         },
@@ -363,10 +363,10 @@ pub(super) async fn join(
     let leader = invitation.leader.clone();
     let adopted = adopt(parts, storage, invitation, directory).await;
     let started = adopted.map_err(NotJoined::after)?;
-    // A leader that has gone meanwhile is asked again below, or at the next start.
+    // If the leader has gone meanwhile, the join is retried below or at the next start.
     drop(reply.send(Ok(())));
     if !has_answered {
-        // Somebody else may have had this node added, or the answer may be lost on its way.
+        // Another client's request may have added this node, or the response may be lost.
         let again = |limit| join::ask(parts.config, Through { limit, ..through });
         let answer = join::ask_on(asking, started.node.added(), again, until).await;
         if let Err(error) = answer
@@ -384,10 +384,10 @@ pub(super) async fn join(
     Ok(started)
 }
 
-/// A join that came to nothing.
+/// A failed join.
 pub(super) struct NotJoined {
     pub(super) error: anyhow::Error,
-    /// As it was, when nothing was written.
+    /// The unchanged storage, if nothing was written.
     pub(super) storage: Option<Storage>,
 }
 
@@ -442,7 +442,7 @@ async fn adopt(
     start(parts, storage, identity).await
 }
 
-/// Who this node is called in a membership.
+/// Returns this node's membership entry.
 pub(super) fn member(config: &Config) -> Member {
     Member {
         name: config.name.clone(),

@@ -1,4 +1,4 @@
-//! An empty directory with `-cluster` or `-discover`: asks the others until it is a member.
+//! Bootstrap with `-cluster` or `-discover`: an empty node polls the other nodes until it becomes a member.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use crate::storage::{Formation, Identity, Storage};
 
 /// Pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Longest try to be added; then it looks again who is there.
+/// Timeout of one join attempt, after which polling resumes.
 const TRY: Duration = Duration::from_secs(5);
 /// The reason given to peers that connect, or try to add this node, during bootstrap.
 const NOT_JOINABLE: &str = "it was started with -cluster or -discover and has no cluster yet; \
                             to add it by hand, start it with -join instead";
 
-/// Returns who belongs together, as the flags say it; `None` when nobody else does.
+/// Returns the bootstrap group from the flags, or `None` without `-cluster` and `-discover`.
 pub(super) fn group(config: &Config) -> Option<Group> {
     match &config.forming {
         Forming::Alone => None,
@@ -52,7 +52,7 @@ fn candidates<'a>(parts: &'a Parts<'_>) -> Candidates<'a> {
             }
         }
         (_, Some(discovery)) => Candidates::Found(discovery),
-        // Forming alone never comes here.
+        // Not reached: `Forming::Alone` has no group.
         (_, None) => Candidates::List {
             others: Vec::new(),
             learnt: std::collections::BTreeMap::new(),
@@ -85,7 +85,7 @@ pub(super) async fn gather(
         let step = parts.presence.decide(replies).await;
         match step.context("cannot write to the data directory")? {
             Step::Again => continue,
-            Step::Wait(text) => say(parts, &mut last, &text, &problems),
+            Step::Wait(text) => report_waiting(parts, &mut last, &text, &problems),
             Step::Found(founding) | Step::Adopt(founding) => {
                 let identity = identity(parts, &kept, founding)?;
                 form::keep(parts.directory, &identity)?;
@@ -98,10 +98,10 @@ pub(super) async fn gather(
                     Ok(started) => return Ok(started),
                     Err(failed) => {
                         let text = format!("cannot join yet: {:#}", failed.error);
-                        say(parts, &mut last, &text, &problems);
+                        report_waiting(parts, &mut last, &text, &problems);
                         storage = match failed.storage {
                             Some(storage) => storage,
-                            // Its id was never used: the next join brings another one.
+                            // The id was never used, and the next join assigns a new one.
                             None => return Box::pin(form::again(parts)).await,
                         };
                     }
@@ -114,8 +114,8 @@ pub(super) async fn gather(
     }
 }
 
-/// Tells the log and the HTTP port what this node waits for, when that has changed.
-fn say(parts: &Parts<'_>, last: &mut String, text: &str, problems: &[String]) {
+/// Reports what this node is waiting for in the log and over HTTP, if it has changed.
+fn report_waiting(parts: &Parts<'_>, last: &mut String, text: &str, problems: &[String]) {
     let text = match problems {
         [] => text.to_owned(),
         problems => format!("{text}; waiting for: {}", problems.join("; ")),

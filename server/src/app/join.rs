@@ -1,4 +1,4 @@
-//! Asking a cluster to be added, through any member's HTTP or Raft address.
+//! Sends join requests to a cluster, through any member's HTTP or Raft address.
 
 use std::time::{Duration, Instant};
 
@@ -10,11 +10,11 @@ use crate::config::{Config, HostPort};
 use crate::network::{AskError, ask_to_join};
 use crate::node::{JoinRequest, Node};
 
-/// Pause after nobody has answered.
+/// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(250);
-/// A member that has started again hears of its membership within this time.
-const HEARD_WITHIN: Duration = Duration::from_secs(5);
-/// Longest wait for one member's answer; it includes adding this node.
+/// How long a restarted member waits for the leader to contact it.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of one join request, including the membership change.
 const ANSWER: Duration = Duration::from_secs(30);
 
 /// Why this node was not added.
@@ -35,9 +35,9 @@ pub(super) enum NotAdded {
 }
 
 impl NotAdded {
-    /// Returns whether it may be over soon for a node that was invited: somebody has its name, maybe
-    /// itself, or a leader wanted to invite it again and could not.
-    const fn may_pass(&self) -> bool {
+    /// Returns whether the refusal may be temporary for an invited node. The name may be in use by this very node, or a
+    /// leader may have failed to invite it again.
+    const fn may_be_temporary(&self) -> bool {
         matches!(
             self,
             Self::Refused {
@@ -48,30 +48,29 @@ impl NotAdded {
     }
 }
 
-/// Time for which leaders may say, each time that one answers, that they do not reach this node: a link
-/// may be down for a moment. After that its address is wrong.
+/// How long leaders may keep failing to reach this node before its address counts as wrong. Allows for brief outages.
 const REACHED_WITHIN: Duration = Duration::from_secs(10);
 
-/// What one member said.
+/// One member's response to a join request.
 enum Said {
     Added,
-    /// Not now: ask again.
+    /// A temporary failure: retry.
     Later(String),
-    /// No: asking again would not help.
+    /// A refusal.
     No(Option<ErrorCode>, String),
 }
 
 impl Said {
     fn of(code: ErrorCode, reason: String) -> Self {
-        match is_passing(code) {
+        match is_retryable(code) {
             true => Self::Later(reason),
             false => Self::No(Some(code), reason),
         }
     }
 }
 
-/// Returns whether the same join may succeed later. One of unknown outcome may never have been made.
-const fn is_passing(code: ErrorCode) -> bool {
+/// Returns whether a retry may succeed. A join with an unknown outcome may not have been applied.
+const fn is_retryable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NoLeader
@@ -84,7 +83,7 @@ const fn is_passing(code: ErrorCode) -> bool {
     )
 }
 
-/// Writes addresses for a person.
+/// Formats addresses for a message.
 pub(super) fn list(targets: &[HostPort]) -> String {
     targets
         .iter()
@@ -93,12 +92,12 @@ pub(super) fn list(targets: &[HostPort]) -> String {
         .join(", ")
 }
 
-/// Whom a node asks to be added, and how.
+/// The targets and options of a join.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Through<'a> {
     pub(super) targets: &'a [HostPort],
     pub(super) limit: Duration,
-    /// The node replaces the member of its name at once, even if that has answered a moment ago.
+    /// Replace the member of the same name immediately, even if it was reachable a moment ago.
     pub(super) replaces: bool,
 }
 
@@ -112,11 +111,11 @@ impl<'a> Through<'a> {
     }
 }
 
-/// Asks the members in turn until one has had this node added.
+/// Tries the members in turn until this node is added.
 ///
 /// # Errors
 ///
-/// The cluster refuses this node, or nobody has answered by the deadline.
+/// The cluster refuses this node, or the join times out.
 pub(super) async fn ask(config: &Config, through: Through<'_>) -> Result<(), NotAdded> {
     let request = JoinRequest {
         name: config.name.clone(),
@@ -128,13 +127,13 @@ pub(super) async fn ask(config: &Config, through: Through<'_>) -> Result<(), Not
     ask_until(&request, through.targets, through.limit, REACHED_WITHIN).await
 }
 
-/// Asks on for an invited node until it sees itself `added` or a member says so. A leader that died may
-/// have added it before it could answer; then the next one refuses the name, as it is in use by this very
-/// node. Or it has not; then the next one does, once it reaches this node.
+/// Retries the join of an invited node until `added` completes or a member confirms it. If a leader added the node and
+/// died before responding, the next leader reports the name as in use. Otherwise the next leader adds the node once it
+/// can reach it.
 ///
 /// # Errors
 ///
-/// As [`ask`]; that a name is in use or a leader cannot reach this node is no refusal before `until`.
+/// As [`ask`], but `NameInUse` and `NotWaiting` are retried up to the deadline `until`.
 pub(super) async fn ask_on<A: Future<Output = Result<(), NotAdded>>>(
     first: impl Future<Output = Result<(), NotAdded>>,
     added: impl Future<Output = ()>,
@@ -146,7 +145,7 @@ pub(super) async fn ask_on<A: Future<Output = Result<(), NotAdded>>>(
         loop {
             let left = until.saturating_duration_since(clock::now());
             match answer {
-                Err(error) if error.may_pass() && !left.is_zero() => {
+                Err(error) if error.may_be_temporary() && !left.is_zero() => {
                     tokio::time::sleep(PAUSE.min(left)).await;
                     answer = again(left).await;
                 }
@@ -160,22 +159,22 @@ pub(super) async fn ask_on<A: Future<Output = Result<(), NotAdded>>>(
     }
 }
 
-/// Sees to a join that an earlier start of this node began: the cluster may have removed it before the
-/// first membership reached it, and then nobody replicates to it, nor does it know whom to ask. Asks while
-/// it hears no leader, until it is added or refused.
+/// Finishes a join begun before a restart. The cluster may have removed this node before it received its first
+/// membership; it then gets no entries and has no peer addresses. Retries while there is no contact with a leader,
+/// until the node is added or refused.
 pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
     loop {
-        let added = tokio::time::timeout(HEARD_WITHIN, node.added()).await;
+        let added = tokio::time::timeout(CONTACT_TIMEOUT, node.added()).await;
         if added.is_ok() || node.is_removed() {
             return;
         }
-        let heard = node.contact().since_heard();
-        if heard.is_some_and(|since| since < HEARD_WITHIN) {
+        let since_contact = node.contact().since_heard();
+        if since_contact.is_some_and(|since| since < CONTACT_TIMEOUT) {
             continue;
         }
         match ask(&config, Through::new(&through, config.join_timeout)).await {
             Ok(()) | Err(NotAdded::Late { .. }) => {}
-            Err(error) if error.may_pass() => {}
+            Err(error) if error.may_be_temporary() => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot finish the join begun before the restart: {error}");
                 return;
@@ -184,7 +183,7 @@ pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
     }
 }
 
-/// `reached_within` is the time for which a leader may not reach this node.
+/// `reached_within` is how long leaders may keep failing to reach this node.
 async fn ask_until(
     request: &JoinRequest,
     targets: &[HostPort],
@@ -193,7 +192,7 @@ async fn ask_until(
 ) -> Result<(), NotAdded> {
     let deadline = clock::now() + limit;
     let mut last = String::new();
-    // Since when no round of questions has gone by without a leader that did not reach this node.
+    // Start of the current run of rounds in which a leader could not reach this node.
     let mut unreached = None;
     loop {
         let mut reasons = Vec::new();
@@ -241,7 +240,7 @@ async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) ->
         Err(_elapsed) => Said::Later("the request timed out".to_owned()),
         Ok(Ok(said)) => said,
         Ok(Err(HttpFailure::Connect(error))) => Said::Later(error),
-        // Somebody listens there, but not for HTTP: a Raft address.
+        // The port is open but not HTTP: try it as a Raft address.
         Ok(Err(HttpFailure::NoHttp)) => {
             match ask_to_join(&target.to_string(), request, left).await {
                 Ok(_joined) => Said::Added,
@@ -280,7 +279,7 @@ mod tests {
 
     use super::*;
 
-    /// A member that refuses joins with these codes, one after the other, and makes the next one.
+    /// A member that refuses joins with the given codes in turn, then accepts one.
     struct FakeMember {
         address: HostPort,
         asked: Arc<AtomicUsize>,
@@ -432,14 +431,14 @@ mod tests {
         let again = |_left| async { Ok(()) };
         let until = clock::now() + Duration::from_secs(20);
         let error = ask_on(no, never, again, until).await.unwrap_err();
-        assert!(!error.may_pass(), "{error}");
-        // Another one has the name, or the leader does not reach it, all the time.
+        assert!(!error.may_be_temporary(), "{error}");
+        // The name stays in use by another node, or the leader never reaches this one.
         for code in [ErrorCode::NameInUse, ErrorCode::NotWaiting] {
             let never = std::future::pending();
             let no = || async move { refused(code) };
             let until = clock::now() + 2 * PAUSE;
             let error = ask_on(no(), never, |_left| no(), until).await;
-            assert!(error.unwrap_err().may_pass());
+            assert!(error.unwrap_err().may_be_temporary());
         }
     }
 
@@ -455,7 +454,7 @@ mod tests {
     #[test]
     fn only_an_answer_that_may_change_is_asked_for_again() {
         let all = ErrorCode::ALL.iter();
-        let passing = all.copied().filter(|code| is_passing(*code));
+        let passing = all.copied().filter(|code| is_retryable(*code));
         let mut words: Vec<_> = passing.map(ErrorCode::as_str).collect();
         words.sort_unstable();
         let expected = [

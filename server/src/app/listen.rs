@@ -1,4 +1,4 @@
-//! Binding: a listener on every address that a name resolves to, and how many clients there is room for.
+//! Binds a listener on every address that a name resolves to, and computes the client connection limit.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,14 +10,13 @@ use tokio::net::TcpListener;
 use crate::clock;
 use crate::config::{Config, HostPort};
 
-/// Open files that are not clients': log, snapshots, history, peers.
+/// File descriptors reserved for the log, snapshots, history and peers.
 const OWN_FILES: u64 = 1_024;
-/// Longest wait for the machine's network, and the time between two looks.
+/// How long to wait for the machine's network, and the retry interval.
 const NETWORK_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Returns how many connections of clients may be open, at most `wanted`: without a file that it can open
-/// for its log a node ends.
+/// Caps the client connection limit to leave file descriptors free: a node exits if it cannot open a log file.
 pub(super) fn connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(Resource::Nofile).current;
     let Some(files) = files else { return wanted };
@@ -43,15 +42,15 @@ pub(super) async fn both(config: &Config) -> anyhow::Result<Listeners> {
     })
 }
 
-/// Binds every address of `address`. At the start of a machine its network may come up later than this node: a
-/// name without an address, and an address that this machine has not, are tried for a minute.
+/// Binds every address of `address`. At boot the network may come up after this node, so an unresolvable name or an
+/// unavailable address is retried for a minute.
 ///
 /// # Errors
 ///
 /// The name is unknown, or an address is taken or not this machine's; the text names the flag.
 async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>> {
     let until = clock::now() + NETWORK_WITHIN;
-    let mut is_told = false;
+    let mut has_warned = false;
     loop {
         let missing = match address.resolve().await {
             Ok(resolved) => match bind_all(flag, &resolved).await? {
@@ -65,9 +64,9 @@ async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>
         if clock::now() >= until {
             return Err(missing);
         }
-        if !is_told {
+        if !has_warned {
             tracing::warn!("{missing:#}; waiting up to {NETWORK_WITHIN:?} for the network");
-            is_told = true;
+            has_warned = true;
         }
         tokio::time::sleep(PAUSE).await;
     }

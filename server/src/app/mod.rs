@@ -40,22 +40,21 @@ use form::Parts;
 use presence::Presence;
 use start::Started;
 
-/// Requests under way may finish in this time when the node stops.
+/// Grace period for in-flight requests on shutdown.
 const FINISH: Duration = Duration::from_secs(5);
-/// And in this time when it cannot go on: a node whose disk has failed is gone within a second.
+/// Grace period after a fatal error: a node whose disk has failed must exit within a second.
 const FINISH_BROKEN: Duration = Duration::from_millis(100);
-/// Longest wait for the cluster to let this node go.
+/// Timeout for leaving the cluster.
 const LEAVE: Duration = Duration::from_secs(10);
-/// Time between two looks at whether Raft still runs.
+/// Interval for checking that Raft is still running.
 const WATCH: Duration = Duration::from_millis(50);
 
-/// Runs a node until `stop` is cancelled, then stops it cleanly. Clients are served on the runtime
-/// `clients`, so that no number of them keeps a node from its heartbeats; all else is on this one.
+/// Runs a node until `stop` is cancelled, then stops it cleanly. Clients are served on `clients` so that their load
+/// cannot delay heartbeats; everything else runs on the current runtime.
 ///
 /// # Errors
 ///
-/// The node cannot start, is refused by the cluster it is to join, or cannot go on. The text is
-/// for the person who started it.
+/// The node cannot start, its join is refused, or it hits a fatal error. The message is written for the operator.
 pub async fn run(
     mut config: Config,
     clients: Arc<Threads>,
@@ -74,7 +73,7 @@ pub async fn run(
     metrics.count_lost_lines(telemetry::lost_lines);
     let found = form::find(&config, directory.as_ref(), &metrics).await?;
     if let Some(identity) = &found.identity {
-        // Without -id it is the directory's.
+        // Without -id, the name comes from the data directory.
         config.name.clone_from(&identity.name);
     }
     let listeners = tokio::select! {
@@ -157,7 +156,7 @@ fn multi(config: &Config, metrics: &Metrics) -> anyhow::Result<Multi> {
     Ok(Multi::open(directory, disk::of(config)?, metrics.clone()))
 }
 
-/// What ends the node, or moves it.
+/// An event that stops the node or changes its identity.
 enum Event {
     Stop,
     Fatal(String),
@@ -165,7 +164,7 @@ enum Event {
     OlderCopy(Missing),
 }
 
-/// From the data directory to the end of the last node that was started.
+/// Runs the node until shutdown, restarting it whenever it moves or rejoins.
 async fn live(
     parts: &Parts<'_>,
     found: form::Found,
@@ -221,14 +220,14 @@ async fn live(
             .await
             .is_err()
         {
-            // Whatever is not stored, the log brings again.
+            // Unsaved history is rebuilt from the log.
             tracing::warn!("history was not closed within {FINISH_BROKEN:?}");
         }
         return result;
     }
 }
 
-/// Puts the node behind all routes until something happens.
+/// Serves the node over HTTP until the next [`Event`].
 async fn serve(
     parts: &Parts<'_>,
     started: &Started,
@@ -247,7 +246,7 @@ async fn serve(
     );
     let cluster = started.node.status().cluster_id;
     if let Some(discovery) = parts.discovery {
-        // A member needs to find nobody; others find it.
+        // A member only advertises itself; it no longer needs to search.
         discovery.rest();
         if let Err(error) = discovery.advertise(&advert(parts.config, Some(cluster))) {
             tracing::warn!(%error, "cannot advertise this node over mDNS: {error}");
@@ -292,8 +291,8 @@ fn advert(config: &Config, cluster: Option<String>) -> Advert {
     }
 }
 
-/// Ends when Raft has stopped by itself, with the reason. Meanwhile it notes when the node is certainly
-/// a member, and when it is removed.
+/// Returns the reason once Raft stops with a fatal error. Until then, records in the data directory when the node's
+/// membership is confirmed and when it is removed.
 async fn watch_over(started: &Started, directory: Option<&DataDirectory>) -> String {
     let mut noted = false;
     let mut confirmed = false;
@@ -326,15 +325,15 @@ async fn leave(started: &Started) {
     }
 }
 
-/// Keeps the directory's id from being given up.
+/// Records the confirmed membership, so that the node's id is never discarded.
 fn note_confirmed(directory: Option<&DataDirectory>) {
     if let Some(Err(error)) = directory.map(DataDirectory::mark_confirmed) {
-        // Its log says so as well before it votes.
+        // Not fatal: the log also records the membership before the node votes.
         tracing::warn!(%error, "cannot record this node's membership in the data directory: {error}");
     }
 }
 
-/// Keeps the directory from being started again.
+/// Records the removal, so that the node cannot restart with this identity.
 fn note_removed(directory: Option<&DataDirectory>) {
     if let Some(Err(error)) = directory.map(DataDirectory::mark_removed) {
         tracing::warn!(%error, "cannot record this node's removal in the data directory: {error}");

@@ -1,7 +1,7 @@
 //! Moving a node into another cluster while the process runs: `POST /cluster/join`.
 //!
-//! Only a node that is alone in its cluster and holds nothing moves. Its old files are set aside
-//! first and brought back when the other cluster does not take it.
+//! A node may move only if it was removed, or is the sole member and holds no keys or locks. Its files are set aside
+//! first and restored if the join fails.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ type Outcome = Result<Joined, ServiceError>;
 ///
 /// # Errors
 ///
-/// The disk fails: there is no node any more.
+/// A disk error, after which no node is running.
 pub(super) async fn carry_out(
     parts: &Parts<'_>,
     started: Started,
@@ -46,7 +46,7 @@ pub(super) async fn carry_out(
     if let Some(directory) = parts.directory
         && node.is_removed()
     {
-        // Before whoever notes it is stopped: the way back needs it.
+        // Record the removal now: the task that normally does so no longer runs, and a rollback needs it.
         let marked = directory.mark_removed();
         marked.context("cannot record this node's removal")?;
     }
@@ -57,7 +57,7 @@ pub(super) async fn carry_out(
     started
         .stop(parts.peers, "it is joining another cluster")
         .await;
-    // What came in between the look and the stop counts: nothing is written any more.
+    // Check again: a write may have arrived between the first check and the stop.
     if let Err(refusal) = may_go(&node) {
         return Ok((form::back(parts).await?, Err(refusal)));
     }
@@ -75,12 +75,12 @@ pub(super) async fn carry_out(
     }
 }
 
-/// Sets the files of a node that was stopped aside, and joins a cluster as a new member. When that
-/// fails, the files are back, and the inner error says why.
+/// Sets a stopped node's files aside and joins a cluster as a new member. If the join fails, restores the files and
+/// returns the reason as the inner error.
 ///
 /// # Errors
 ///
-/// The disk fails: there is no node any more.
+/// A disk error, after which no node is running.
 pub(super) async fn change_identity(
     parts: &Parts<'_>,
     through: Through<'_>,
@@ -106,7 +106,7 @@ pub(super) async fn change_identity(
     }
 }
 
-/// Goes back to the own cluster where a move was cut off; nothing of the other one was used.
+/// Rolls back an interrupted move. This is safe because no identity in the other cluster was used yet.
 pub(super) fn undo(directory: &DataDirectory) -> anyhow::Result<bool> {
     let undone = directory.undo_move();
     undone.context("cannot undo a move to another cluster")
@@ -121,9 +121,9 @@ fn joined(node: &Node) -> Joined {
     }
 }
 
-/// Checks that nothing is lost when the node goes.
+/// Checks that moving the node loses no data.
 fn may_go(node: &Node) -> Result<(), ServiceError> {
-    // What it has is the copy of a cluster that goes on without it.
+    // A removed node only holds a copy of data that its former cluster still has.
     if node.is_removed() {
         return Ok(());
     }
@@ -143,7 +143,7 @@ fn may_go(node: &Node) -> Result<(), ServiceError> {
     }
 }
 
-/// Returns whether this node is a member already of the cluster that all peers are members of.
+/// Returns whether all `peers` already belong to this node's cluster.
 async fn is_there(parts: &Parts<'_>, node: &Node, peers: &[String]) -> bool {
     if node.is_removed() {
         return false;
@@ -160,7 +160,7 @@ async fn is_there(parts: &Parts<'_>, node: &Node, peers: &[String]) -> bool {
     true
 }
 
-/// Checks this node and the peers before anything is touched; returns whom to ask.
+/// Validates the move before anything is changed. Returns the peers to join through.
 async fn check(
     parts: &Parts<'_>,
     node: &Node,
@@ -174,7 +174,8 @@ async fn check(
     may_go(node)?;
     let seeks = !parts.config.join.is_empty() || parts.config.forming != Forming::Alone;
     if parts.directory.is_none() && seeks {
-        let why = "this node runs with -inmem and cannot roll back if the other cluster refuses it: restart it with -join";
+        let why = "this node runs with -inmem and cannot roll back if the other cluster refuses it: \
+                   restart it with -join";
         return Err(ServiceError::MembershipConflict(why.to_owned()));
     }
     let own = node.status().cluster_id;

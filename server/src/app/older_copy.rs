@@ -9,10 +9,10 @@ use super::start::Started;
 use crate::config::HostPort;
 use crate::node::{Missing, Node};
 
-/// Pause after a cluster has not taken the node again.
+/// Delay after a failed rejoin.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// Ends when the node's files turn out to be an older copy. After a `failed` attempt it takes its time.
+/// Completes when the node's files are found to be an older copy. Backs off first if the last rejoin `failed`.
 pub(super) async fn found(node: &Node, failed: bool) -> Missing {
     if failed {
         tokio::time::sleep(AGAIN).await;
@@ -20,12 +20,12 @@ pub(super) async fn found(node: &Node, failed: bool) -> Missing {
     node.older_copy().await
 }
 
-/// Sets the files aside and joins again, or goes on with them; returns the node that runs now, and whether it has
-/// joined.
+/// Sets the files aside and rejoins, or resumes with them if that fails. Returns the running node and whether it
+/// rejoined.
 ///
 /// # Errors
 ///
-/// The disk fails: there is no node any more.
+/// A disk error, after which no node is running.
 pub(super) async fn rejoin(
     parts: &Parts<'_>,
     started: Started,

@@ -1,4 +1,4 @@
-//! What this node tells others that look for a cluster, in every state it can be in.
+//! Replies to other nodes' bootstrap requests, in every state of this node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::raft::{Member, NodeId};
 use crate::runtime;
 use crate::storage::{Identity, write_seeking};
 
-/// Writes to `DIR/formation.json`; a node without a directory only remembers.
+/// Writes to `DIR/formation.json`; does nothing for an in-memory node.
 #[derive(Debug)]
 struct File(Option<PathBuf>);
 
@@ -29,18 +29,18 @@ impl Ledger for File {
     }
 }
 
-/// What this node is at the moment.
+/// This node's bootstrap state.
 enum Here {
     Elsewhere(String),
     Seeking(Box<Seeker<File>>),
-    /// With the node, once it runs: it knows who is a member still.
+    /// Includes the node once it runs, to check which founders are still members.
     Member(Box<Identity>, Option<Node>),
 }
 
-/// The answers of this node to others that look for a cluster; clones share them.
+/// Replies to bootstrap requests. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Presence {
-    here: Arc<Mutex<Here>>,
+    state: Arc<Mutex<Here>>,
     member: Member,
     environment: String,
 }
@@ -49,7 +49,7 @@ impl Presence {
     /// Answers through the peer protocol from now on.
     pub(super) fn start(member: Member, environment: &str, peers: &PeerServer) -> Self {
         let this = Self {
-            here: Arc::new(Mutex::new(Here::Elsewhere("it is starting".to_owned()))),
+            state: Arc::new(Mutex::new(Here::Elsewhere("it is starting".to_owned()))),
             member,
             environment: environment.to_owned(),
         };
@@ -63,7 +63,7 @@ impl Presence {
     }
 
     fn answer(&self, question: &Question) -> Reply {
-        match &mut *self.here.lock() {
+        match &mut *self.state.lock() {
             Here::Seeking(seeker) => seeker.answer(question, clock::now()),
             Here::Elsewhere(what) => Reply {
                 from: None,
@@ -87,24 +87,24 @@ impl Presence {
         }
     }
 
-    /// Takes no part; the text says what this node does instead.
+    /// Marks this node as not taking part in bootstrap; `what` is the reason.
     pub(super) fn elsewhere(&self, what: &str) {
-        *self.here.lock() = Here::Elsewhere(what.to_owned());
+        *self.state.lock() = Here::Elsewhere(what.to_owned());
     }
 
-    /// Belongs to a cluster.
+    /// Marks this node as a cluster member.
     pub(super) fn member(&self, identity: &Identity) {
-        *self.here.lock() = Here::Member(Box::new(identity.clone()), None);
+        *self.state.lock() = Here::Member(Box::new(identity.clone()), None);
     }
 
-    /// Belongs to a cluster, and runs in it.
+    /// Attaches the running node to the member state.
     pub(super) fn runs(&self, started: &Node) {
-        if let Here::Member(_, node) = &mut *self.here.lock() {
+        if let Here::Member(_, node) = &mut *self.state.lock() {
             *node = Some(started.clone());
         }
     }
 
-    /// Looks for others of the group. It is durable what this directory is called.
+    /// Starts bootstrap. The directory id is durable when this returns.
     ///
     /// # Errors
     ///
@@ -115,56 +115,55 @@ impl Presence {
         kept: Option<Seeking>,
         directory: Option<PathBuf>,
     ) -> std::io::Result<()> {
-        let (here, member) = (self.here.clone(), self.member.clone());
+        let (state, member) = (self.state.clone(), self.member.clone());
         runtime::blocking(move || {
             let seeker = Seeker::start(member, group, kept, File(directory))?;
-            *here.lock() = Here::Seeking(Box::new(seeker));
+            *state.lock() = Here::Seeking(Box::new(seeker));
             Ok(())
         })
         .await?
     }
 
-    /// Returns what to ask the others, and whom this directory is pledged to.
+    /// Returns the request to send and the current pledge, or `None` outside bootstrap.
     pub(super) fn question(&self) -> Option<(Question, Seeking)> {
-        match &*self.here.lock() {
+        match &*self.state.lock() {
             Here::Seeking(seeker) => Some((seeker.question(), seeker.kept().clone())),
             _ => None,
         }
     }
 
-    /// Decides what follows from a round of answers. The disk may be written.
+    /// Decides the next step from a round of replies. May write to disk.
     ///
     /// # Errors
     ///
     /// The disk fails; this node must not go on.
     pub(super) async fn decide(&self, replies: Vec<Reply>) -> std::io::Result<Step> {
-        let here = self.here.clone();
+        let state = self.state.clone();
         let now: Instant = clock::now();
-        runtime::blocking(move || match &mut *here.lock() {
+        runtime::blocking(move || match &mut *state.lock() {
             Here::Seeking(seeker) => seeker.decide(&replies, now),
             _ => Ok(Step::Wait("it is a member".to_owned())),
         })
         .await?
     }
 
-    /// Returns what a member's directory was called before: others may be pledged to it.
+    /// Returns a member's directory id, to which other nodes may still be pledged.
     pub(super) fn directory(&self) -> Option<DirectoryId> {
-        match &*self.here.lock() {
+        match &*self.state.lock() {
             Here::Member(identity, _) => identity.directory,
             _ => None,
         }
     }
 
-    /// Goes on seeking after a join that came to nothing.
+    /// Resumes bootstrap after a failed join.
     pub(super) fn seek_again(&self) {
-        if let Here::Seeking(seeker) = &mut *self.here.lock() {
+        if let Here::Seeking(seeker) = &mut *self.state.lock() {
             seeker.seek_again();
         }
     }
 }
 
-/// A founder that asks is told its place, unless it was removed since: then the place is nobody's any
-/// more. To others it says nothing.
+/// Returns the founding record only to a founder that has not been removed: a removed member's id must not be reused.
 fn founding_for(
     identity: &Identity,
     asking: DirectoryId,

@@ -1,4 +1,4 @@
-//! A running node without a leader says whom it waits for.
+//! Reports which voters are missing while the node has no leader.
 
 use std::time::{Duration, Instant};
 
@@ -11,14 +11,14 @@ use crate::network::ask_forming;
 use crate::node::Node;
 use crate::raft::Member;
 
-/// An election takes about as long; nobody needs to read of that.
+/// Delay before the first report, so that an ordinary election is not logged.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// Pause between two looks.
+/// Polling interval.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Longest wait for one member's answer.
 const ANSWER: Duration = Duration::from_secs(1);
 
-/// Looks for as long as it is polled.
+/// Runs until dropped.
 pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
     let mut since: Option<Instant> = None;
     let mut last = String::new();
@@ -60,7 +60,7 @@ pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
     }
 }
 
-/// Returns why a member is not here; `None` when it is.
+/// Returns why a member is unavailable, or `None` if it is available.
 async fn ask(me: &Member, name: &str, raft: &str, cluster: &str) -> Option<String> {
     let question = Question::who(me.clone());
     match ask_forming(raft, &question, ANSWER).await {

@@ -26,38 +26,37 @@ use crate::storage::{
     DiskSpace, Formation, Identity, LogStore, Published, Raft, StateMachine, Storage, may_be_bound,
 };
 
-/// Members that are back and have not been noticed yet; more than a cluster has.
+/// Capacity of the queue of reconnected members; larger than any cluster.
 const RETURNING: usize = 64;
 
 /// A running node with everything that must outlive it.
 #[derive(Debug)]
 pub(super) struct Started {
     pub(super) node: Node,
-    /// They stop with it.
+    /// Tasks that stop with the node.
     pub(super) tasks: Vec<Task>,
     _housekeeping: Housekeeping,
-    past: Past,
+    recorder: Past,
     multi: Multi,
 }
 
 impl Started {
-    /// Hands over, answers peers no more, for the reason `why`, stops Raft, and then closes what it
-    /// applied to.
+    /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
         self.node.hand_over_to_stop().await;
         self.multi.hand_on().await;
         peers.wait(why);
         self.node.shutdown().await;
-        self.past.stop().await;
+        self.recorder.stop().await;
     }
 
-    /// Closes what Raft applied to, after it has stopped by itself.
+    /// Closes the history after Raft has stopped with a fatal error.
     pub(super) async fn abandon(self) {
-        self.past.stop().await;
+        self.recorder.stop().await;
     }
 }
 
-/// What is kept of the past, and the task that keeps it.
+/// The history and the task that records it.
 #[derive(Debug)]
 struct Past {
     history: History,
@@ -65,7 +64,7 @@ struct Past {
 }
 
 impl Past {
-    /// Opens `DIR/history`, or memory where the node writes nothing, behind the changes to come.
+    /// Opens `DIR/history`, or an in-memory history, and subscribes it to changes.
     async fn open(
         config: &Config,
         identity: &Identity,
@@ -96,14 +95,14 @@ impl Past {
         })
     }
 
-    /// Stores what was taken. Raft must have stopped.
+    /// Flushes and closes the history. Raft must have stopped.
     async fn stop(self) {
         drop(self.task);
         self.history.close().await;
     }
 }
 
-/// Recovers the state and starts Raft, the service and its answers to peers.
+/// Recovers the state, starts Raft and the service, and begins serving peers.
 pub(super) async fn start_node(
     config: &Config,
     storage: Storage,
@@ -118,7 +117,7 @@ pub(super) async fn start_node(
     let addresses = Addresses::default();
     let events = Events::default();
     let disk = disk::of(config)?;
-    let past = Past::open(config, &identity, &events, disk.clone()).await?;
+    let recorder = Past::open(config, &identity, &events, disk.clone()).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
         .measured(metrics.clone())
         .on_disk(disk.clone());
@@ -144,10 +143,10 @@ pub(super) async fn start_node(
         Arc::new(asking.clone()),
         Contact::default(),
     );
-    node.attach_history(past.history.clone());
-    let told = addresses.clone();
-    let housekeeping = Housekeeping::start(&node, move |members| told.set(members));
-    // Before any other founder is answered: who has voted is not told the members any more.
+    node.attach_history(recorder.history.clone());
+    let notified = addresses.clone();
+    let housekeeping = Housekeeping::start(&node, move |members| notified.set(members));
+    // Must precede serving other founders: a node that has voted can no longer be given its initial membership.
     if identity.formation == Formation::Formed {
         consensus
             .form(founders(config, &identity))
@@ -177,12 +176,12 @@ pub(super) async fn start_node(
         tasks,
         node,
         _housekeeping: housekeeping,
-        past,
+        recorder,
         multi: multi.clone(),
     })
 }
 
-/// Waits while a lease may run that this node has granted before it was restarted.
+/// Waits out any leader lease that this node may have granted before its restart.
 async fn outlast_lease(
     log: &LogStore,
     published: &Published,
@@ -208,7 +207,7 @@ fn node_options(config: &Config, identity: &Identity, metrics: &Metrics) -> Node
     }
 }
 
-/// Starts what keeps the way open to members that cannot dial this node, or that are elsewhere.
+/// Starts the tasks that keep contact with members that cannot dial this node or have changed address.
 fn reach_members(
     config: &Config,
     node: &Node,
@@ -231,16 +230,16 @@ fn local(config: &Config, identity: &Identity) -> LocalNode {
     }
 }
 
-/// Returns the way to the other members. It asks what this node vouches for as a leader, which needs
-/// a running Raft: that is told `late`. And it tells that one, and `returned`, of members that are back.
+/// Builds the Raft network. Its callbacks need [`Consensus`], which is built afterwards and supplied through `late`.
+/// Reconnected members are reported to both `late` and `returned`.
 fn network(
     local: &LocalNode,
     addresses: &Addresses,
     (late, returned): (&Arc<OnceLock<Consensus>>, mpsc::Sender<NodeId>),
 ) -> NetworkFactory {
-    let [vouching, silent, told] = [late.clone(), late.clone(), late.clone()];
+    let [leader, silent, notified] = [late.clone(), late.clone(), late.clone()];
     NetworkFactory::new(local.clone(), addresses.clone(), local.stall(), move || {
-        vouching.get()?.vouch()
+        leader.get()?.vouch()
     })
     .silent_while(move || silent.get().is_some_and(Consensus::is_silent))
     .telling(move |member| {
@@ -250,13 +249,13 @@ fn network(
                 "cannot queue a callback offer; retrying when the member next reconnects"
             );
         }
-        if let Some(consensus) = told.get().cloned() {
+        if let Some(consensus) = notified.get().cloned() {
             runtime::detach(async move { consensus.replicate_at_once(member).await });
         }
     })
 }
 
-/// Takes a sample of the node each second. A second that it misses stays without one.
+/// Samples the node's metrics every second. Missed samples are not filled in.
 async fn sample(node: Node, metrics: Metrics) {
     loop {
         runtime::sleep(metrics.until_next_sample()).await;
@@ -264,7 +263,7 @@ async fn sample(node: Node, metrics: Metrics) {
     }
 }
 
-/// Returns the first members of the cluster, the same on each of them.
+/// Returns the initial membership, which is identical on all founders.
 fn founders(config: &Config, identity: &Identity) -> BTreeMap<NodeId, Member> {
     match &identity.founding {
         None => BTreeMap::from([(identity.id, member_of(config, identity))]),

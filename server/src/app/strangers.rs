@@ -1,5 +1,5 @@
-//! Nodes of another cluster that `-join` or `-cluster` names. The usual reason: an earlier start without the flag formed
-//! a cluster of one node here.
+//! Detects that `-join` or `-cluster` points to a different cluster. Usually an earlier start without the flag made
+//! this node a one-node cluster.
 
 use std::time::Duration;
 
@@ -13,16 +13,15 @@ use crate::config::Config;
 use crate::node::Node;
 use crate::runtime;
 
-/// Longest wait for the answer of a named node, before this one serves.
+/// Timeout for each check that delays serving clients.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
-/// Time between two looks at this node's own state, and between two questions.
-const LOOK: Duration = Duration::from_millis(50);
+/// Polling intervals: for this node's state, and for the other nodes.
+const POLL: Duration = Duration::from_millis(50);
 const AGAIN: Duration = Duration::from_secs(1);
-/// Questions until somebody has answered: a minute.
+/// Maximum number of polling rounds without a response.
 const QUESTIONS: usize = 60;
 
-/// Refuses to start a node that is alone in its cluster and has nothing, where the flags name another cluster.
-/// Clients do not reach the node yet.
+/// Refuses to start an empty one-node cluster if the flags point to another cluster. Runs before clients are served.
 ///
 /// # Errors
 ///
@@ -32,9 +31,9 @@ pub(super) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
         return Ok(());
     }
     let until = clock::now() + ANSWERED_WITHIN;
-    // Raft says a moment after its start who is a member.
+    // Raft publishes the membership shortly after it starts.
     while node.status().members.is_empty() && clock::now() < until {
-        runtime::sleep(LOOK).await;
+        runtime::sleep(POLL).await;
     }
     if node.status().members.len() > 1 {
         return Ok(());
@@ -46,14 +45,14 @@ pub(super) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
     };
     let until = clock::now() + ANSWERED_WITHIN;
     let mut status = node.status();
-    // Only a leader that has applied its whole log knows what it has.
+    // The key and lock counts are only reliable on a leader that has applied its whole log.
     while status.leader.as_deref() != Some(node.name())
         || status.applied_index < status.last_log_index
     {
         if clock::now() >= until {
             return Ok(());
         }
-        runtime::sleep(LOOK).await;
+        runtime::sleep(POLL).await;
         status = node.status();
     }
     if status.keys > 0 || status.locks > 0 {

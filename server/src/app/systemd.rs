@@ -12,14 +12,13 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::http::Edge;
 
-/// Names the socket; its first character may be `@`, for one without a file.
+/// The variable with the socket's path; a leading `@` means an abstract socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
-/// Time between two looks at what the node waits for.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between status checks.
+const POLL: Duration = Duration::from_secs(1);
 
-/// Tells the service manager, if there is one, that the node answers HTTP, what it waits for, and when it begins
-/// to stop. The first comes whether or not there is a cluster: otherwise the first of three nodes would hold up
-/// the start of its machine.
+/// Notifies the service manager, if any, of readiness, status and shutdown. The node is ready once it serves HTTP, even
+/// without a cluster: otherwise the first of three nodes would block its machine's boot.
 pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHandle<()>> {
     let socket = manager()?;
     let send = move |state: &str| {
@@ -37,7 +36,7 @@ pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHan
                 send(&format!("STATUS={}", state.replace('\n', " ")));
                 last = state;
             }
-            drop(timeout(LOOK, stop.cancelled()).await);
+            drop(timeout(POLL, stop.cancelled()).await);
         }
         send("STOPPING=1");
     };

@@ -13,7 +13,7 @@ pub struct HostPort {
     pub port: u16,
 }
 
-/// A text is no address.
+/// A string that is not a valid `host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("address `{text}` is not host:port")]
 pub struct InvalidAddress {
@@ -60,7 +60,7 @@ impl fmt::Display for HostPort {
 }
 
 impl HostPort {
-    /// Returns true for `0.0.0.0` and `::`, which nobody can dial.
+    /// Returns true for `0.0.0.0` and `::`, which cannot be dialled.
     #[must_use]
     pub fn is_unspecified(&self) -> bool {
         self.host
@@ -68,7 +68,7 @@ impl HostPort {
             .is_ok_and(|ip| ip.is_unspecified())
     }
 
-    /// Returns true for `localhost` and its addresses, which mean another machine elsewhere.
+    /// Returns true for `localhost` and loopback addresses, which other machines cannot reach.
     #[must_use]
     pub fn is_loopback(&self) -> bool {
         let ip = self.host.parse::<std::net::IpAddr>();

@@ -1,6 +1,5 @@
-//! What a node can be told, and what follows from it. A setting is one field of [`Flags`]: its
-//! attributes give the flag, the variable and the default, and the key of the configuration file has
-//! the flag's name. [`resolve`] makes a [`Config`] of all of them.
+//! A node's settings. Each is one field of [`Flags`], whose attributes define the flag, the variable and the default.
+//! Its key in the configuration file is the flag's name. [`resolve`] turns them into a [`Config`].
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -173,7 +172,7 @@ pub(super) struct Flags {
     pub(super) directory: Option<PathBuf>,
 }
 
-/// What stands below the flags.
+/// Help text printed after the flags.
 const AFTER_HELP: &str = "\
 Commands (each has its own --help):
   conclave config   prints the effective configuration from flags, environment and file
@@ -186,7 +185,7 @@ If a data directory is named like a command, write it as a path: ./backup.
 Exit codes: 0 clean stop, 1 cannot start or continue, 64 invalid command line,
 78 invalid configuration file.";
 impl Flags {
-    fn asked(&self) -> Asked<'_> {
+    fn bootstrap(&self) -> Asked<'_> {
         Asked {
             join: &self.join,
             cluster: &self.cluster,
@@ -201,7 +200,7 @@ enum Discover {
     Mdns,
 }
 
-/// Form of the log lines.
+/// Log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
     /// Human-readable lines.
@@ -210,7 +209,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// How much of the past is kept; what is above any of these goes.
+/// History retention limits. The oldest changes are dropped when any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryOptions {
     pub revisions: u64,
@@ -228,11 +227,11 @@ impl Default for HistoryOptions {
     }
 }
 
-/// What a node is started with.
+/// A node's validated configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
     pub name: String,
-    /// The name was given, so that it must be the data directory's.
+    /// The name was set explicitly, so it must match the one in the data directory.
     pub name_given: bool,
     pub http: HostPort,
     pub raft: HostPort,
@@ -242,7 +241,7 @@ pub struct Config {
     pub hosts: Vec<String>,
     pub join: Vec<HostPort>,
     pub join_timeout: Duration,
-    /// How an empty directory comes to its cluster without `join`.
+    /// How an empty node bootstraps without `join`.
     pub forming: Forming,
     /// `None` keeps everything in memory.
     pub data_dir: Option<PathBuf>,
@@ -253,7 +252,7 @@ pub struct Config {
     /// Clients' changes are refused.
     pub read_only: bool,
     pub history: HistoryOptions,
-    /// Free space in bytes that the node leaves; `None` is the disk's size's business.
+    /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
     pub disk_reserve: Option<u64>,
     pub log_filter: String,
     pub log_format: LogFormat,
@@ -271,7 +270,7 @@ impl Config {
 /// Why a configuration is refused.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// clap's own text, already made for people.
+    /// A message that is ready to print, usually from clap.
     #[error("{0}")]
     Usage(String),
     #[error("{flag}: {source}")]
@@ -316,7 +315,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Returns the flag that it is about.
+    /// Returns the flag that caused the error.
     pub(super) const fn flag(&self) -> Option<&'static str> {
         match self {
             Self::Address { flag, .. } | Self::Unspecified { flag, .. } => Some(flag),
@@ -344,9 +343,9 @@ pub(super) fn default_directory(name: &str) -> PathBuf {
     PathBuf::from("data").join(file_name(name))
 }
 
-/// Makes a configuration of what is set.
-pub(super) fn resolve(flags: Flags, seeds: &SeedEnvironment) -> Result<Config, ConfigError> {
-    let (http, raft) = advertised(&flags, seeds)?;
+/// Validates the flags and builds the configuration.
+pub(super) fn resolve(flags: Flags, compat_env: &SeedEnvironment) -> Result<Config, ConfigError> {
+    let (http, raft) = advertised(&flags, compat_env)?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
     let raft_options = raft_options(&flags);
@@ -357,7 +356,7 @@ pub(super) fn resolve(flags: Flags, seeds: &SeedEnvironment) -> Result<Config, C
     }
     let data_dir = flags.data_directory(Some(default_directory(&name)));
     let data_dir = data_dir.filter(|_| !flags.inmem);
-    let (mut join, forming) = forming::resolve(&flags.asked(), seeds, [&http, &raft])?;
+    let (mut join, forming) = forming::resolve(&flags.bootstrap(), compat_env, [&http, &raft])?;
     // All nodes of a compose file share one list.
     let own = join
         .extract_if(.., |target| [&http, &raft].contains(&&*target))
@@ -399,8 +398,11 @@ pub(super) fn resolve(flags: Flags, seeds: &SeedEnvironment) -> Result<Config, C
 }
 
 /// Returns the HTTP address and the Raft address that others dial.
-fn advertised(flags: &Flags, seeds: &SeedEnvironment) -> Result<(HostPort, HostPort), ConfigError> {
-    let http = match (&flags.haddr, seeds.port()) {
+fn advertised(
+    flags: &Flags,
+    compat_env: &SeedEnvironment,
+) -> Result<(HostPort, HostPort), ConfigError> {
+    let http = match (&flags.haddr, compat_env.port()) {
         (Some(text), _) => address("-haddr", text)?,
         (None, Some(port)) => {
             let number = port
@@ -451,7 +453,7 @@ fn is_name(text: &str) -> bool {
     (1..=limits::NODE_NAME_BYTES).contains(&text.len()) && !text.contains(char::is_control)
 }
 
-/// consens knows one port per node: the Raft port follows from it.
+/// consens configures only one port per node, so the Raft port is derived from it.
 const fn consens_raft_port(http: u16) -> u16 {
     match http.checked_add(10_000) {
         Some(port) => port,

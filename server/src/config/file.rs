@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::yzma;
 
-/// Keys that are this different at most are suggested for each other.
+/// Maximum edit distance for suggesting a key.
 const NEAR: usize = 2;
 /// Largest file that is read, bytes.
 const FILE_BYTES: u64 = 1 << 20;
@@ -36,7 +36,7 @@ impl fmt::Display for Place {
     }
 }
 
-/// What a setting's value is.
+/// The type of a setting's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Text,
@@ -86,11 +86,11 @@ impl Kind {
     }
 }
 
-/// One key of the file, its value as a flag would be given it.
+/// One key of the file, with its values in command-line form.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Setting {
     pub(super) key: String,
-    pub(super) place: Place,
+    pub(super) location: Place,
     pub(super) values: Vec<String>,
 }
 
@@ -98,8 +98,8 @@ pub(super) struct Setting {
 ///
 /// # Errors
 ///
-/// It cannot be read, is no TOML, or has an unknown key or a value of another type; the text names
-/// the file, the line and the key.
+/// The file is unreadable, is not valid TOML, or has an unknown key or a value of the wrong type. The message names the
+/// file, line and key.
 pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> {
     let shown = path.display();
     let cannot = |error: std::io::Error| format!("cannot read `{shown}`: {error}");
@@ -119,29 +119,29 @@ pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> 
 }
 
 fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String> {
-    let place = |at: usize| Place {
+    let location = |at: usize| Place {
         file: file.to_owned(),
         line: 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count(),
     };
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
-        format!("{}: {}", place(at), error.message())
+        format!("{}: {}", location(at), error.message())
     })?;
     let mut entries: Vec<_> = table.get_ref().iter().collect();
     entries.sort_by_key(|(key, _)| key.span().start);
     let mut settings = Vec::new();
     for (key, value) in entries {
-        let (name, place) = (key.get_ref().as_ref(), place(key.span().start));
+        let (name, location) = (key.get_ref().as_ref(), location(key.span().start));
         let flag = flags.iter().find(|flag| flag.get_long() == Some(name));
-        let flag = flag.ok_or_else(|| format!("{place}: {}", unknown(name, flags)))?;
+        let flag = flag.ok_or_else(|| format!("{location}: {}", unknown(name, flags)))?;
         let kind = Kind::of(flag);
         let values = values(kind, value.get_ref()).ok_or_else(|| {
             let (wanted, found) = (kind.wanted(), value.get_ref().type_str());
-            format!("{place}: `{name}` must be {wanted}, found {found}")
+            format!("{location}: `{name}` must be {wanted}, found {found}")
         })?;
         settings.push(Setting {
             key: name.to_owned(),
-            place,
+            location,
             values,
         });
     }
@@ -180,7 +180,7 @@ fn unknown(name: &str, flags: &[&Arg]) -> String {
     }
 }
 
-/// Returns how many characters must be added, left out or replaced; `_` is as good as `-`.
+/// Returns the edit distance, treating `_` as `-`.
 fn distance(from: &str, to: &str) -> usize {
     strsim::levenshtein(&from.replace('_', "-"), to)
 }
@@ -210,7 +210,7 @@ mod tests {
         let settings = parse("f.toml", text, &flags)?;
         Ok(settings
             .into_iter()
-            .map(|one| (one.key, one.place.line, one.values))
+            .map(|one| (one.key, one.location.line, one.values))
             .collect())
     }
 

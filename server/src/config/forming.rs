@@ -1,24 +1,23 @@
-//! How an empty directory comes to its cluster: `-join`, `-cluster`, `-discover`, or consens' own
-//! environment.
+//! Selects the bootstrap method: `-join`, `-cluster`, `-discover`, or the environment variables of consens.
 
 use super::HostPort;
 use super::cli::{ConfigError, address};
 
-/// The port of a consens node that is given none.
+/// The default port of consens.
 const CONSENS_PORT: &str = "3000";
 
-/// How an empty directory comes to its cluster without `-join`.
+/// How an empty node bootstraps without `-join`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Forming {
-    /// It makes one of its own.
+    /// As a one-node cluster.
     Alone,
     /// With the nodes at these HTTP addresses; this one's may be missing.
     List(Vec<HostPort>),
-    /// With as many nodes of its environment as are expected, wherever they are found.
+    /// With `expect` nodes of the same environment, found through mDNS.
     Discover { expect: u64 },
 }
 
-/// The variables of the seeds that are not named after a flag.
+/// Environment variables supported for compatibility with consens.
 #[derive(Debug, Clone, Default)]
 pub struct SeedEnvironment {
     /// `PORT`
@@ -30,7 +29,7 @@ pub struct SeedEnvironment {
 }
 
 impl SeedEnvironment {
-    /// Returns the HTTP port that it asks for.
+    /// Returns the HTTP port that these variables imply.
     pub(super) fn port(&self) -> Option<String> {
         let given = self.port.clone().filter(|port| !port.is_empty());
         let usual = self.others().next().map(|_| CONSENS_PORT.to_owned());
@@ -51,7 +50,7 @@ impl SeedEnvironment {
     }
 }
 
-/// What the flags ask for.
+/// The bootstrap flags.
 pub(super) struct Asked<'a> {
     pub(super) join: &'a [String],
     pub(super) cluster: &'a [String],
@@ -59,31 +58,31 @@ pub(super) struct Asked<'a> {
     pub(super) expect: Option<u64>,
 }
 
-/// Returns whom to join, and else how to form. Flags win over the seeds' environment.
+/// Returns the join targets and the bootstrap method. Flags override the variables of consens.
 pub(super) fn resolve(
-    asked: &Asked<'_>,
-    seeds: &SeedEnvironment,
+    bootstrap: &Asked<'_>,
+    compat_env: &SeedEnvironment,
     own: [&HostPort; 2],
 ) -> Result<(Vec<HostPort>, Forming), ConfigError> {
-    let to_join = addresses("-join", asked.join.iter().map(String::as_str))?;
-    let list = addresses("-cluster", asked.cluster.iter().map(String::as_str))?;
-    match (to_join.is_empty(), list.is_empty(), asked.expect) {
+    let to_join = addresses("-join", bootstrap.join.iter().map(String::as_str))?;
+    let list = addresses("-cluster", bootstrap.cluster.iter().map(String::as_str))?;
+    match (to_join.is_empty(), list.is_empty(), bootstrap.expect) {
         (false, false, _) => Err(ConfigError::Both("-join", "-cluster")),
         (false, true, Some(_)) => Err(ConfigError::Both("-join", "-discover")),
         (true, false, Some(_)) => Err(ConfigError::Both("-cluster", "-discover")),
         (false, true, None) => Ok((to_join, Forming::Alone)),
         (true, false, None) => Ok((Vec::new(), Forming::List(list))),
         (true, true, Some(expect)) => Ok((Vec::new(), Forming::Discover { expect })),
-        (true, true, None) => of_consens(seeds, own),
+        (true, true, None) => of_consens(compat_env, own),
     }
 }
 
 fn of_consens(
-    seeds: &SeedEnvironment,
+    compat_env: &SeedEnvironment,
     own: [&HostPort; 2],
 ) -> Result<(Vec<HostPort>, Forming), ConfigError> {
-    let mut others = addresses("CLUSTER", seeds.others())?;
-    if seeds.joins()? {
+    let mut others = addresses("CLUSTER", compat_env.others())?;
+    if compat_env.joins()? {
         others.retain(|other| !own.contains(&other));
         others.truncate(1);
         if others.is_empty() {

@@ -1,4 +1,4 @@
-//! Which value counts: a flag's, else the environment's, else the file's, else the default.
+//! Precedence of settings: flag, then environment, then file, then default.
 //!
 //! The file's values become the defaults of the command line for one parse, so that all layers pass
 //! the same checks, and a new flag needs nothing here.
@@ -18,7 +18,7 @@ use super::file::{self, Kind, Place, Setting};
 use super::forming::SeedEnvironment;
 use crate::text::escape_controls;
 
-/// Flags that say nothing about a node, and so are no keys of a file.
+/// Flags that are not node settings and so cannot appear in a file.
 const NO_KEYS: [&str; 4] = ["config", "json", "help", "version"];
 
 /// Where a value comes from.
@@ -34,14 +34,14 @@ impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
-            Self::File(place) => write!(f, "file {place}"),
+            Self::File(location) => write!(f, "file {location}"),
             Self::Environment(variable) => write!(f, "environment {variable}"),
             Self::Flag(flag) => write!(f, "flag {flag}"),
         }
     }
 }
 
-/// Why there is nothing to start.
+/// Why parsing produced no configuration.
 #[derive(Debug)]
 pub(super) enum Unusable {
     /// Help was asked for.
@@ -64,14 +64,14 @@ impl From<ConfigError> for Unusable {
     }
 }
 
-/// A parsed command line over the environment over a file.
+/// The command line, environment and file, merged.
 #[derive(Debug)]
 pub(super) struct Layers {
     command: Command,
     matches: ArgMatches,
-    /// What the file says, also where something else counts.
+    /// The file's settings, including overridden ones.
     file: Vec<Setting>,
-    /// `PORT` is set, which is the HTTP address as long as no flag or variable of ours is.
+    /// `PORT` is set. It selects the HTTP address unless `-haddr` or its variable is set.
     has_port: bool,
 }
 
@@ -80,11 +80,11 @@ impl Layers {
     ///
     /// # Errors
     ///
-    /// Help was asked for, or something is not acceptable.
+    /// Help was requested, or a setting is invalid.
     pub(super) fn new(
         command: Command,
         arguments: &[OsString],
-        seeds: &SeedEnvironment,
+        compat_env: &SeedEnvironment,
     ) -> Result<Self, Unusable> {
         let command = command.mut_args(without_empty_variable);
         let matches = command.clone().try_get_matches_from(arguments);
@@ -94,7 +94,7 @@ impl Layers {
             command,
             matches,
             file: Vec::new(),
-            has_port: seeds.port().is_some(),
+            has_port: compat_env.port().is_some(),
         };
         let Some(path) = path else {
             return Ok(layers);
@@ -106,7 +106,7 @@ impl Layers {
             let flag = flags.iter().find(|flag| is_named(flag, &setting.key));
             let Some(flag) = flag else { continue };
             check(&layers.command, flag, setting)?;
-            // An empty list is what there is without one.
+            // An empty list is already the default.
             if setting.values.is_empty() || layers.is_overruled(flag) {
                 continue;
             }
@@ -141,7 +141,7 @@ impl Layers {
         }
     }
 
-    /// `PORT` is of the environment, and so above the file.
+    /// `PORT` is an environment variable, so it overrides the file.
     fn is_overruled(&self, flag: &Arg) -> bool {
         self.has_port && is_named(flag, "haddr")
     }
@@ -159,14 +159,14 @@ impl Layers {
             }
             _ if self.is_overruled(flag) => Source::Environment("PORT".to_owned()),
             _ => match self.file.iter().find(|setting| setting.key == name) {
-                Some(setting) => Source::File(setting.place.clone()),
+                Some(setting) => Source::File(setting.location.clone()),
                 None => Source::Default,
             },
         }
     }
 
-    /// Writes all settings as a configuration file. `derived` are the values of those that follow
-    /// from others, `name` is the node's.
+    /// Formats all settings as a configuration file. `derived` holds values computed from other settings; `name` is the
+    /// node's name.
     pub(super) fn effective(&self, name: &str, derived: &[(&str, String)]) -> String {
         let mut out = String::from(
             "# Effective configuration. Flags override the environment, which overrides the file.\n\
@@ -180,7 +180,7 @@ impl Layers {
                 derived.iter().find(|(known, _)| *known == key),
             ) {
                 (None, None) if key == "id" => {
-                    // A used directory keeps its name, so that nothing may be asked for.
+                    // Commented out: an explicit id could conflict with the name in an existing data directory.
                     format!("# id = {}", Value::from(name))
                 }
                 (None, None) => format!("# {key} ="),
@@ -271,7 +271,7 @@ fn is_named(flag: &Arg, name: &str) -> bool {
     flag.get_long() == Some(name)
 }
 
-/// Has the flag's own parser look at the file's value, so that an error can name the file.
+/// Validates the file's value with the flag's parser, so that an error can name the file.
 fn check(command: &Command, flag: &Arg, setting: &Setting) -> Result<(), ConfigError> {
     if Kind::of(flag) == Kind::Switch {
         return Ok(());
@@ -287,8 +287,8 @@ fn check(command: &Command, flag: &Arg, setting: &Setting) -> Result<(), ConfigE
             let text = message(error);
             let first = text.lines().next().unwrap_or_default();
             let reason = first.trim_start_matches("error: ");
-            let place = &setting.place;
-            return Err(ConfigError::File(format!("{place}: {reason}")));
+            let location = &setting.location;
+            return Err(ConfigError::File(format!("{location}: {reason}")));
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! From a command line to what is to be done: a node, a tool, or a text to show.
+//! Parses the command line into an action: run a node, run a tool, or print a text.
 
 use std::ffi::OsString;
 
@@ -14,9 +14,9 @@ use super::tools::{self, Backup, ConfigFlags, DoctorFlags, Recover, Restore, Too
 #[derive(Debug)]
 pub enum Parsed {
     Run(Box<Config>),
-    /// A command that is no node.
+    /// A subcommand that does not run a node.
     Tool(Box<Tool>),
-    /// `--help`, `--version` or `config`: print the text and end well.
+    /// `--help`, `--version` or `config`: print the text and exit with 0.
     Show(String),
 }
 
@@ -40,10 +40,10 @@ pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len()] {
 /// A flag or a key is unknown, or a value is not acceptable; the text names it.
 pub fn parse(
     arguments: impl IntoIterator<Item = OsString>,
-    seeds: &SeedEnvironment,
+    compat_env: &SeedEnvironment,
 ) -> Result<Parsed, ConfigError> {
     let mut arguments: Vec<_> = arguments.into_iter().map(two_dashes).collect();
-    // As words, which would otherwise name data directories.
+    // A bare `help` or `version` would otherwise be taken for a data directory.
     match arguments.get(1).and_then(|first| first.to_str()) {
         Some("help") => {
             arguments.remove(1);
@@ -60,9 +60,9 @@ pub fn parse(
         arguments.remove(1);
     }
     let parsed = match command {
-        None => node(&arguments, seeds),
-        Some("config") => show(&arguments, seeds),
-        Some("doctor") => doctor(&arguments, seeds),
+        None => node(&arguments, compat_env),
+        Some("config") => show(&arguments, compat_env),
+        Some("doctor") => doctor(&arguments, compat_env),
         Some(command) => tools::parse(command, &arguments).map(|tool| Parsed::Tool(Box::new(tool))),
     };
     match parsed {
@@ -72,10 +72,10 @@ pub fn parse(
     }
 }
 
-fn node(arguments: &[OsString], seeds: &SeedEnvironment) -> Result<Parsed, Unusable> {
-    let layers = Layers::new(Flags::command(), arguments, seeds)?;
+fn node(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, Unusable> {
+    let layers = Layers::new(Flags::command(), arguments, compat_env)?;
     let flags = Flags::from_arg_matches(layers.matches())?;
-    // With flags before it the word would be a directory: nobody means that.
+    // A command name after flags would be taken for a data directory, which is almost certainly a mistake.
     let given = layers.is_flag("directory").then_some(&flags.directory);
     if let Some(Some(directory)) = given
         && let Some(name) = tools::COMMANDS
@@ -87,25 +87,25 @@ fn node(arguments: &[OsString], seeds: &SeedEnvironment) -> Result<Parsed, Unusa
              name write ./{name}"
         ))));
     }
-    let config = configure(flags, &layers, seeds)?;
+    let config = configure(flags, &layers, compat_env)?;
     Ok(Parsed::Run(Box::new(config)))
 }
 
-fn doctor(arguments: &[OsString], seeds: &SeedEnvironment) -> Result<Parsed, Unusable> {
-    let layers = Layers::new(DoctorFlags::command(), arguments, seeds)?;
+fn doctor(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, Unusable> {
+    let layers = Layers::new(DoctorFlags::command(), arguments, compat_env)?;
     let DoctorFlags { flags, json } = DoctorFlags::from_arg_matches(layers.matches())?;
-    let config = Box::new(configure(flags, &layers, seeds)?);
+    let config = Box::new(configure(flags, &layers, compat_env)?);
     Ok(Parsed::Tool(Box::new(Tool::Doctor { config, json })))
 }
 
-fn show(arguments: &[OsString], seeds: &SeedEnvironment) -> Result<Parsed, Unusable> {
-    let layers = Layers::new(ConfigFlags::command(), arguments, seeds)?;
+fn show(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, Unusable> {
+    let layers = Layers::new(ConfigFlags::command(), arguments, compat_env)?;
     let ConfigFlags { flags } = ConfigFlags::from_arg_matches(layers.matches())?;
     let data_dir = flags.data_directory(None);
-    let config = configure(flags, &layers, seeds)?;
+    let config = configure(flags, &layers, compat_env)?;
     let data_dir = data_dir.unwrap_or_else(|| default_directory(&config.name));
     let address = |address: &HostPort| address.to_string();
-    // What is not said follows from the rest.
+    // Settings whose defaults depend on other settings.
     let derived = [
         ("haddr", address(&config.http)),
         ("raddr", address(&config.raft)),
@@ -116,22 +116,26 @@ fn show(arguments: &[OsString], seeds: &SeedEnvironment) -> Result<Parsed, Unusa
     Ok(Parsed::Show(layers.effective(&config.name, &derived)))
 }
 
-fn configure(flags: Flags, layers: &Layers, seeds: &SeedEnvironment) -> Result<Config, Unusable> {
+fn configure(
+    flags: Flags,
+    layers: &Layers,
+    compat_env: &SeedEnvironment,
+) -> Result<Config, Unusable> {
     if layers.is_flag("directory") && layers.is_flag("data_dir") {
         let text = "the data directory is given twice: as DATA_DIR and with -data-dir";
         return Err(Unusable::Wrong(ConfigError::Usage(text.to_owned())));
     }
-    resolve(flags, seeds).map_err(|error| {
-        // Whoever wrote it in a file looks for it there.
+    resolve(flags, compat_env).map_err(|error| {
+        // If the value came from a file, point to its line.
         let source = error.flag().map(|flag| layers.source(flag));
         Unusable::Wrong(match source {
-            Some(Source::File(place)) => ConfigError::File(format!("{place}: {error}")),
+            Some(Source::File(location)) => ConfigError::File(format!("{location}: {error}")),
             _ => error,
         })
     })
 }
 
-/// Go's flag package, which the seeds use, takes `-id` and `--id` alike.
+/// Accepts `-id` as `--id`, for compatibility with programs that use Go's flag package.
 fn two_dashes(argument: OsString) -> OsString {
     let Some(text) = argument.to_str() else {
         return argument;
@@ -159,7 +163,7 @@ mod tests {
         with_port(arguments, None)
     }
 
-    fn seeds(port: Option<&str>) -> SeedEnvironment {
+    fn compat_env(port: Option<&str>) -> SeedEnvironment {
         SeedEnvironment {
             port: port.map(str::to_owned),
             ..SeedEnvironment::default()
@@ -168,7 +172,7 @@ mod tests {
 
     fn with_port(arguments: &[&str], port: Option<&str>) -> Result<Config, ConfigError> {
         let all = std::iter::once("conclave").chain(arguments.iter().copied());
-        match parse(all.map(OsString::from), &seeds(port))? {
+        match parse(all.map(OsString::from), &compat_env(port))? {
             Parsed::Run(config) => Ok(*config),
             other => panic!("{other:?}"),
         }
@@ -185,7 +189,7 @@ mod tests {
 
     fn shown(arguments: &[&str], port: Option<&str>) -> Result<String, ConfigError> {
         let all = ["conclave", "config"].iter().chain(arguments).copied();
-        match parse(all.map(OsString::from), &seeds(port))? {
+        match parse(all.map(OsString::from), &compat_env(port))? {
             Parsed::Show(text) => Ok(text),
             other => panic!("{other:?}"),
         }
@@ -441,9 +445,12 @@ mod tests {
         assert_eq!(flag.http.port, 9, "a flag wins over the environment");
     }
 
-    fn with_seeds(arguments: &[&str], seeds: &SeedEnvironment) -> Result<Config, ConfigError> {
+    fn with_compat_env(
+        arguments: &[&str],
+        compat_env: &SeedEnvironment,
+    ) -> Result<Config, ConfigError> {
         let all = std::iter::once("conclave").chain(arguments.iter().copied());
-        match parse(all.map(OsString::from), seeds)? {
+        match parse(all.map(OsString::from), compat_env)? {
             Parsed::Run(config) => Ok(*config),
             other => panic!("{other:?}"),
         }
@@ -460,7 +467,7 @@ mod tests {
     #[test]
     fn the_environment_of_consens_is_a_list_of_the_others() {
         let others = "http://localhost:4000,http://localhost:5000";
-        let config = with_seeds(&[], &consens(others, None, None)).unwrap();
+        let config = with_compat_env(&[], &consens(others, None, None)).unwrap();
         assert_eq!(config.http.to_string(), "localhost:3000");
         assert_eq!(config.raft.to_string(), "localhost:13000");
         let Forming::List(list) = &config.forming else {
@@ -469,19 +476,19 @@ mod tests {
         let list: Vec<_> = list.iter().map(ToString::to_string).collect();
         assert_eq!(list, ["localhost:4000", "localhost:5000"]);
 
-        let config = with_seeds(&[], &consens(others, Some("6000"), Some("true"))).unwrap();
+        let config = with_compat_env(&[], &consens(others, Some("6000"), Some("true"))).unwrap();
         assert_eq!(config.join[0].to_string(), "localhost:4000");
         assert_eq!((config.join.len(), config.http.port), (1, 6000));
         assert_eq!(config.forming, Forming::Alone);
 
-        let config = with_seeds(&["-j", ":9"], &consens(others, None, None)).unwrap();
+        let config = with_compat_env(&["-j", ":9"], &consens(others, None, None)).unwrap();
         assert_eq!(config.join[0].port, 9, "a flag wins over the environment");
-        for (seeds, word) in [
+        for (compat_env, word) in [
             (consens(others, None, Some("perhaps")), "perhaps"),
             (consens("", None, Some("true")), "CLUSTER"),
             (consens("nonsense", None, None), "CLUSTER"),
         ] {
-            let error = with_seeds(&[], &seeds).unwrap_err().to_string();
+            let error = with_compat_env(&[], &compat_env).unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
         }
     }

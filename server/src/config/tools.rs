@@ -1,4 +1,4 @@
-//! The command lines of what is no node: `conclave config`, `doctor`, `backup`, `restore`, `recover`.
+//! Command lines of the subcommands: `conclave config`, `doctor`, `backup`, `restore`, `recover`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use super::HostPort;
 use super::cli::{Config, ConfigError, Flags, listen, node_name};
 use super::layers::Unusable;
 
-/// First words that are no data directories.
+/// First arguments that select a subcommand instead of a data directory.
 pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
 
 /// What to do instead of running a node.
@@ -125,11 +125,11 @@ struct BackupSource {
 }
 
 impl Backup {
-    /// Returns where it is taken from.
+    /// Returns the source of the backup.
     ///
     /// # Panics
     ///
-    /// It was made without either, which the command line does not take.
+    /// Neither source is set, which the command-line parser rejects.
     #[must_use]
     pub fn source(&self) -> Origin<'_> {
         match (&self.source.from, &self.source.data_dir) {
@@ -209,7 +209,7 @@ pub struct Recover {
     pub node: NewNode,
 }
 
-/// Who a new one-node cluster's node is.
+/// Name and addresses of the new cluster's only node.
 #[derive(Debug, Clone, Default, Args)]
 pub struct NewNode {
     /// Name of the new node [default: as before, or else its Raft address].

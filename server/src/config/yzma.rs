@@ -1,11 +1,11 @@
-//! `YzmaDB`'s configuration file: JSON, whose fields mean what flags do.
+//! Reads `YzmaDB`'s JSON configuration file and maps its fields to flags.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::file::{Place, Setting};
 
-/// An address on which all interfaces of a machine are bound.
+/// Hosts that bind all interfaces.
 const EVERYWHERE: [&str; 3] = ["", "0.0.0.0", "[::]"];
 
 #[derive(Debug, Default, Deserialize)]
@@ -31,7 +31,7 @@ struct Peering {
     bind_addr: Option<String>,
     advertise_port: Option<u16>,
     advertise_address: Option<String>,
-    /// One port is enough here.
+    /// Ignored: Conclave needs only one peer port.
     federation: Federation,
 }
 
@@ -61,21 +61,24 @@ pub(super) fn is_it(text: &str) -> bool {
 ///
 /// # Errors
 ///
-/// It is no JSON or has an unknown field; the text names the file, the line and the field.
+/// The file is not valid JSON or has an unknown field. The message names the file, line and field.
 pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Setting>, String> {
-    let place = |line| Place::new(file, line);
+    let location = |line| Place::new(file, line);
     let text = text.trim_start_matches('\u{feff}');
-    let read: File =
-        serde_json::from_str(text).map_err(|error| format!("{}: {error}", place(error.line())))?;
+    let read: File = serde_json::from_str(text)
+        .map_err(|error| format!("{}: {error}", location(error.line())))?;
     let File {
         api,
         peering,
         server,
     } = read;
     let bind = api.bind.as_deref().unwrap_or(":8080");
-    let (http_host, http_port) = bind
-        .rsplit_once(':')
-        .ok_or_else(|| format!("{}: `Bind` is not host:port", place(line_of(text, "Bind"))))?;
+    let (http_host, http_port) = bind.rsplit_once(':').ok_or_else(|| {
+        format!(
+            "{}: `Bind` is not host:port",
+            location(line_of(text, "Bind"))
+        )
+    })?;
     let raft_host = peering.bind_addr.as_deref().unwrap_or_default();
     let raft_port = peering
         .advertise_port
@@ -95,7 +98,7 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Setting>, String> {
         host => format!("{host}:{port}"),
     };
     let (http, raft) = (format!("{host}:{http_port}"), format!("{host}:{raft_port}"));
-    // Files may share a name.
+    // Several nodes' files may have the same name field; the address makes the name unique.
     let name = peering.name.map(|name| format!("{name}@{raft}"));
     let settings = [
         ("id", "Name", name),
@@ -112,7 +115,7 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Setting>, String> {
     let setting = |(key, field, value): (&str, &str, Option<String>)| {
         Some(Setting {
             key: key.to_owned(),
-            place: place(line_of(text, field)),
+            location: location(line_of(text, field)),
             values: vec![value?],
         })
     };
@@ -175,7 +178,7 @@ mod tests {
             assert!(is_it(&text));
             assert_eq!(values(&text), wanted);
         }
-        assert_eq!(parse("f", README).unwrap()[5].place.to_string(), "f:17");
+        assert_eq!(parse("f", README).unwrap()[5].location.to_string(), "f:17");
         assert!(!is_it("# a comment\nid = \"{\""));
     }
 

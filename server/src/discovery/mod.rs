@@ -1,12 +1,11 @@
-//! Finding other nodes on the network by multicast DNS. What is found is a suggestion: who is
-//! really there, the peer protocol asks.
+//! Finds other nodes through multicast DNS. Results are only hints, which the peer protocol verifies.
 //!
-//! Each node advertises `_conclave._tcp.local.` with the TXT entries `id`, `env`, `cluster`, `haddr`
-//! and `raddr`, on every interface, loopback included, so that nodes of one machine find each other
-//! as well. A name is made anew at every start: two nodes never dispute one.
+//! Each node advertises `_conclave._tcp.local.` with the TXT entries `id`, `env`, `cluster`, `haddr` and `raddr`. It
+//! uses every interface, including loopback, so that nodes on one machine find each other too. The instance name is
+//! random at each start, which avoids conflicts.
 //!
-//! Only a node that looks for its cluster asks for others, ever more rarely (RFC 6762 §5.2). Nobody is
-//! found later by that: who comes announces itself, and asks as well.
+//! Only a bootstrapping node sends queries, at growing intervals (RFC 6762 §5.2). The backoff delays nothing,
+//! because a new node announces itself and sends its own queries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +16,15 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 const SERVICE: &str = "_conclave._tcp.local.";
-/// Adverts of the environment that are remembered at once; more are not looked at.
+/// Maximum number of adverts tracked; further ones are ignored.
 const ADVERTS: usize = 256;
-/// Pause before a search that the library has ended is begun again: the first, and the longest one.
+/// Initial and maximum delay before restarting a search that the library has ended.
 const SEARCH_AGAIN: Duration = Duration::from_secs(5);
 const SEARCH_AGAIN_MOST: Duration = Duration::from_secs(3_600);
-/// The last packet says that this node is gone; nobody waits longer for it.
+/// Timeout for sending the mDNS goodbye packet.
 const GOODBYE: Duration = Duration::from_millis(500);
 
-/// What a node says of itself.
+/// The data that a node advertises.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Advert {
     /// Name of the node.
@@ -56,10 +55,10 @@ impl Advert {
 #[error("multicast DNS: {0}")]
 pub struct DiscoveryError(#[from] mdns_sd::Error);
 
-/// Advertises this node until it is stopped, and searches for others while somebody wants to know.
+/// Advertises this node until stopped, and searches for other nodes on demand.
 pub struct Discovery {
     daemon: ServiceDaemon,
-    /// Makes the name of this process on the network.
+    /// The mDNS instance name of this process.
     instance: String,
     found: Arc<Mutex<BTreeMap<String, Advert>>>,
     /// Whether others are searched for.
@@ -80,7 +79,7 @@ impl Discovery {
     ///
     /// # Errors
     ///
-    /// This machine has no multicast DNS for us, or the advert does not fit.
+    /// Multicast DNS is unavailable, or the advert is too large.
     pub fn start(advert: &Advert) -> Result<Self, DiscoveryError> {
         Self::over(ServiceDaemon::new()?, advert)
     }
@@ -106,7 +105,7 @@ impl Discovery {
         Ok(this)
     }
 
-    /// Replaces what this node says of itself.
+    /// Replaces this node's advert.
     ///
     /// # Errors
     ///
@@ -124,20 +123,19 @@ impl Discovery {
         let port = port.parse().unwrap_or_default();
         let service = ServiceInfo::new(SERVICE, &self.instance, &host, (), port, &entries[..])?;
         let mut service = service.enable_addr_auto();
-        // The name is random: there is nobody to ask.
+        // The name is random, so there is no need to probe for conflicts.
         service.set_requires_probe(false);
         Ok(self.daemon.register(service)?)
     }
 
-    /// Returns the others of the same environment that were found, each once. They are searched for from
-    /// the first call on.
+    /// Returns the other nodes found in this environment, without duplicates. The first call starts the search.
     #[must_use]
     pub fn found(&self) -> Vec<Advert> {
         self.search(true);
         let found = self.found.lock();
         let mut adverts: Vec<_> = found.values().cloned().collect();
         adverts.sort_unstable();
-        // One that was killed and started again is there twice for a while.
+        // A node that was killed and restarted has two adverts for a while.
         adverts.dedup_by(|a, b| a.raddr == b.raddr);
         adverts
     }
@@ -152,7 +150,7 @@ impl Discovery {
             .send_if_modified(|searches| std::mem::replace(searches, wanted) != wanted);
     }
 
-    /// Says goodbye and ends.
+    /// Withdraws the advert and shuts down.
     pub async fn stop(self) {
         self.search.abort();
         if let Ok(said) = self
@@ -167,7 +165,7 @@ impl Discovery {
     }
 }
 
-/// Searches while it is wanted. Runs until it is dropped.
+/// Searches while searching is enabled. Runs until dropped.
 async fn search(
     daemon: ServiceDaemon,
     own: (String, String),
@@ -186,8 +184,8 @@ async fn search(
     }
 }
 
-/// Takes what is found. The library sets the pace of the queries, which a new search would set back; so
-/// there is another one only where the library has ended the first. Runs until it is dropped.
+/// Collects results until dropped. A new search would reset the library's query backoff, so the search is restarted
+/// only if the library ends it.
 async fn follow(
     daemon: &ServiceDaemon,
     own: &(String, String),
@@ -245,7 +243,7 @@ mod tests {
     /// Longest wait for a query.
     const ASKED_WITHIN: Duration = Duration::from_secs(30);
 
-    /// Returns a node that only this machine hears.
+    /// Starts discovery on loopback only.
     fn start() -> Discovery {
         let daemon = ServiceDaemon::new().unwrap();
         daemon.disable_interface(IfKind::All).unwrap();
@@ -266,7 +264,7 @@ mod tests {
         counted.get("browse").copied().unwrap_or(0)
     }
 
-    /// Returns when the node had asked so many times.
+    /// Waits until the node has sent `times` queries, and returns the time.
     async fn asked(discovery: &Discovery, times: i64) -> Instant {
         let begin = clock::now();
         loop {
@@ -286,7 +284,7 @@ mod tests {
         let _nobody = discovery.found();
         let mut last = asked(&discovery, 1).await;
         for (times, least) in [(2, 1), (3, 2), (4, 4)] {
-            // Who asks is looked for again and again.
+            // Repeated calls must not reset the backoff.
             let _nobody = discovery.found();
             let next = asked(&discovery, times).await;
             let interval = next.duration_since(last).as_secs_f64();

@@ -1,12 +1,12 @@
-//! How empty directories become one cluster, and never two: pure rules and the words exchanged.
+//! Cluster bootstrap: the pure rules and the messages by which empty nodes form exactly one cluster.
 //!
-//! An empty directory makes itself an id, durably, before it says anything. It is *pledged* to one
-//! directory at a time, first to itself. Only who is pledged to itself *leads* an attempt to form a
-//! cluster; it counts the pledges that name this attempt. A pledge is durable before anybody is
-//! told of it, and ends only by the word of the directory it is given to: that this attempt is over.
-//! So no directory is ever counted in two clusters (see `docs/architecture.md`).
+//! An empty directory persists a random id before it sends any message. It is *pledged* to one directory at a time,
+//! initially itself: only that directory may count it as a founding member. A directory pledged to itself *leads* an
+//! attempt to form a cluster and counts the pledges for that attempt. A pledge is persisted before it is sent, and is
+//! released only when its recipient replies that the attempt is over. So no directory is ever counted in two clusters
+//! (see `docs/architecture.md`).
 //!
-//! Where the candidates come from, a list or mDNS, is not known here; only what is enough differs.
+//! This module does not find the other nodes. The caller does, from a list or through mDNS.
 
 mod seeker;
 #[cfg(test)]
@@ -20,7 +20,7 @@ use crate::raft::{ClusterId, Member, NodeId};
 
 pub use seeker::{Ledger, Seeker, Step};
 
-/// Names a data directory from the moment it may be counted; another directory has another one.
+/// The unique id of a data directory, assigned before it takes part in bootstrap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DirectoryId(pub [u8; 16]);
 
@@ -61,14 +61,14 @@ impl std::str::FromStr for DirectoryId {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pledge {
     pub leader: DirectoryId,
-    /// Told apart from every other attempt of the same directory.
+    /// Distinguishes the attempts of one directory.
     pub attempt: u64,
-    /// Who that is, to be asked: its name and the address of its peer protocol.
+    /// The name and Raft address of the node that leads the attempt.
     pub name: String,
     pub raft: String,
 }
 
-/// What an empty directory must remember.
+/// The persistent bootstrap state of an empty directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seeking {
     pub directory: DirectoryId,
@@ -76,14 +76,13 @@ pub struct Seeking {
 }
 
 impl Seeking {
-    /// Begins: a new directory, pledged to itself.
+    /// Returns the state of a new directory, pledged to itself.
     #[must_use]
     pub fn begin(me: &Member) -> Self {
         Self::again(DirectoryId::random(), me)
     }
 
-    /// Begins again with a directory that was known before: whoever is pledged to an earlier attempt
-    /// of it learns that this has ended.
+    /// Starts a new attempt under an existing directory id, which releases nodes pledged to its earlier attempts.
     #[must_use]
     pub fn again(directory: DirectoryId, me: &Member) -> Self {
         Self {
@@ -92,7 +91,7 @@ impl Seeking {
         }
     }
 
-    /// Returns a new attempt of the directory's own.
+    /// Returns a pledge to a new attempt led by `directory`.
     fn own(directory: DirectoryId, me: &Member) -> Pledge {
         Pledge {
             leader: directory,
@@ -109,17 +108,17 @@ impl Seeking {
     }
 }
 
-/// Who belongs together: only members of equal groups count each other.
+/// The nodes that should form a cluster. Pledges only count between nodes with equal groups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Group {
     /// All HTTP addresses of the cluster, normalised and sorted.
     List(Vec<String>),
-    /// Whoever is found in an environment; that many directories form the cluster.
+    /// Nodes discovered in an environment; `expect` of them form the cluster.
     Environment { name: String, expect: u64 },
 }
 
 impl Group {
-    /// Returns whether no node forms a cluster of it alone.
+    /// Returns whether forming a cluster takes more than one node.
     #[must_use]
     pub const fn needs_others(&self) -> bool {
         match self {
@@ -129,7 +128,7 @@ impl Group {
     }
 }
 
-/// Writes an address so that two ways to write the same one compare equal.
+/// Normalises an address so that equivalent spellings compare equal.
 #[must_use]
 pub fn normalised(address: &str) -> String {
     let lower = address.to_ascii_lowercase();
@@ -144,7 +143,7 @@ pub fn normalised(address: &str) -> String {
     }
 }
 
-/// One of the directories that a cluster is formed of, and its Raft id.
+/// A founding member: its Raft id and its directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Founder {
     pub id: NodeId,
@@ -152,18 +151,18 @@ pub struct Founder {
     pub member: Member,
 }
 
-/// A formed cluster, as every founder keeps it: the same for all of them.
+/// The record of a cluster's formation, identical on all founders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Founding {
     pub cluster: ClusterId,
-    /// The attempt that it came from.
+    /// The attempt that formed the cluster.
     pub attempt: u64,
     /// The first one led the attempt.
     pub founders: Vec<Founder>,
 }
 
 impl Founding {
-    /// Returns the founder that a directory is.
+    /// Returns the founder with this directory id.
     #[must_use]
     pub fn founder(&self, directory: DirectoryId) -> Option<&Founder> {
         self.founders
@@ -172,14 +171,14 @@ impl Founding {
     }
 }
 
-/// What one node asks another that may be a candidate.
+/// A bootstrap request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
-    /// The asking directory; one of zeros only wants to know who is there.
+    /// The sender's directory id; all zeros if the sender only wants to identify the receiver.
     pub from: DirectoryId,
     pub member: Member,
     pub group: Option<Group>,
-    /// The directory and the attempt that the asking one is pledged to, durably.
+    /// The sender's persisted pledge: directory and attempt.
     pub pledge: Option<(DirectoryId, u64)>,
 }
 
@@ -196,7 +195,7 @@ impl Question {
     }
 }
 
-/// The answer: who is there, and what it is doing.
+/// A bootstrap reply: the node's identity and state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
     /// `None` for a member whose cluster was not formed in this way.
@@ -205,7 +204,7 @@ pub struct Reply {
     pub standing: Standing,
 }
 
-/// What a node is doing.
+/// A node's bootstrap state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
     /// It is empty, and looks for others.
@@ -213,16 +212,16 @@ pub enum Standing {
         group: Group,
         /// Its attempt, while it leads one.
         leads: Option<u64>,
-        /// Name of whom it is pledged to.
+        /// The name of the node that it is pledged to.
         pledged_to: String,
     },
     /// It belongs to a cluster.
     Member {
         cluster: ClusterId,
         environment: String,
-        /// How the cluster was formed, where the asking directory is one of its founders.
+        /// The founding record, if the requester is a founder.
         founding: Option<Founding>,
     },
-    /// It takes no part; the text says what it does.
+    /// The node is not taking part in bootstrap, for the given reason.
     Elsewhere(String),
 }

@@ -1,4 +1,4 @@
-//! The rules by which an empty directory pledges, is released, forms, adopts or joins.
+//! The bootstrap state machine of an empty directory: when to pledge, form a cluster or join one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,16 +11,16 @@ use super::{
 };
 use crate::raft::{ClusterId, Member, NodeId};
 
-/// A pledge counts while its directory was heard this long ago: the cluster shall have its quorum.
+/// A pledge counts for this long after the last contact, so that the new cluster starts with a live quorum.
 const FRESH: Duration = Duration::from_secs(3);
 /// Raft id of the first founder; the others have the next ones.
 const FIRST_ID: NodeId = 1;
-/// Pledges remembered at once.
+/// Maximum number of pledges tracked.
 const PLEDGES: usize = 256;
 
-/// Keeps what a directory must remember. What it answers `Ok` to is durable.
+/// Storage for the bootstrap state. The state is durable once `keep` returns `Ok`.
 pub trait Ledger: Send {
-    /// Replaces what is kept.
+    /// Replaces the stored state.
     ///
     /// # Errors
     ///
@@ -28,29 +28,29 @@ pub trait Ledger: Send {
     fn keep(&mut self, seeking: &Seeking) -> io::Result<()>;
 }
 
-/// What a round of questions led to.
+/// The next step after a round of requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Ask again later; the text says who is waited for.
+    /// Poll again later; the text describes what the node is waiting for.
     Wait(String),
     /// Something has changed: ask again at once.
     Again,
-    /// This directory has formed the cluster. To be made durable, and then told to others.
+    /// This directory formed the cluster. The caller must persist the record before announcing it.
     Found(Founding),
-    /// Another one has, with this directory as a founder.
+    /// Another directory formed the cluster, with this one as a founder.
     Adopt(Founding),
     /// There is a cluster: ask these members to be added.
     Join(Vec<Member>),
 }
 
-/// A directory that was heard to be pledged to this one.
+/// A pledge received from another directory.
 #[derive(Debug)]
 struct Held {
     member: Member,
-    heard: Instant,
+    last_contact: Instant,
 }
 
-/// What this node does beside seeking.
+/// The phase of bootstrap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Doing {
     Seeking,
@@ -72,7 +72,7 @@ pub struct Seeker<L> {
 }
 
 impl<L: Ledger> Seeker<L> {
-    /// Begins, or goes on with what was kept; it is durable when this returns.
+    /// Starts bootstrap, or resumes from the stored state. The state is durable when this returns.
     ///
     /// # Errors
     ///
@@ -101,13 +101,13 @@ impl<L: Ledger> Seeker<L> {
         })
     }
 
-    /// Returns what is kept.
+    /// Returns the stored state.
     #[must_use]
     pub const fn kept(&self) -> &Seeking {
         &self.kept
     }
 
-    /// Returns what to ask candidates. Asking is also how a pledge is given.
+    /// Returns the request to send to other nodes. It also carries the pledge.
     #[must_use]
     pub fn question(&self) -> Question {
         Question {
@@ -118,7 +118,7 @@ impl<L: Ledger> Seeker<L> {
         }
     }
 
-    /// Answers another node, and counts its pledge where it is for the attempt that runs.
+    /// Replies to another node, and counts its pledge if it is for the current attempt.
     pub fn answer(&mut self, question: &Question, now: Instant) -> Reply {
         let own = (self.kept.directory, self.kept.pledge.attempt);
         let counts = self.kept.leads()
@@ -142,7 +142,7 @@ impl<L: Ledger> Seeker<L> {
     }
 
     fn hold(&mut self, question: &Question, now: Instant) {
-        // Another directory of the same node takes its place: not to count is always safe.
+        // A node's new directory replaces its old one. Dropping a pledge is always safe.
         let member = &question.member;
         let same = |other: &Member| other.name == member.name || other.http == member.http;
         if same(&self.me) {
@@ -153,20 +153,20 @@ impl<L: Ledger> Seeker<L> {
         if self.held.len() < PLEDGES {
             let held = Held {
                 member: member.clone(),
-                heard: now,
+                last_contact: now,
             };
             self.held.insert(question.from, held);
         }
     }
 
-    /// Goes on after a join that came to nothing.
+    /// Resumes bootstrap after a failed join.
     pub fn seek_again(&mut self) {
         if self.doing == Doing::Joining {
             self.doing = Doing::Seeking;
         }
     }
 
-    /// Decides what follows from a round of answers.
+    /// Decides the next step from a round of replies.
     ///
     /// # Errors
     ///
@@ -184,7 +184,7 @@ impl<L: Ledger> Seeker<L> {
                 let text = "a cluster exists, but this node is pledged".to_owned();
                 return Ok(Step::Wait(self.waits_for_leader(&text)));
             }
-            // Whoever is pledged to this attempt must be free to join as well.
+            // End the current attempt, so that nodes pledged to it can join too.
             self.lead()?;
             self.doing = Doing::Joining;
             return Ok(Step::Join(members));
@@ -212,14 +212,14 @@ impl<L: Ledger> Seeker<L> {
             pledge,
             ..self.kept.clone()
         };
-        // Whoever was counted is not, from before it is told.
+        // Stop counting the pledges before any reply can release them.
         self.held.clear();
         self.ledger.keep(&next)?;
         self.kept = next;
         Ok(())
     }
 
-    /// Begins an attempt of its own; the one before, if any, is over.
+    /// Starts a new attempt, ending the previous one.
     fn lead(&mut self) -> io::Result<()> {
         self.keep(Seeking::own(self.kept.directory, &self.me))
     }
@@ -241,7 +241,7 @@ impl<L: Ledger> Seeker<L> {
         })
     }
 
-    /// Only the directory that the pledge was given to can say that its attempt is over.
+    /// Only a reply from the pledge's recipient can release the pledge.
     fn is_released(&self, replies: &[Reply]) -> bool {
         let pledge = &self.kept.pledge;
         replies
@@ -249,13 +249,13 @@ impl<L: Ledger> Seeker<L> {
             .filter(|reply| reply.from == Some(pledge.leader))
             .any(|reply| match &reply.standing {
                 Standing::Seeking { leads, .. } => *leads != Some(pledge.attempt),
-                // It would have named this directory a founder.
+                // If this directory were a founder, the reply would include the founding record.
                 Standing::Member { founding, .. } => founding.is_none(),
                 Standing::Elsewhere(_) => false,
             })
     }
 
-    /// Returns who can be asked to add this node.
+    /// Returns the members to join through.
     fn members(&self, replies: &[Reply]) -> Vec<Member> {
         let is_ours = |reply: &&Reply| match (&reply.standing, &self.group) {
             (Standing::Member { .. }, Group::List(list)) => {
@@ -273,8 +273,8 @@ impl<L: Ledger> Seeker<L> {
             .collect()
     }
 
-    /// Returns true when as many answer as a cluster is formed of. Before that a pledge would only
-    /// bind this directory to another that may still be given up.
+    /// Returns true if enough nodes replied to form a cluster. Pledging earlier could tie this directory to one that is
+    /// later abandoned.
     fn could_form(&self, replies: &[Reply]) -> bool {
         let here = replies.iter().filter(|reply| {
             matches!(&reply.standing, Standing::Seeking { group, .. } if *group == self.group)
@@ -286,7 +286,7 @@ impl<L: Ledger> Seeker<L> {
         here.count() + 1 >= needed
     }
 
-    /// Returns the smallest one that leads an attempt and comes before this node.
+    /// Returns a pledge to the lowest-sorting node that leads an attempt, if it sorts before this node.
     fn better_leader(&self, replies: &[Reply]) -> Option<Pledge> {
         if !self.could_form(replies) {
             return None;
@@ -303,7 +303,7 @@ impl<L: Ledger> Seeker<L> {
             };
             let directory = reply.from.filter(|_| *group == self.group)?;
             let key = self.key(directory, &reply.member);
-            // A list has one leader; the others only wait to be asked.
+            // With a list, only the first node may receive pledges.
             let may_lead = match &self.group {
                 Group::List(list) => list.first() == Some(&normalised(&reply.member.http)),
                 Group::Environment { .. } => true,
@@ -333,7 +333,7 @@ impl<L: Ledger> Seeker<L> {
     fn fresh(&self, now: Instant) -> impl Iterator<Item = (DirectoryId, &Member)> {
         self.held
             .iter()
-            .filter(move |(_, held)| now.saturating_duration_since(held.heard) < FRESH)
+            .filter(move |(_, held)| now.saturating_duration_since(held.last_contact) < FRESH)
             .map(|(id, held)| (*id, &held.member))
     }
 

@@ -1,4 +1,4 @@
-//! Whole formations by chance: delays, lost messages, crashes at every step, wiped disks.
+//! Randomised bootstrap tests with delays, lost messages, crashes at every step and wiped disks.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -60,9 +60,9 @@ struct World {
     nodes: Vec<Node>,
     group: Group,
     now: Instant,
-    /// Questions that arrive, perhaps twice, although nobody waits for their answer any more.
+    /// Requests delivered after their sender has timed out, possibly more than once.
     late: Vec<(usize, Question)>,
-    /// Who finds whom at the moment.
+    /// Which nodes can currently discover which.
     links: Vec<Vec<bool>>,
     /// Longest time between two events.
     pace: Duration,
@@ -170,7 +170,7 @@ impl World {
         let question = seeker.question();
         let is_pledged = question.pledge.map(|(to, _)| to);
         let leader = self.nodes[to].disk.0.lock().unwrap().seeking.clone();
-        // Whoever it is pledged to is asked in any case.
+        // A node always polls the recipient of its pledge.
         let asks_leader = leader.is_some_and(|seeking| Some(seeking.directory) == is_pledged);
         if !self.links[from][to] && !asks_leader {
             return;
@@ -253,7 +253,7 @@ impl World {
         }
     }
 
-    /// Lets the nodes find each other differently from now on.
+    /// Randomises which nodes can discover each other.
     fn rewire(&mut self, percent: usize) {
         for from in 0..self.nodes.len() {
             for to in 0..self.nodes.len() {
@@ -305,7 +305,7 @@ fn one_cluster(seed: u64) {
         }
         if wipes > 0 && world.chance(1) {
             let index = world.below(count);
-            // Who was pledged to a lost directory waits for ever; that is said, not solved.
+            // Known limitation: a node pledged to a lost directory waits forever.
             lost |= !world.all_members();
             world.wipe(index);
             wipes -= 1;

@@ -16,7 +16,7 @@ use crate::storage::{DataDirectory, SnapshotFile, Whole};
 
 /// The node builds a snapshot before it answers.
 const BUILD: Duration = Duration::from_secs(90);
-/// Time between two lines about how far it is.
+/// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(options: &Backup, say: fn(&str)) -> Result<Report, Failure> {
@@ -162,7 +162,7 @@ async fn download(
     }
 }
 
-/// Saves what a stopped node has.
+/// Saves the state of a stopped node.
 async fn save(directory: &Path, new: &NewFile) -> Result<(), Failure> {
     let data = DataDirectory::open_stopped(directory)?;
     data.identity(None)?;

@@ -13,24 +13,24 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::HostPort;
 
-/// Longest wait for a connection, and for one more piece of an answer.
+/// Timeouts for connecting and for each chunk of a response.
 const CONNECT: Duration = Duration::from_secs(5);
 const PIECE: Duration = Duration::from_secs(30);
-/// Most that is read of a short answer, bytes.
+/// Maximum size of a buffered response, in bytes.
 const SHORT: usize = 1 << 20;
 
-/// An answer whose body is yet to come.
+/// A response whose body has not been read yet.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) status: u16,
     /// `Content-Length`.
     pub(super) length: Option<u64>,
     body: Incoming,
-    /// Ends with the answer.
+    /// Dropping the response closes the connection.
     _connection: AbortOnDropHandle<hyper::Result<()>>,
 }
 
-/// Sends a GET and waits for the head of its answer, at most `limit`.
+/// Sends a GET and waits up to `limit` for the response headers.
 pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<Answer, String> {
     let late = |what: &str| format!("{node}: {what}");
     let connect = TcpStream::connect((node.host.as_str(), node.port));
@@ -96,7 +96,7 @@ impl Answer {
         Ok(body)
     }
 
-    /// Says why the node has refused.
+    /// Describes an error response.
     pub(super) async fn refusal(self) -> String {
         let status = self.status;
         let body = self.whole().await.unwrap_or_default();

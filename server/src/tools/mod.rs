@@ -1,8 +1,6 @@
-//! What is done beside a running cluster, from the command line: looking a machine over, saving and
-//! restoring a state, and starting over from the disk of one dead member.
+//! Command-line tools: `doctor`, `backup`, `restore` and `recover`.
 //!
-//! Nothing here runs a node. A tool changes only what it makes itself, under another name until it is
-//! whole (`output`).
+//! No tool runs a node or modifies its input. Output is written under a temporary name until complete (`output`).
 
 mod backup;
 mod client;
@@ -23,18 +21,18 @@ use crate::storage::{DirectoryError, Figures};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
     Usage = 64,
-    /// What was given is damaged or something else.
+    /// The input is damaged or has the wrong format.
     Data = 65,
     NoInput = 66,
-    /// The node does not answer, or refuses.
+    /// The node is unreachable or refuses the request.
     Unavailable = 69,
     CannotCreate = 73,
     Disk = 74,
-    /// A node runs on the directory.
+    /// The directory is in use by a node.
     Busy = 75,
 }
 
-/// Why a tool did not do what it was asked for.
+/// A tool's error message and exit status.
 #[derive(Debug)]
 pub struct Failure {
     pub status: Status,
@@ -47,7 +45,7 @@ impl Failure {
         Self { status, text }
     }
 
-    /// Makes one of an error at a file or directory that was to be read.
+    /// Wraps an error from reading `path`.
     fn reading(path: &Path, error: &io::Error) -> Self {
         let status = match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Status::Data,
@@ -94,13 +92,13 @@ impl From<DirectoryError> for Failure {
     }
 }
 
-/// What a tool says when it is done.
+/// A tool's final output.
 #[derive(Debug)]
 pub struct Report {
     pub text: String,
-    /// Standard output is taken by what was asked for.
+    /// Print to standard error, because standard output carries the data.
     pub is_aside: bool,
-    /// Something that was looked at is not as it should be.
+    /// A check failed.
     pub has_findings: bool,
 }
 
@@ -114,11 +112,11 @@ impl Report {
     }
 }
 
-/// Does what was asked for. `say` is told how it goes.
+/// Runs a tool. `say` receives progress messages.
 ///
 /// # Errors
 ///
-/// It was not done; nothing half-made has the name that was given.
+/// The tool failed. No partial output is left under the requested name.
 pub async fn run(tool: &Tool, say: fn(&str)) -> Result<Report, Failure> {
     match tool {
         Tool::Doctor { config, json } => {
@@ -135,26 +133,25 @@ pub async fn run(tool: &Tool, say: fn(&str)) -> Result<Report, Failure> {
     }
 }
 
-/// Returns who the node of a new cluster is: what was asked for, else as before, else as a node that
-/// is told nothing.
-fn new_member(asked: &NewNode, before: Option<&Member>) -> Member {
+/// Returns the new cluster's member. Each field comes from the flags, else the previous member, else the default.
+fn new_member(requested: &NewNode, before: Option<&Member>) -> Member {
     let address =
-        |asked: &Option<crate::config::HostPort>, before: Option<&String>, usual: &str| {
-            let asked = asked.as_ref().map(ToString::to_string);
-            asked
+        |requested: &Option<crate::config::HostPort>, before: Option<&String>, usual: &str| {
+            let requested = requested.as_ref().map(ToString::to_string);
+            requested
                 .or_else(|| before.cloned())
                 .unwrap_or_else(|| usual.to_owned())
         };
     let raft = address(
-        &asked.raddr,
+        &requested.raddr,
         before.map(|before| &before.raft),
         "localhost:12000",
     );
-    let name = asked.id.clone().or_else(|| Some(before?.name.clone()));
+    let name = requested.id.clone().or_else(|| Some(before?.name.clone()));
     Member {
         name: name.unwrap_or_else(|| raft.clone()),
         http: address(
-            &asked.haddr,
+            &requested.haddr,
             before.map(|before| &before.http),
             "localhost:11000",
         ),
@@ -162,7 +159,7 @@ fn new_member(asked: &NewNode, before: Option<&Member>) -> Member {
     }
 }
 
-/// Says what a state holds.
+/// Summarises a state for the report.
 fn summary(figures: &Figures) -> String {
     let Figures {
         revision,
@@ -186,7 +183,7 @@ fn summary(figures: &Figures) -> String {
     )
 }
 
-/// Says how a new one-node cluster is started.
+/// Returns the instructions for starting the new cluster.
 fn how_to_start(member: &Member, out: &Path) -> String {
     let Member { name, http, raft } = member;
     format!(

@@ -1,4 +1,4 @@
-//! What a tool makes: beside its place and under another name until it is whole and synced.
+//! Atomic output: written next to its destination under a temporary name, then synced and renamed.
 
 use std::fs::{self, File};
 use std::io;
@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::{Failure, Status};
 
-/// A folder beside a data directory that is being made. Dropped, it is gone; what a killed process
-/// leaves has `.unfinished-` in its name and may be deleted.
+/// A staging folder next to a new data directory, deleted on drop. If the process is killed, the leftover has
+/// `.unfinished-` in its name and is safe to delete.
 #[derive(Debug)]
 pub(super) struct NewDirectory {
     folder: PathBuf,
@@ -49,12 +49,12 @@ impl NewDirectory {
         self.folder.join("new")
     }
 
-    /// Returns an empty directory for what is needed meanwhile.
+    /// Returns an empty directory for temporary files.
     pub(super) fn scratch(&self) -> PathBuf {
         self.folder.join("scratch")
     }
 
-    /// Gives the directory its name.
+    /// Syncs the directory and renames it to its destination.
     pub(super) fn publish(self) -> Result<(), Failure> {
         let published = File::open(self.path())
             .and_then(|folder| folder.sync_all())
@@ -66,22 +66,22 @@ impl NewDirectory {
 
 impl Drop for NewDirectory {
     fn drop(&mut self) {
-        // Its name says that it may be deleted.
+        // Best effort: a leftover is recognisable by its name.
         drop(fs::remove_dir_all(&self.folder));
     }
 }
 
-/// A file that is being made. Dropped unfinished, it is gone.
+/// A file being written, deleted on drop unless it was published.
 #[derive(Debug)]
 pub(super) struct NewFile {
     path: PathBuf,
-    /// Where it belongs; `None` for one that is gone at the end.
+    /// The destination; `None` for a temporary file.
     out: Option<PathBuf>,
     pub(super) file: File,
 }
 
 impl NewFile {
-    /// Begins a file that will be `out`, which must not be there.
+    /// Creates a staging file for `out`, which must not exist.
     pub(super) fn at(out: &Path) -> Result<Self, Failure> {
         let cannot = |reason: String| cannot_make(out, &reason);
         if out.symlink_metadata().is_ok() {
@@ -98,7 +98,7 @@ impl NewFile {
         })
     }
 
-    /// Begins a file that is gone at the end.
+    /// Creates a temporary file.
     pub(super) fn temporary() -> Result<Self, Failure> {
         let path = std::env::temp_dir().join(format!("conclave-{}", std::process::id()));
         let file = create(&path).map_err(|error| Failure::writing(&path, &error))?;
@@ -113,7 +113,7 @@ impl NewFile {
         &self.path
     }
 
-    /// Gives a synced file its name.
+    /// Syncs the file and renames it to its destination.
     pub(super) fn publish(self) -> Result<(), Failure> {
         let Some(out) = &self.out else {
             return Ok(());
@@ -135,7 +135,7 @@ impl NewFile {
 
 impl Drop for NewFile {
     fn drop(&mut self) {
-        // It is not there any more once it was published.
+        // Fails harmlessly if the file was published.
         drop(fs::remove_file(&self.path));
     }
 }

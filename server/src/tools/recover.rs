@@ -1,4 +1,4 @@
-//! `conclave recover`: a one-node cluster with an identity of its own out of what one dead member has.
+//! `conclave recover`: creates a one-node cluster with a new identity from a dead member's data directory.
 
 use std::io;
 use std::path::Path;
@@ -38,9 +38,9 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
         )));
     };
     let before = figures.members.get(&identity.id).map(|(member, _)| member);
-    let mut asked = options.node.clone();
-    asked.id.get_or_insert_with(|| identity.name.clone());
-    let member = new_member(&asked, before);
+    let mut requested = options.node.clone();
+    requested.id.get_or_insert_with(|| identity.name.clone());
+    let member = new_member(&requested, before);
     let made = whole
         .found(&new.path(), &member, end.voted)
         .await
@@ -76,7 +76,7 @@ fn copy_multi(from: &Path, to: &Path) -> Result<String, Failure> {
 /// The new directory must not change the old one.
 fn refuse_inside(out: &Path, dead: &Path) -> Result<(), Failure> {
     let absolute = |path: &Path| {
-        // The part of it that is there, with all links followed.
+        // The nearest existing ancestor, with symlinks resolved.
         let path = std::path::absolute(path).unwrap_or_else(|_unknown| path.to_owned());
         let there = path.ancestors().find_map(|part| part.canonicalize().ok());
         there.unwrap_or(path)

@@ -1,4 +1,4 @@
-//! `conclave restore`: a one-node cluster with an identity of its own out of a snapshot file.
+//! `conclave restore`: creates a one-node cluster with a new identity from a snapshot file.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::storage::{SnapshotFile, Whole};
 
 pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Failure> {
     let from_stdin = options.r#in == Path::new("-");
-    // What cannot be read must not have made anything.
+    // Fail on an unreadable file before creating anything.
     if !from_stdin {
         open(&options.r#in)?;
     }

@@ -1,4 +1,4 @@
-//! Whose the data directory is, and whether a node can use it.
+//! Checks which node owns the data directory and whether it is usable.
 
 use std::path::{Path, PathBuf};
 
@@ -7,10 +7,10 @@ use crate::config::Config;
 use crate::raft::Member;
 use crate::storage::{DataDirectory, DirectoryError, Identity, last_known_members};
 
-/// What the other checks need of it.
+/// Facts about the data directory that other checks need.
 #[derive(Debug, Default)]
 pub(super) struct Place {
-    /// The directory, or the nearest one above it that is there; `None` in memory.
+    /// The directory or its nearest existing ancestor; `None` with `-inmem`.
     pub(super) existing: Option<PathBuf>,
     pub(super) identity: Option<Identity>,
     /// A process holds its lock.

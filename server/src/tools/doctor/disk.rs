@@ -11,14 +11,13 @@ use super::Finding;
 use super::directory::Place;
 use crate::clock;
 
-/// Synced appends that are timed, the bytes of each, and the longest time for all of them.
+/// The sync test: number of appends, the record appended, and the overall time limit.
 const ROUNDS: usize = 200;
 const RECORD: [u8; 512] = [0x5a; 512];
 const LONGEST: Duration = Duration::from_secs(5);
 /// Every write waits for a sync, and so does every answer to a heartbeat.
 const SLOW: Duration = Duration::from_millis(10);
-/// A leader waits 100 ms for the answer to a heartbeat: with every sync above that, followers are
-/// behind for good.
+/// A leader waits 100 ms for a heartbeat response. With slower syncs, followers never catch up.
 const TOO_SLOW: Duration = Duration::from_millis(100);
 
 const MIB: u64 = 1 << 20;
@@ -105,12 +104,12 @@ fn measure(path: &Path) -> io::Result<Vec<Duration>> {
     Ok(times)
 }
 
-/// Makes a file that nobody sees: a node that starts meanwhile would refuse a foreign one.
+/// Creates an unnamed file: a node starting meanwhile would refuse a directory with an unknown file.
 fn nameless(directory: &Path) -> io::Result<File> {
     let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
     match openat(CWD, directory, flags, Mode::RUSR | Mode::WUSR) {
         Ok(file) => Ok(File::from(file)),
-        // Not every file system can.
+        // Not every file system supports `O_TMPFILE`.
         Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::ISDIR) => {
             let path = directory.join(format!("doctor.{}.tmp", std::process::id()));
             let file = File::create_new(&path)?;

@@ -1,4 +1,4 @@
-//! The other members: whether they answer, which cluster they are of, what their clocks show.
+//! Checks the other members: reachability, cluster id, version, round-trip time and clock skew.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,22 +16,22 @@ use crate::tools::client;
 
 /// Longest wait for a member.
 const ANSWER: Duration = Duration::from_secs(2);
-/// Wall clocks are for display and for the age of history only, so that nothing depends on less.
+/// Tolerated clock skew. Wall clocks only affect displayed times and the age of history.
 const SKEW_MS: i128 = 1_000;
 
-/// A member's status, and how far its wall clock is ahead, in milliseconds, give or take.
+/// A member's status and its wall-clock offset, with the uncertainty of the measurement.
 struct Asked {
     status: NodeStatus,
     ahead_ms: i128,
     uncertain_ms: i128,
-    /// The way there and back, if it could be measured.
+    /// The round-trip time, if it could be measured.
     distance: Option<Duration>,
 }
 
-/// Connections that are timed: the quickest one has met no queue.
+/// Number of connections timed. The fastest has the least queueing delay.
 const CONNECTIONS: usize = 3;
 
-/// Measures the way to a node and back, which connecting takes.
+/// Measures the round-trip time to a node by timing TCP connects.
 async fn distance(node: &HostPort) -> Option<Duration> {
     let address = *node.resolve().await.ok()?.first()?;
     let mut shortest = None;
@@ -46,7 +46,7 @@ async fn distance(node: &HostPort) -> Option<Duration> {
     shortest
 }
 
-/// Returns the value of `-round-trip` that fits a distance: a quarter more, in steps of 50 ms.
+/// Suggests a `-round-trip` value: the measured time plus 25%, rounded up to the next 50 ms.
 fn fitting(distance: Duration) -> Duration {
     const STEP: u64 = 50;
     let ms = clock::millis(distance) * 5 / 4;
@@ -71,12 +71,12 @@ async fn ask(node: &HostPort) -> Result<Asked, String> {
     })
 }
 
-/// Returns the status of whoever has this node's HTTP address.
+/// Returns the status of the node running at the configured HTTP address, if any.
 pub(super) async fn running_here(config: &Config) -> Option<NodeStatus> {
     ask(&config.http).await.ok().map(|asked| asked.status)
 }
 
-/// Asks everybody who is known: `-join`, what a running node knows, and what the last snapshot has.
+/// Checks every member listed in the flags, the running node's status or the last snapshot.
 pub(super) async fn examine(
     config: &Config,
     running: Option<&NodeStatus>,

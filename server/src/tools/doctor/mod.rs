@@ -1,4 +1,4 @@
-//! `conclave doctor`: what would keep a node with this configuration from running well here.
+//! `conclave doctor`: checks this machine and the configuration for problems.
 
 mod directory;
 mod disk;
@@ -70,7 +70,7 @@ pub(super) enum Form {
     Json,
 }
 
-/// Everything that was found, in the order in which it was looked for.
+/// All findings, in the order of the checks.
 #[derive(Debug, Serialize)]
 pub(super) struct Findings {
     node: String,
@@ -121,7 +121,7 @@ impl Findings {
     }
 }
 
-/// Looks at everything. Nothing is changed.
+/// Runs all checks without changing anything.
 pub(super) async fn examine(config: &Config) -> Findings {
     let (place, mut checks) = directory::examine(config);
     checks.extend(disk::examine(&place));

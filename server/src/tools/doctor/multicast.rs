@@ -1,4 +1,4 @@
-//! Whether mDNS packets come back on each interface: what finding each other on a network needs.
+//! Checks that mDNS packets loop back on each interface, which `-discover` needs.
 
 use std::fs;
 use std::io;
@@ -26,7 +26,7 @@ const INTERFACES: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Need {
     Nothing,
-    /// With -discover, to be found by the nodes of this machine, who dial `localhost`.
+    /// With -discover and loopback addresses: only nodes on this machine need to find it.
     Machine,
     /// With -discover.
     Network,
@@ -56,7 +56,7 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
     look.await.unwrap_or_default()
 }
 
-/// With -discover one interface must do it; which of several leads to the others, nobody knows here.
+/// With -discover, fails only if no interface works: the check cannot tell which one leads to the other nodes.
 fn judge(tried: Vec<(String, io::Result<Duration>)>, need: Need) -> Vec<Finding> {
     let must = need != Need::Nothing && tried.iter().all(|(_, echo)| echo.is_err());
     let bad = |what: String, text: String| match must {
@@ -83,7 +83,7 @@ fn judge(tried: Vec<(String, io::Result<Duration>)>, need: Need) -> Vec<Finding>
     tried.into_iter().map(finding).collect()
 }
 
-/// Returns the interfaces that are up and can do it, with their numbers.
+/// Returns the name and index of each interface that is up and supports multicast.
 fn interfaces(need: Need) -> Vec<(String, u32)> {
     let number = |path: std::path::PathBuf| {
         let text = fs::read_to_string(path).ok()?;
@@ -100,7 +100,7 @@ fn interfaces(need: Need) -> Vec<(String, u32)> {
         .filter_map(|entry| {
             let flags = number(entry.path().join("flags"))?;
             let usable = match flags & LOOPBACK {
-                // It can do it, and does not say so.
+                // Loopback supports multicast without setting the flag.
                 LOOPBACK => need == Need::Machine && flags & UP == UP,
                 _ => flags & (UP | MULTICAST) == UP | MULTICAST,
             };
@@ -113,7 +113,7 @@ fn interfaces(need: Need) -> Vec<(String, u32)> {
     found
 }
 
-/// Sends a question that nobody answers, and waits for it to come back.
+/// Sends a query for an unused name and waits for it to loop back.
 fn echo(interface: u32) -> io::Result<Duration> {
     let any = Ipv4Addr::UNSPECIFIED;
     let socket = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
@@ -145,7 +145,7 @@ fn echo(interface: u32) -> io::Result<Duration> {
     }
 }
 
-/// Asks for the service of a name that only this process knows (RFC 6762).
+/// Builds a query for a random service name (RFC 6762).
 fn question(number: u32) -> Vec<u8> {
     let mut packet = vec![0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     let own = format!("doctor-{number:08x}");

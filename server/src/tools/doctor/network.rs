@@ -69,7 +69,7 @@ fn list(found: &[SocketAddr]) -> String {
     found.join(", ")
 }
 
-/// Tries to bind both ports. One that is taken is fine where a node of this name has it.
+/// Tries to bind both ports. A port in use is fine if this node itself holds it.
 pub(super) async fn ports(
     config: &Config,
     running: Option<&NodeStatus>,
@@ -82,7 +82,7 @@ pub(super) async fn ports(
     ] {
         let what = format!("port {flag} {address}");
         let Ok(resolved) = address.resolve().await else {
-            continue; // told as a name
+            continue; // already reported by `names`
         };
         findings.push(match (bind(&resolved), running) {
             (Ok(()), _) => Finding::ok(what, "free"),
