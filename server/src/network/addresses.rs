@@ -155,7 +155,11 @@ mod tests {
         let addresses = Addresses::default();
         let from = Some("10.0.0.9:40000".parse().unwrap());
         addresses.note(2, "new:5", from);
-        assert_eq!(addresses.candidates(2, None), [""; 0], "it is no member");
+        assert_eq!(
+            addresses.candidates(2, None),
+            [""; 0],
+            "the node is not a member"
+        );
         addresses.set([(2, member("old:5"))].into());
         assert_eq!(addresses.candidates(2, None), ["old:5"]);
         addresses.note(2, "new:5", from);

@@ -130,6 +130,6 @@ async fn answer(peers: &Peers, member: NodeId, handler: Arc<dyn PeerHandler>) {
         Err(error) => Err(error),
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, member, "no connection for its requests");
+        tracing::debug!(%error, member, "callback connection failed");
     }
 }

@@ -140,7 +140,7 @@ impl Peers {
         };
         if self.queue(to).try_send(call).is_err() {
             return Err(CallError::NotSent(
-                "too many requests wait for this peer".to_owned(),
+                "too many requests are queued for this peer".to_owned(),
             ));
         }
         match tokio::time::timeout(timeout, answered).await {

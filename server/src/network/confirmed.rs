@@ -34,7 +34,8 @@ impl Confirmed {
         match self.0.lock().get(&member) {
             Some((leadership, newest)) if *leadership == vote && *newest >= entry => {
                 Err(io::Error::other(format!(
-                    "it has confirmed entry {newest} and does not have {entry}: its data is an older copy"
+                    "the member acknowledged entry {newest} but no longer has {entry}: its data \
+                     is an older copy"
                 )))
             }
             _ => Ok(()),

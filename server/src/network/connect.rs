@@ -209,7 +209,7 @@ impl Shared {
         for turn in 0.. {
             let candidates = self.addresses.candidates(to, added_as);
             if candidates.is_empty() {
-                return Err(io::Error::other("it is no member").into());
+                return Err(io::Error::other("the node is not a member").into());
             }
             if attempts.len() < ATTEMPTS {
                 let address = candidates[turn % candidates.len()].clone();
@@ -259,7 +259,9 @@ impl Shared {
                 return Ok(connection);
             }
             HelloAck::NotYet(reason) => (reason, false),
-            HelloAck::Waiting(_) | HelloAck::Invited(..) => ("it waits to be joined".into(), false),
+            HelloAck::Waiting(_) | HelloAck::Invited(..) => {
+                ("the node is waiting to join a cluster".into(), false)
+            }
             HelloAck::Refused(reason) => (reason, true),
         };
         if is_refusal {

@@ -33,9 +33,10 @@ pub async fn ask_forming(address: &str, question: &Question, limit: Duration) ->
         let refusal = match answer.message {
             HelloAck::Welcome => None,
             HelloAck::Refused(reason) | HelloAck::NotYet(reason) => Some(reason),
-            HelloAck::Waiting(other) | HelloAck::Invited(other, _) => {
-                Some(format!("`{}` there waits to be joined", other.name))
-            }
+            HelloAck::Waiting(other) | HelloAck::Invited(other, _) => Some(format!(
+                "`{}` at that address is waiting to join a cluster",
+                other.name
+            )),
         };
         if let Some(reason) = refusal {
             return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));

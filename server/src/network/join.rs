@@ -37,7 +37,7 @@ pub(super) async fn invite(
         HelloAck::Waiting(member) => (member, None),
         HelloAck::Invited(member, id) => (member, Some(id)),
         HelloAck::Refused(reason) | HelloAck::NotYet(reason) => return Err(not_waiting(reason)),
-        HelloAck::Welcome => return Err(not_waiting("unexpected greeting".to_owned())),
+        HelloAck::Welcome => return Err(not_waiting("unexpected handshake reply".to_owned())),
     };
     let invitation = make(member.clone(), has).await?;
     let id = invitation.id;
@@ -52,7 +52,7 @@ pub(super) async fn invite(
         Ok(InviteReply::Adopted) => Ok((member, id)),
         Ok(InviteReply::Refused(reason)) => Err(not_waiting(reason)),
         Err(error) => Err(not_waiting(format!(
-            "it did not take the invitation: {error}"
+            "it did not accept the invitation: {error}"
         ))),
     }
 }
@@ -93,7 +93,10 @@ pub async fn ask_to_join(
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
             HelloAck::Waiting(other) | HelloAck::Invited(other, _) => {
-                let reason = format!("`{}` there waits to be joined itself", other.name);
+                let reason = format!(
+                    "`{}` at that address is itself waiting to join a cluster",
+                    other.name
+                );
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
         }

@@ -241,7 +241,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
         if (self.network.is_silent)() {
-            let reason = "silent, so that the others can elect a leader";
+            let reason = "heartbeats are paused so that the other voters can elect a leader";
             return Err(broken(io::Error::other(reason)));
         }
         // openraft names the newest entry that it knows the member to have.

@@ -234,7 +234,10 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
         Phase::Waiting { member, adopt } => match hello.purpose {
             Purpose::Invite => invited(connection, member, adopt).await,
             _ => {
-                let reason = format!("`{}` is empty and waits to be joined", member.name);
+                let reason = format!(
+                    "`{}` has no data and is waiting to join a cluster",
+                    member.name
+                );
                 send(&mut connection, &HelloAck::NotYet(reason)).await
             }
         },
@@ -297,7 +300,8 @@ async fn run(
         && running.handler.waits_to_be_added()
     {
         let (id, leader) = (running.local.id, shown_name(&hello.from_name));
-        tracing::info!(%leader, "an earlier leader has not added this node: `{leader}` does, as {id}");
+        tracing::info!(%leader, "a previous leader did not finish adding this node: `{leader}` is adding it with id \
+             {id}");
         return send(&mut connection, &HelloAck::Invited(member.clone(), id)).await;
     }
     if let Some(reason) = mismatch(hello, &running.local) {
@@ -416,17 +420,20 @@ fn mismatch(hello: &Hello, local: &LocalNode) -> Option<String> {
         _ if hello.cluster != cluster => {
             let (theirs, peer) = (hello.cluster, shown_name(&hello.from_name));
             Some(format!(
-                "`{me}` is a member of cluster {cluster}, and not of {theirs} as `{peer}` is"
+                "`{me}` is a member of cluster {cluster}, but `{peer}` is a member of cluster \
+                 {theirs}"
             ))
         }
         _ if hello.to != local.id => {
             let (actual, meant) = (local.id, hello.to);
             let peer = shown_name(&hello.from_name);
             Some(format!(
-                "`{me}` has id {actual}, and not {meant} as `{peer}` thinks"
+                "`{me}` has id {actual}, but `{peer}` expected id {meant}"
             ))
         }
-        _ if hello.from == local.id => Some(format!("`{me}` has this id itself")),
+        _ if hello.from == local.id => {
+            Some(format!("`{me}` has the same id as the connecting node"))
+        }
         _ => None,
     }
 }

@@ -186,7 +186,7 @@ pub(super) async fn receive_snapshot(
     let (transfer, has) = match incoming.begin((&meta, bytes), resumes, new).await {
         Ok(begun) => begun,
         Err(error) => {
-            let reason = format!("no room for the {bytes} bytes of the snapshot: {error}");
+            let reason = format!("no disk space for the snapshot of {bytes} bytes: {error}");
             let reply = SnapshotReply::Refused(reason);
             return within(CHUNK_WAIT, send(&mut connection, &reply)).await;
         }
@@ -218,7 +218,9 @@ pub(super) async fn receive_snapshot(
                 Err(error) => SnapshotReply::Refused(error.to_string()),
             }
         }
-        Ok(_) => SnapshotReply::Refused("the snapshot is not the announced one".to_owned()),
+        Ok(_) => {
+            SnapshotReply::Refused("the snapshot does not match its announced metadata".to_owned())
+        }
         Err(error) => SnapshotReply::Refused(format!("the snapshot is damaged: {error}")),
     };
     within(CHUNK_WAIT, send(&mut connection, &reply)).await

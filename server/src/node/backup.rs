@@ -74,7 +74,9 @@ impl Node {
                 },
                 meta,
             }),
-            None => Err(ServiceError::Internal("the snapshot is gone".to_owned())),
+            None => Err(ServiceError::Internal(
+                "the snapshot no longer exists".to_owned(),
+            )),
         }
     }
 
@@ -103,7 +105,7 @@ impl Node {
                 asked = Some(clock::now());
             }
             if clock::now() >= deadline {
-                let late = format!("no snapshot within {BUILD:?}");
+                let late = format!("the snapshot was not built within {BUILD:?}");
                 return Err(ServiceError::Internal(late));
             }
             runtime::sleep(LOOK_AGAIN).await;

@@ -372,7 +372,9 @@ impl Consensus {
         let state = metrics.borrow_watched().running_state.clone();
         let ended = || {
             let ended = self.ended.load(Ordering::Acquire);
-            ended.then(|| "Raft has ended without a reason; a line before may tell it".to_owned())
+            ended.then(|| {
+                "Raft stopped unexpectedly; see the earlier log lines for the cause".to_owned()
+            })
         };
         state.err().map(|error| error.to_string()).or_else(ended)
     }
@@ -428,17 +430,20 @@ impl Consensus {
                 Err(match forward.reason {
                     ForwardReason::NotLeader => ReadError::NotLeader,
                     ForwardReason::LeaseExpired | ForwardReason::LeadershipTransfer => {
-                        ReadError::NoQuorum("the leader waits for its quorum".to_owned())
+                        ReadError::NoQuorum("the leader is waiting for a quorum".to_owned())
                     }
                 })
             }
             Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(quorum)))) => {
                 let (answer, all) = (quorum.got.len(), self.facts().voters.len());
-                let reason = format!("{answer} of {all} voters answer, this leader among them");
+                let reason =
+                    format!("only {answer} of {all} voters responded, including the leader");
                 Err(ReadError::NoQuorum(reason))
             }
             Ok(Err(error)) => Err(ReadError::NoQuorum(error.to_string())),
-            Err(_elapsed) => Err(ReadError::NoQuorum("no quorum answered in time".to_owned())),
+            Err(_elapsed) => Err(ReadError::NoQuorum(
+                "timed out waiting for a quorum".to_owned(),
+            )),
         }
     }
 }

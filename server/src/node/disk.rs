@@ -55,7 +55,9 @@ impl Node {
             return Ok(());
         }
         match self.heir(facts) {
-            Some(_) => Err(self.no_leader("the leader's disk is full, and another one takes over")),
+            Some(_) => {
+                Err(self.no_leader("the leader's disk is full, and another voter is taking over"))
+            }
             None => Err(ServiceError::DiskFull),
         }
     }
@@ -69,7 +71,7 @@ impl Node {
             return;
         };
         tracing::warn!(
-            "the disk of this leader is full: `{}` is to take over",
+            "the disk of this leader is full: transferring leadership to `{}`",
             facts.name_of(heir)
         );
         let handed = match self.turn().await {
@@ -77,7 +79,8 @@ impl Node {
             Err(error) => Err(error),
         };
         if let Err(error) = handed {
-            tracing::warn!(%error, "still leads with a full disk: {error}");
+            tracing::warn!(%error, "leadership transfer failed, so this node remains leader with a full disk: \
+                 {error}");
         }
     }
 

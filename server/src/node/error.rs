@@ -24,19 +24,21 @@ pub enum ServiceError {
         reason: String,
     },
     /// The node did not reach `wanted` within the request's wait.
-    #[error("this node has applied {applied} and not yet {wanted}")]
+    #[error(
+        "this node has not caught up: its applied index is {applied}, the request needs {wanted}"
+    )]
     NotCaughtUp { wanted: u64, applied: u64 },
     #[error("this node is stopping")]
     Draining,
     #[error("this node is starting: {0}")]
     Starting(String),
-    #[error("too many requests are under way")]
+    #[error("too many requests are in progress")]
     Overloaded,
-    #[error("the membership stays as it is: {0}")]
+    #[error("the membership was not changed: {0}")]
     MembershipConflict(String),
     #[error("{0}")]
     NameInUse(String),
-    #[error("the node at `{raft}` does not wait to be joined: {reason}")]
+    #[error("the node at `{raft}` is not waiting to join a cluster: {reason}")]
     NotWaiting { raft: String, reason: String },
     #[error("no member is named `{0}`")]
     MemberNotFound(String),
@@ -44,26 +46,26 @@ pub enum ServiceError {
     #[error("the listing at revision {revision} can no longer be continued; start again")]
     CursorExpired { revision: u64 },
     /// Not applied, and it never will be.
-    #[error("the disks of the leader or of a majority are full; reads go on")]
+    #[error("the disks of the leader or of a majority are full; reads still work")]
     DiskFull,
     /// The text is for the log, not for the client.
     #[error("internal: {0}")]
     Internal(String),
-    #[error("changes are kept from revision {oldest} on, not from {wanted} on")]
+    #[error("revision {wanted} has been compacted; the oldest available revision is {oldest}")]
     RevisionGone {
         wanted: u64,
         oldest: u64,
         current: u64,
     },
-    #[error("{most} streams are open on this node, and not more may be")]
+    #[error("this node has reached its limit of {most} open streams")]
     TooManyStreams { most: u64 },
     #[error(
-        "this node was removed from its cluster and answers `stale` reads only; to come back, start \
+        "this node was removed from its cluster and serves only `stale` reads; to rejoin, start \
          it with -join and an empty data directory"
     )]
     Removed,
     /// It may or may not be made, or may be made later.
-    #[error("the membership change was begun, and is not known to be finished: {0}")]
+    #[error("the membership change was started, but its outcome is unknown: {0}")]
     ChangeUnfinished(String),
     #[error("{0}")]
     LastVoter(String),
@@ -75,18 +77,16 @@ pub enum ServiceError {
     TooManyVoters(String),
     /// What is asked for lies behind more pages of history than one request may read.
     #[error(
-        "that is more than {pages} pages of history back, and one request reads no more; ask for a \
-         newer revision, or follow `history=true` back with `before`"
+        "the request would read more than the limit of {pages} history pages; ask for a newer \
+         revision, or follow `history=true` back with `before`"
     )]
     TooFarBack { pages: u32 },
-    #[error(
-        "this node was started with -read-only and takes no changes from clients; ask another one"
-    )]
+    #[error("this node was started with -read-only and refuses client writes; use another node")]
     ReadOnly,
     /// A stream is to go on after a revision that nobody here has reached.
     #[error(
-        "revision {wanted} is not of this cluster, whose newest is {current}; was it restored from a \
-         backup? Read the state anew, or ask with `on_compacted=snapshot`"
+        "revision {wanted} is ahead of the cluster's latest revision, {current}; was the cluster \
+         restored from a backup? Read the state again, or use `on_compacted=snapshot`"
     )]
     RevisionAhead {
         wanted: u64,

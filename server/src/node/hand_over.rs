@@ -61,7 +61,7 @@ impl Node {
             // Asking one that is away would hold up writes for nothing.
             return match self.silence(voter) > 2 * self.0.options.raft.election_max {
                 true => Err(ServiceError::MembershipConflict(format!(
-                    "`{name}` does not answer"
+                    "`{name}` is unreachable"
                 ))),
                 false => Ok(voter),
             };
@@ -73,7 +73,9 @@ impl Node {
             .filter(|follower| facts.voters.contains(&follower.id) && answers(follower.last_ack))
             .max_by_key(|follower| (self.0.consensus.has_room(follower.id), follower.match_index))
             .map(|follower| follower.id)
-            .ok_or_else(|| ServiceError::MembershipConflict("no other voter answers".to_owned()))
+            .ok_or_else(|| {
+                ServiceError::MembershipConflict("no other voter is reachable".to_owned())
+            })
     }
 
     /// Hands over to a voter and waits until somebody leads. The caller has the turn.
@@ -100,7 +102,7 @@ impl Node {
                 tracing::info!(leader = %leader.name, "handed leadership over to `{}`", leader.name);
                 return Ok(leader.name.to_string());
             }
-            let failure = self.no_leader("nobody has taken over");
+            let failure = self.no_leader("no other voter has taken over");
             if self.pause(deadline, failure).await.is_err() {
                 let reason = format!("`{name}` has not taken over within {TRANSFER_WAIT:?}");
                 return Err(self.no_leader(&reason));
@@ -127,7 +129,9 @@ impl Node {
             Either::Left((Err(error), _)) => {
                 tracing::warn!(%error, "stopping without a successor: {error}");
             }
-            Either::Right(_) => tracing::info!("the other voters have stopped, and this one does"),
+            Either::Right(_) => tracing::info!(
+                "the other voters have stopped: stopping without a leadership transfer"
+            ),
         }
     }
 

@@ -114,7 +114,7 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
         (old, Some(new)) if old.as_ref() != Some(&new) || before.term != term => {
             let own = if *new == *name { ", this node" } else { "" };
             tracing::info!(raft.term = term, leader = %new, "leader of term {term} is `{new}`{own}");
-            metrics.leader_changed(format!("leader of term {term} is {new}"));
+            metrics.leader_changed(format!("{new} became leader (term {term})"));
         }
         (Some(old), None) => {
             tracing::warn!(raft.term = term, "lost the leader `{old}`");
@@ -208,7 +208,7 @@ impl Node {
             }
             Some(age) if age <= lease && !said.quorum => {
                 said.quorum = true;
-                tracing::info!("has a quorum and takes writes");
+                tracing::info!("this leader has a quorum and accepts writes");
             }
             _ => {}
         }
@@ -218,7 +218,9 @@ impl Node {
         said.quorum = false;
         let hears = facts.leader.is_some();
         if said.leader && !hears {
-            tracing::warn!("hears no leader any more: only `stale` reads until one is elected");
+            tracing::warn!(
+                "no contact with a leader: serving only `stale` reads until one is elected"
+            );
         }
         if said.leader != hears {
             self.0.facts_changed.notify_waiters();

@@ -180,7 +180,8 @@ impl Node {
                 }
                 Err(error) => {
                     let request_id = answer.meta.request_id.ok_or(error)?;
-                    let reason = "the lock was granted, and whether it still is nobody can say";
+                    let reason =
+                        "the lock was granted, but this node cannot confirm that it is still held";
                     return Err(ServiceError::OutcomeUnknown {
                         request_id,
                         reason: reason.to_owned(),
@@ -389,9 +390,11 @@ async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
             value: Outcome::ClaimsKept { lost },
             ..
         }) => node.0.keeper.confirm(&batch, &lost, began),
-        Ok(answer) => tracing::error!(outcome = ?answer.value, "a renewal came to something else"),
+        Ok(answer) => {
+            tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal")
+        }
         // They are due again before their time is over, and lost after that.
-        Err(error) => tracing::debug!(%error, "claims were not renewed: {error}"),
+        Err(error) => tracing::debug!(%error, "lock sessions were not renewed: {error}"),
     }
 }
 

@@ -132,7 +132,7 @@ impl Node {
         match runtime::timeout(TURN_WAIT, self.0.membership.lock()).await {
             Ok(turn) => Ok(turn),
             Err(runtime::Elapsed) => Err(ServiceError::MembershipConflict(format!(
-                "another change of it has not ended within {TURN_WAIT:?}"
+                "another membership change did not finish within {TURN_WAIT:?}"
             ))),
         }
     }
@@ -141,7 +141,7 @@ impl Node {
         let facts = self.facts();
         match self.is_leader(&facts) {
             true => Ok(facts),
-            false => Err(self.no_leader("the asked node does not lead")),
+            false => Err(self.no_leader("the contacted node is not the leader")),
         }
     }
 
@@ -159,7 +159,7 @@ impl Node {
         self.0.consensus.refresh_facts();
         match self.leading() {
             Ok(now) if (now.term, now.version) == (facts.term, facts.version) => refusal,
-            Ok(_) => self.no_leader("the membership has changed meanwhile"),
+            Ok(_) => self.no_leader("the membership changed during the request"),
             Err(failure) => failure,
         }
     }
@@ -180,10 +180,12 @@ impl Node {
                 )))
             };
             if id == self.0.consensus.id() {
-                return refuse("it leads this cluster");
+                return refuse("it is the current leader");
             }
             if !request.replace && self.dead_for(id) <= SILENT {
-                return refuse("choose another -id, or wait until it has been silent for 10 s");
+                return refuse(
+                    "choose another -id, or wait until that member has been unreachable for 10 s",
+                );
             }
             taken.insert(id);
         }
@@ -223,7 +225,11 @@ impl Node {
             match self.propose(proposal, None).await?.value {
                 Outcome::NodeAllocated { id } if id <= limits::VOTERS as u64 => {}
                 Outcome::NodeAllocated { id } => return Ok(id),
-                outcome => return Err(ServiceError::Internal(format!("no id but {outcome:?}"))),
+                outcome => {
+                    return Err(ServiceError::Internal(format!(
+                        "unexpected outcome of a node id allocation: {outcome:?}"
+                    )));
+                }
             }
         }
     }
@@ -231,7 +237,7 @@ impl Node {
     pub(super) fn change_error(&self, error: ProposeError) -> ServiceError {
         match error {
             ProposeError::NotLeader | ProposeError::Busy => {
-                self.no_leader("the leader changed meanwhile")
+                self.no_leader("the leader changed during the request")
             }
             ProposeError::Unknown(reason) => ServiceError::ChangeUnfinished(reason),
             ProposeError::Refused(reason) => ServiceError::MembershipConflict(reason),
@@ -285,7 +291,7 @@ impl Node {
 }
 
 pub(super) fn unexpected() -> ServiceError {
-    ServiceError::Internal("unexpected reply of the leader".to_owned())
+    ServiceError::Internal("unexpected reply from the leader".to_owned())
 }
 
 fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {
@@ -293,7 +299,7 @@ fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {
     if request.name.is_empty() || request.name.len() > limits::NODE_NAME_BYTES {
         let limit = limits::NODE_NAME_BYTES;
         return invalid(format!(
-            "node name `{}` has not 1 to {limit} bytes",
+            "node name `{}` must be 1 to {limit} bytes long",
             request.name
         ));
     }

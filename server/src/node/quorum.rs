@@ -75,7 +75,8 @@ impl Node {
                 && let Some(member) = facts.members.get(&follower.id)
             {
                 tracing::warn!(
-                    "`{}` answers, but has got no log entries for 10 s: large packets may be lost on the way to it",
+                    "`{}` responds to heartbeats but has received no log entries for 10 s: the \
+                     network may be dropping large packets",
                     member.name
                 );
             }

@@ -127,7 +127,7 @@ impl Node {
         };
         let facts = self.facts();
         if !self.is_leader(&facts) {
-            return Err(self.no_leader("the asked node does not lead"));
+            return Err(self.no_leader("the contacted node is not the leader"));
         }
         let look = |view: &View| view.state.get(key).cloned();
         self.read_under_lease(&options, &facts, look).await
@@ -147,7 +147,7 @@ impl Node {
             ..ReadOptions::level(level)
         };
         if !self.is_leader(&self.facts()) {
-            return Err(self.no_leader("the asked node does not lead"));
+            return Err(self.no_leader("the contacted node is not the leader"));
         }
         let look = |view: &View| view.state.get(key).cloned();
         self.read_here(&options, level, look).await
@@ -156,7 +156,7 @@ impl Node {
     /// Answers a peer that needs a read index; this node must be the leader.
     pub(super) async fn read_index_for_peer(&self, level: ReadLevel) -> Result<u64, ServiceError> {
         if !self.is_leader(&self.facts()) {
-            return Err(self.no_leader("the asked node does not lead"));
+            return Err(self.no_leader("the contacted node is not the leader"));
         }
         self.next_round(level).await
     }
@@ -351,7 +351,7 @@ pub(super) async fn round(
             .read_index(level)
             .await
             .map_err(|error| match error {
-                ReadError::NotLeader => "this node no longer leads".into(),
+                ReadError::NotLeader => "this node is no longer the leader".into(),
                 ReadError::NoQuorum(reason) => reason.into(),
             });
     }

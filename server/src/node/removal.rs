@@ -147,7 +147,7 @@ impl Node {
             Some(ServiceError::WouldLoseQuorum(_) | ServiceError::MembershipConflict(_))
         );
         if in_doubt && self.is_new() {
-            return Err(self.no_leader("the leader is new and does not know its followers yet"));
+            return Err(self.no_leader("the new leader does not have its followers' status yet"));
         }
         if request.dry_run {
             return Ok(plan);
@@ -161,7 +161,9 @@ impl Node {
         }
         if swap.voters_gone.contains(&self.0.consensus.id()) {
             let successor = self.hand_over_to_anybody(&facts).await?;
-            let reason = format!("the leader has handed over to `{successor}`, to be removed");
+            let reason = format!(
+                "the leader transferred leadership to `{successor}` before its own removal"
+            );
             return Err(self.no_leader(&reason));
         }
         let changed = self.0.consensus.swap(&facts, swap).await;
@@ -191,12 +193,12 @@ impl Node {
         };
         let refusal = match refusal {
             None | Some(ServiceError::WouldLoseQuorum(_)) if facts.joint => {
-                conflict("one that an earlier leader began is being finished")
+                conflict("a change started by a previous leader is still in progress")
             }
             // It would wait in the log, and come true at a bad moment.
-            None | Some(ServiceError::WouldLoseQuorum(_)) if !has_majority(&before) => conflict(
-                "no majority of the voters is healthy: nothing can be changed before one is",
-            ),
+            None | Some(ServiceError::WouldLoseQuorum(_)) if !has_majority(&before) => {
+                conflict("no majority of the voters is healthy: restore a majority first")
+            }
             refusal => refusal,
         };
         let plan = MemberPlan {
@@ -225,14 +227,14 @@ impl Node {
     ) -> Option<ServiceError> {
         let name = facts.name_of(id);
         if facts.voters.len() == 1 {
-            let text = format!("`{name}` is the only voter: without it there is no cluster");
+            let text = format!("`{name}` is the only voter and cannot be removed");
             return Some(ServiceError::LastVoter(text));
         }
         let (voters, healthy) = (after.voters, after.healthy);
         if !has_majority(after) {
             return Some(ServiceError::WouldLoseQuorum(format!(
-                "without `{name}` only {healthy} of {voters} voters would be healthy, and nothing could \
-                 be written until more are; `force=true` removes it nevertheless"
+                "without `{name}` only {healthy} of {voters} voters would be healthy, and nothing \
+                 could be written until more are; `force=true` removes it anyway"
             )));
         }
         let rest: Vec<_> = facts
@@ -243,8 +245,8 @@ impl Node {
             .collect();
         (!self.can_commit(&rest)).then(|| {
             ServiceError::WouldLoseQuorum(format!(
-                "without `{name}` nothing could be written until a voter that is behind has caught \
-                 up; `force=true` removes it nevertheless"
+                "without `{name}` nothing could be written until a voter that is behind has \
+                 caught up; `force=true` removes it anyway"
             ))
         })
     }
@@ -269,7 +271,8 @@ fn no_place(facts: &Facts, id: NodeId) -> Option<ServiceError> {
     // The place of an older member of its name becomes free in the same change.
     let after = facts.promotion(id).voters_after(facts);
     (after.len() > most).then(|| {
-        let text = format!("there are {most} voters, and not more may be: remove one first");
+        let text =
+            format!("the cluster already has the maximum of {most} voters: remove one first");
         ServiceError::TooManyVoters(text)
     })
 }
@@ -317,7 +320,7 @@ fn in_words(
     let (was, is) = (side(before), side(after));
     let even = after.voters.is_multiple_of(2) && after.voters > 0 && after.voters != before.voters;
     let advice = if even {
-        "; an even number of voters can lose no more than one voter fewer"
+        "; an even number of voters tolerates no more failures than the odd number below it"
     } else {
         ""
     };
@@ -388,8 +391,9 @@ mod tests {
         let text = in_words(MemberAction::Remove, "n2", &quorum(3, 3), &quorum(2, 2));
         assert_eq!(
             text,
-            "removing `n2`: before, 3 of 3 voters healthy, can lose 1; after, 2 of 2 voters healthy, \
-             can lose none; an even number of voters can lose no more than one voter fewer"
+            "removing `n2`: before, 3 of 3 voters healthy, can lose 1; after, 2 of 2 voters \
+             healthy, can lose none; an even number of voters tolerates no more failures than the \
+             odd number below it"
         );
         let text = in_words(MemberAction::Remove, "n2", &quorum(3, 2), &quorum(2, 1));
         assert!(

@@ -45,7 +45,7 @@ impl Node {
         match value {
             Outcome::Settlement(value) => Ok(Answer { value, meta }),
             other => Err(ServiceError::Internal(format!(
-                "a settlement came to {other:?}"
+                "unexpected outcome of settling a request: {other:?}"
             ))),
         }
     }

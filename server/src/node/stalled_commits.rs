@@ -141,7 +141,7 @@ impl Node {
         if watch.must_speak(most, now) {
             watch.speak(now);
             self.set_silent(false);
-            tracing::warn!("no other voter has taken over: this leader goes on");
+            tracing::warn!("no other voter has taken over: this node remains the leader");
         }
         match watch.stalled_for(now) {
             None if watch.is_reported => {
@@ -155,7 +155,8 @@ impl Node {
                 }
                 if watch.may_fall_silent(most, now) && self.can_be_followed(facts) {
                     tracing::warn!(
-                        "stops leading, so that a voter with better links can take over"
+                        "pausing heartbeats so that a voter with better connectivity can take \
+                         over"
                     );
                     watch.fall_silent(now);
                     self.set_silent(true);
@@ -174,9 +175,9 @@ impl Node {
     /// Fails while this leader is silent, so that another voter can take over.
     pub(super) fn check_not_silent(&self) -> Result<(), ServiceError> {
         match self.0.commits.is_silent.load(Ordering::SeqCst) {
-            true => {
-                Err(self.no_leader("the leader commits nothing, and another voter is to take over"))
-            }
+            true => Err(self.no_leader(
+                "the leader cannot commit and is waiting for another voter to take over",
+            )),
             false => Ok(()),
         }
     }
@@ -214,10 +215,11 @@ impl Node {
 
     fn report_stall(&self, entries: u64, time: Duration) {
         tracing::warn!(
-            "nothing was committed for {time:.0?}: {entries} log entries wait for a majority, which answers \
-             heartbeats. Large messages to it may get lost: check the MTU between the nodes"
+            "nothing was committed for {time:.0?}: {entries} log entries are pending although a \
+             majority responds to heartbeats. The network may be dropping large packets: check \
+             the MTU between the nodes"
         );
-        let text = format!("{} commits nothing", self.name());
+        let text = format!("{} cannot commit", self.name());
         self.0.options.metrics.mark(MarkKind::Leader, text);
     }
 }

@@ -64,7 +64,7 @@ impl Node {
     pub(super) fn note_left(&self) {
         if self.retire() {
             let cluster = self.0.options.cluster;
-            tracing::info!("this node has left cluster {cluster}, and answers `stale` reads only");
+            tracing::info!("this node has left cluster {cluster} and serves only `stale` reads");
         }
     }
 
@@ -73,8 +73,8 @@ impl Node {
         if self.retire() {
             let cluster = self.0.options.cluster;
             tracing::error!(
-                "this node was removed from cluster {cluster}. It answers `stale` reads only; to come \
-                 back, start it with -join and an empty data directory"
+                "this node was removed from cluster {cluster}. It serves only `stale` reads; to \
+                 rejoin, start it with -join and an empty data directory"
             );
         }
     }

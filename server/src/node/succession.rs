@@ -42,7 +42,7 @@ impl Node {
                     let after = clock::since(ended);
                     tracing::info!(
                         ?after,
-                        "the leader's connection has ended: stands for election"
+                        "the leader's connection closed: starting an election"
                     );
                 }
                 Ok(true) => {}

@@ -45,10 +45,10 @@ impl Node {
                     member.raft,
                     SILENT.as_secs()
                 );
-                let text = format!("{name} does not answer");
+                let text = format!("{name} is unreachable");
                 self.0.options.metrics.mark(MarkKind::Member, text);
             } else if silence <= SILENT && said.dead.remove(id) {
-                tracing::info!(node.id = id, "`{name}` answers again");
+                tracing::info!(node.id = id, "`{name}` is reachable again");
             }
         }
         said.dead.retain(|id| facts.members.contains_key(id));
@@ -66,7 +66,7 @@ impl Node {
                 if !*is_said && clock::since(*since) > EVEN_FOR {
                     *is_said = true;
                     tracing::warn!(
-                        "{voters} voters can lose no more of them than {} could: add or remove one",
+                        "{voters} voters tolerate no more failures than {}: add or remove a voter",
                         voters - 1
                     );
                 }
@@ -99,7 +99,7 @@ impl Node {
             self.0.consensus.swap(&facts, swap).await
         };
         if let Err(error) = changed {
-            tracing::debug!(?error, "membership stays as it is for now");
+            tracing::debug!(?error, "automatic membership change failed; will retry");
         }
     }
 
@@ -157,7 +157,8 @@ impl Node {
             let heir = swap.promoted.map(|id| facts.name_of(id));
             match heir {
                 Some(heir) => tracing::warn!(
-                    "removing `{name}`, which has not answered for {silence:.0?}; `{heir}` takes its place"
+                    "removing `{name}`, which has not answered for {silence:.0?}; `{heir}` \
+                     replaces it"
                 ),
                 None => {
                     tracing::warn!("removing `{name}`, which has not answered for {silence:.0?}")

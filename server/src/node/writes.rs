@@ -141,10 +141,10 @@ impl Node {
         let applied = match result {
             Ok(applied) => applied,
             Err(ProposeError::NotLeader) => {
-                return Err(self.no_leader("this node no longer leads"));
+                return Err(self.no_leader("this node is no longer the leader"));
             }
             Err(ProposeError::Busy) => {
-                return Err(self.no_leader("the leader waits for its quorum"));
+                return Err(self.no_leader("the leader is waiting for a quorum"));
             }
             Err(ProposeError::DiskFull) => return Err(ServiceError::DiskFull),
             Err(ProposeError::Unknown(reason)) => return Err(unknown(reason)),

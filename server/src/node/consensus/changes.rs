@@ -133,7 +133,8 @@ impl Consensus {
                     true => Err(propose_error(error)),
                     // Its first step may be in the log, and then it will be finished.
                     false => Err(ProposeError::Unknown(format!(
-                        "the membership has changed meanwhile, maybe by this: {error}"
+                        "the membership has changed, possibly as a result of this request: \
+                         {error}"
                     ))),
                 }
             }
@@ -141,7 +142,9 @@ impl Consensus {
                 let shown = self.shows(changed.log_id);
                 // It shows a little later if it must: the precondition keeps decisions apart.
                 if runtime::timeout(SHOWN_WAIT, shown).await.is_err() {
-                    tracing::debug!("the change does not show yet");
+                    tracing::debug!(
+                        "the membership change is committed but not yet visible on this node"
+                    );
                 }
                 Ok(())
             }

@@ -70,16 +70,16 @@ impl Node {
                 if is_over || !may_pass(&error) {
                     break Err(error);
                 }
-                tracing::debug!(%error, "lock `{lock}` is claimed again: {error}");
+                tracing::debug!(%error, "retrying to acquire lock `{lock}`: {error}");
                 runtime::sleep(AGAIN).await;
             };
             drop(claimed.send(held));
         });
         match hold.await {
             Ok(hold) => hold,
-            Err(oneshot::error::RecvError { .. }) => {
-                Err(ServiceError::Internal("a claim was given up".to_owned()))
-            }
+            Err(oneshot::error::RecvError { .. }) => Err(ServiceError::Internal(
+                "the task that acquires the lock was cancelled".to_owned(),
+            )),
         }
     }
 
@@ -122,7 +122,9 @@ impl Node {
             Outcome::LockQueued { session, .. } => (*session, Standing::Waiting),
             Outcome::Rejected(_) => return Err(ServiceError::Overloaded),
             other => {
-                return Err(ServiceError::Internal(format!("a claim came to {other:?}")));
+                return Err(ServiceError::Internal(format!(
+                    "unexpected outcome of a lock request: {other:?}"
+                )));
             }
         };
         let ttl = Duration::from_millis(CONNECTION_TTL_MS);
