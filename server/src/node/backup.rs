@@ -1,4 +1,4 @@
-//! A snapshot of this node's state for somebody outside of the cluster, built when it is asked for.
+//! Backups: snapshots of this node's state, built on demand for clients.
 
 use std::io;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::clock;
 use crate::runtime;
 use crate::storage::SnapshotFile;
 
-/// Backups that may be on their way at once: each holds a file open, also a replaced one.
+/// Maximum concurrent backups. Each keeps its snapshot file open, even after a newer snapshot replaces it.
 pub(super) const AT_ONCE: usize = 4;
-/// What is in memory of each, bytes.
+/// Bytes of each backup held in memory.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Longest wait for the snapshot.
 const BUILD: Duration = Duration::from_secs(60);
-/// Raft builds one at a time and forgets that another was asked for meanwhile: it is asked again.
+/// Raft ignores a snapshot request while it is building one, so the request is repeated at this interval.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -54,15 +54,15 @@ impl Backup {
 }
 
 impl Node {
-    /// Returns a snapshot that is at least as new as a read of this level, and what such a read says.
+    /// Returns a snapshot at least as fresh as a read at `level`, with that read's metadata.
     ///
     /// # Errors
     ///
-    /// As [`Self::view`]; `Overloaded` when as many are on their way as may be.
+    /// As [`Self::view`]; `Overloaded` when too many backups are in progress.
     pub async fn backup(&self, level: ReadLevel) -> Result<Answer<Backup>, ServiceError> {
         let place = self.0.backups.clone().try_acquire_owned();
         let place = place.map_err(|_taken| ServiceError::Overloaded)?;
-        // The view is let go of at once: only what was waited for counts.
+        // The view is taken only to wait for the read level, and is dropped at once.
         let meta = self.view(&ReadOptions::level(level)).await?.meta;
         self.snapshot().await?;
         let newest = self.0.consensus.newest_snapshot().await;
@@ -80,7 +80,7 @@ impl Node {
         }
     }
 
-    /// Builds a snapshot of this node's state, unless there is one, and answers the log index it covers.
+    /// Builds a snapshot unless the newest one is current, and returns the log index it covers.
     ///
     /// # Errors
     ///
@@ -95,7 +95,7 @@ impl Node {
             if snapshot >= wanted {
                 return Ok(snapshot);
             }
-            // Raft overhears it while it builds another one.
+            // Raft ignores the request while it is building another snapshot.
             if asked.is_none_or(|at| clock::since(at) > ASK_AGAIN) {
                 if !consensus.has_room_for_snapshot() {
                     return Err(ServiceError::DiskFull);

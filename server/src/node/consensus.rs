@@ -57,7 +57,7 @@ pub struct Follower {
     pub last_ack: Option<Duration>,
 }
 
-/// Why nothing was proposed, or what may have become of it.
+/// Why a proposal was refused or its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ProposeError {
     /// Not appended; the leader is elsewhere or unknown.
@@ -72,7 +72,7 @@ pub(super) enum ProposeError {
     Refused(String),
 }
 
-/// Why no read index could be had. Reads have no effect, so all are repeatable.
+/// Why no read index was obtained. Reads have no effect, so all can be retried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadError {
     NotLeader,
@@ -98,7 +98,7 @@ pub struct Consensus {
     facts: Arc<ArcSwap<Facts>>,
     /// Held while the facts are replaced, so that older ones never replace newer ones.
     refreshing: Arc<Mutex<()>>,
-    /// Raft tells nothing any more, which also a panic in it brings about.
+    /// Raft's metrics channel has closed, possibly because Raft panicked.
     ended: Arc<AtomicBool>,
     published: Arc<Published>,
     disk: DiskSpace,
@@ -134,20 +134,19 @@ impl Consensus {
         this
     }
 
-    /// Counts on no longer lease than the voters grant, as `round_trips` has it from them. Without it all
-    /// have this node's.
+    /// Limits the lease to what the voters grant, derived from `round_trips`.
     #[must_use]
     pub fn among(mut self, round_trips: RoundTrips) -> Self {
         self.round_trips = round_trips;
         self
     }
 
-    /// Returns the time for which all voters keep other leaders out: the shortest that any of them does.
+    /// Returns the shortest lease among the voters: for this long, all of them refuse to elect another leader.
     pub(super) fn common_lease(&self) -> Duration {
         self.fold_leases(Duration::min)
     }
 
-    /// Returns the time after which no voter keeps other leaders out any more.
+    /// Returns the longest lease among the voters.
     pub(super) fn longest_lease(&self) -> Duration {
         self.fold_leases(Duration::max)
     }
@@ -160,7 +159,7 @@ impl Consensus {
         leases.fold(self.lease, combine)
     }
 
-    /// Proposes only what the disk has room for; `full_disks` says which other ones have none.
+    /// Limits proposals to the free disk space; `full_disks` tracks the other members' disks.
     #[must_use]
     pub fn on_disk(mut self, disk: DiskSpace, full_disks: FullDisks) -> Self {
         self.disk = disk;
@@ -174,8 +173,7 @@ impl Consensus {
         &self.disk
     }
 
-    /// Returns whether a member's disk has room for entries, as far as it has said so to this node,
-    /// its leader.
+    /// Returns whether a member has disk space for entries, according to its last report to this leader.
     pub(super) fn has_room(&self, id: NodeId) -> bool {
         if id == self.id {
             return self.disk.state() == DiskState::Ok;
@@ -200,7 +198,7 @@ impl Consensus {
         self.facts.load_full()
     }
 
-    /// Returns the role in [`Self::facts`], without counting one more user of them.
+    /// Returns the role in [`Self::facts`] without touching the reference count.
     pub(super) fn last_known_role(&self) -> Role {
         self.facts.load().role
     }
@@ -211,7 +209,7 @@ impl Consensus {
         &self.published
     }
 
-    /// Waits for leadership, term or membership to change, and takes the new facts over.
+    /// Waits for leadership, term or membership to change, then refreshes the facts.
     ///
     /// Returns false when Raft has stopped.
     pub(super) async fn next_facts(&self, changes: &mut FactChanges) -> bool {
@@ -228,7 +226,7 @@ impl Consensus {
         self.raft.server_metrics()
     }
 
-    /// Takes over what Raft knows now.
+    /// Rebuilds the facts from Raft's current metrics.
     pub(super) fn refresh_facts(&self) {
         let _order = self.refreshing.lock();
         let metrics = self.raft.server_metrics().borrow_watched().clone();
@@ -241,7 +239,7 @@ impl Consensus {
             ServerState::Leader => Role::Leader,
             ServerState::Candidate => Role::Candidate,
             ServerState::Follower => Role::Follower,
-            // That it is no member at all, it learns from others: see `node::standing`.
+            // Removal is detected by querying the peers: see `node::standing`.
             ServerState::Learner | ServerState::Shutdown => Role::Learner,
         };
         let leader = metrics.current_leader.and_then(|id| {
@@ -263,7 +261,7 @@ impl Consensus {
         }));
     }
 
-    /// Returns whether a membership that has this node is committed.
+    /// Returns whether the committed membership contains this node.
     pub(super) fn is_committed_member(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -316,18 +314,19 @@ impl Consensus {
             .collect()
     }
 
-    /// Returns the time since the start of the last round that a quorum answered to this leader;
-    /// `None` unless this node leads and has committed an entry of its own term: before that it
-    /// may not know what an earlier leader committed (Raft §5.4.2, §8).
+    /// Returns the time since the last quorum-acknowledged round started.
+    ///
+    /// `None` unless this node is the leader and has committed an entry of its own term. Until then its commit
+    /// index may lag behind a previous leader's (Raft §5.4.2, §8).
     #[must_use]
     pub fn quorum_age(&self) -> Option<Duration> {
         self.quorum().map(|(_, age)| age)
     }
 
-    /// Returns what this node can vouch for as the leader.
+    /// Returns the freshness guarantee that this node can give as leader.
     #[must_use]
     pub fn vouch(&self) -> Option<Vouch> {
-        // First the age, then the state: what was acknowledged before the round is in it.
+        // Read the age first, so that the state includes every write acknowledged before the round.
         let (term, quorum_age) = self.quorum()?;
         let position = self.published.position();
         (position.applied_term == term).then_some(Vouch {
@@ -365,7 +364,7 @@ impl Consensus {
         }
     }
 
-    /// Returns why Raft has stopped, if it has. Of a panic in it this node knows only that.
+    /// Returns why Raft has stopped, if it has. After a panic the cause is not available.
     #[must_use]
     pub fn fatal(&self) -> Option<String> {
         let metrics = self.raft.metrics();
@@ -389,7 +388,7 @@ impl Consensus {
         let commands = commands.into_iter().map(Arc::new);
         match self.raft.client_write_many(commands).await {
             Ok(outcomes) => Box::pin(outcomes.map(move |outcome| {
-                // It counts as taken until all outcomes are known.
+                // The disk space stays reserved until all outcomes are known.
                 let _admitted = &admitted;
                 match outcome {
                     Ok(Ok(written)) => Ok(Applied {
@@ -408,11 +407,11 @@ impl Consensus {
         }
     }
 
-    /// Returns a log index so that a state that has applied it keeps the level's promise, counted
-    /// from the call. It is applied here when this returns.
+    /// Returns the log index that a state must have applied to satisfy `level` as of this call. This node has
+    /// applied the index on return.
     ///
-    /// Read index: Raft dissertation §6.4. At `default` a quorum's answer younger than half a
-    /// lease stands in for the round; the half is the margin for clocks of different rates.
+    /// Read index: Raft dissertation §6.4. At `default`, a quorum acknowledgement younger than half a lease
+    /// replaces the round. The other half is the margin for clock drift.
     pub async fn read_index(&self, level: ReadLevel) -> Result<u64, ReadError> {
         let policy: LinearizerOption = match level {
             ReadLevel::Stale => return Ok(0),

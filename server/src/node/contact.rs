@@ -1,17 +1,15 @@
-//! How old the state of a node that does not lead can be (`Conclave-Last-Contact`).
+//! Bounds the staleness of a follower's state (`Conclave-Last-Contact`).
 //!
-//! Each heartbeat says how long ago the leader's newest quorum round began, and up to which index
-//! the leader had applied after that. A state that includes this index was current when that round
-//! began: no other leader can have committed anything before it. The newest heartbeat whose index
-//! is applied therefore bounds the age.
+//! Each heartbeat carries the age of the leader's latest quorum round and the leader's applied index. A state that
+//! includes this index was current when the round began, because no newer leader can have committed anything by
+//! then. The newest heartbeat whose index is applied therefore bounds the staleness.
 //!
-//! A heartbeat may be held up on its way for any time, by a frozen process or a healed network, so
-//! its arrival says nothing. But the leader sent it after it had this node's reply to the one
-//! before, and says how long after: this node knows when it sent that reply, and so a moment before
-//! which the heartbeat was certainly not sent. What remains of the way is part of the bound.
+//! A frozen process or a partition can delay a heartbeat indefinitely, so its arrival time proves nothing. Instead,
+//! the heartbeat carries the time since the leader received the previous reply. The follower adds that to the time
+//! it sent the reply, which gives the earliest possible send time. The bound thus includes the network delay.
 //!
-//! A leader notes its own rounds in the same way, for the moment after it was followed: one that was frozen
-//! answers `stale` reads before it has heard anybody.
+//! A leader records its own rounds too: once deposed, it may serve `stale` reads before any contact with its
+//! successor.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,10 +20,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock;
 
-/// Heartbeats remembered until a state is asked for that has applied what they cover.
+/// Maximum heartbeats kept whose index is not yet known to be applied.
 const REMEMBERED: usize = 128;
 
-/// What a leader can say about its state at one moment.
+/// A leader's guarantee of how fresh its state is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vouch {
     /// Time since the start of the last round that a quorum answered.
@@ -34,10 +32,10 @@ pub struct Vouch {
     pub covers: u64,
 }
 
-/// What a heartbeat carries beside what Raft wants of it.
+/// Freshness data attached to a Raft heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Beat {
-    /// Time from the reply to the heartbeat before, on the same connection, to this one's sending.
+    /// Time between receiving the previous reply on this connection and sending this heartbeat.
     since_reply: Option<Duration>,
     /// `None` while the leader has committed nothing in its own term.
     vouch: Option<Vouch>,
@@ -51,9 +49,9 @@ pub struct BeatSender {
 }
 
 impl BeatSender {
-    /// Makes what the next heartbeat carries.
+    /// Builds the data for the next heartbeat.
     pub fn next(&self, vouch: impl FnOnce() -> Option<Vouch>) -> Beat {
-        // First the time, then what holds at that time or later.
+        // Read the clock first, so that the guarantee is not older than the reported send time.
         let since_reply = self.replied.map(clock::since);
         Beat {
             since_reply,
@@ -75,7 +73,7 @@ pub struct BeatReceiver {
 }
 
 impl BeatReceiver {
-    /// Hands on what the leader vouches for, once a moment is known before which it did not.
+    /// Records the leader's freshness guarantee, if the heartbeat's earliest send time is known.
     pub fn received(&self, beat: Beat, contact: &Contact) {
         // The leader had our reply before it sent this.
         let sent = self.replied.zip(beat.since_reply);
@@ -100,11 +98,11 @@ struct Heard {
 #[derive(Debug, Default)]
 struct Inner {
     last_heard: Option<Instant>,
-    /// Commit index that the last heartbeat told.
+    /// Commit index in the last heartbeat.
     commit_index: u64,
     /// Start of the newest round whose index is known to be applied.
     covered: Option<Instant>,
-    /// Later ones, oldest first.
+    /// Later rounds, oldest first.
     ahead: VecDeque<Heard>,
 }
 
@@ -120,14 +118,14 @@ impl Contact {
         inner.commit_index = commit_index;
     }
 
-    /// Notes what the leader vouched for in a heartbeat that it sent no earlier than `sent`.
+    /// Records the freshness guarantee of a heartbeat sent no earlier than `sent`.
     fn vouched(&self, sent: Instant, vouch: Vouch) {
         let mut inner = self.0.lock();
         let Some(round_began) = sent.checked_sub(vouch.quorum_age) else {
             return;
         };
-        // The oldest stays, so that a state that lags ever further behind comes to it; the newest are
-        // what a state is at that nobody has asked about for long.
+        // Keep the oldest, so that a state that keeps falling behind still reaches one. Keep the newest for a state
+        // that is up to date but has not been read for a long time.
         if inner.ahead.len() == REMEMBERED {
             inner.ahead.remove(1);
         }
@@ -137,10 +135,10 @@ impl Contact {
         });
     }
 
-    /// Notes the last quorum round of this node as the leader, which began at `asked` or later. After another
-    /// node was elected it bounds the age of this node's state, until the first contact with the new leader.
+    /// Records this leader's last quorum round, whose age was read at `asked` or later. After a leader change, the
+    /// round bounds this node's staleness until the first contact with the new leader.
     pub(super) fn led(&self, asked: Instant, vouch: Vouch) {
-        // Its state includes what the round covers: that is where the index is from.
+        // The covered index came from this node's state, so it is already applied.
         let round_began = asked.checked_sub(vouch.quorum_age);
         let mut inner = self.0.lock();
         inner.covered = inner.covered.max(round_began);
@@ -162,7 +160,7 @@ impl Contact {
         inner.covered.map(clock::since)
     }
 
-    /// Returns the commit index that the last heartbeat told; `None` before any.
+    /// Returns the commit index in the last heartbeat; `None` before the first.
     #[must_use]
     pub fn leaders_commit(&self) -> Option<u64> {
         let inner = self.0.lock();

@@ -1,10 +1,9 @@
-//! Whose disk has room, and what a leader makes of it. A change needs room on the leader's disk and on
-//! those of a majority. A leader without it makes way for a voter whose disk has room, if there is one;
-//! else nothing is proposed until there is space again, neither for clients nor by the leader itself:
-//! deadlines stand still meanwhile, as they do without a leader.
+//! How the leader handles full disks. A write needs space on the leader and on a majority. A leader with a full
+//! disk transfers leadership to a voter with space. If that is impossible, nothing is proposed and TTLs pause until
+//! space is freed.
 //!
-//! A follower says with every answer to a heartbeat whether its disk has room, long before it refuses
-//! entries: so the leader refuses first, and what it has proposed is still taken.
+//! Followers report low disk space in heartbeat replies, long before they refuse entries. So the leader refuses
+//! writes first, and entries that it has already proposed still replicate.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,13 +15,12 @@ use super::quorum::{has_majority, quorum};
 use super::{Node, ServiceError};
 use crate::raft::NodeId;
 
-/// Members whose disks have no room, by their last answers to this node as their leader; clones share
-/// it.
+/// Members whose last heartbeat reply reported a full disk. Clones share the set.
 #[derive(Debug, Clone, Default)]
 pub struct FullDisks(Arc<RwLock<BTreeSet<NodeId>>>);
 
 impl FullDisks {
-    /// Notes what a member has said.
+    /// Records a member's report.
     pub fn note(&self, id: NodeId, is_full: bool) {
         if self.has(id) == is_full {
             return;
@@ -34,7 +32,7 @@ impl FullDisks {
         };
     }
 
-    /// Returns whether a member has said that its disk has no room.
+    /// Returns whether a member has reported a full disk.
     #[must_use]
     pub fn has(&self, id: NodeId) -> bool {
         self.0.read().contains(&id)
@@ -91,7 +89,7 @@ impl Node {
         has_majority(&quorum(facts.voters.len() as u64, able.count() as u64))
     }
 
-    /// Returns the voter that can take over soonest of those whose disks have room.
+    /// Returns the most up-to-date voter that has disk space.
     fn heir(&self, facts: &Facts) -> Option<NodeId> {
         let consensus = &self.0.consensus;
         if !self.quorum_has_room(facts) {

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::RequestId;
 
-/// Why the service has no answer. Refusals of the state machine are no errors but outcomes
-/// (invariant 2). It crosses the peer protocol, so variants are only appended.
+/// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2). This type crosses
+/// the peer protocol, so variants are only appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ServiceError {
     #[error("{0}")]
@@ -64,7 +64,7 @@ pub enum ServiceError {
          it with -join and an empty data directory"
     )]
     Removed,
-    /// It may or may not be made, or may be made later.
+    /// The change may have been applied, or may be applied later.
     #[error("the membership change was started, but its outcome is unknown: {0}")]
     ChangeUnfinished(String),
     #[error("{0}")]
@@ -75,7 +75,7 @@ pub enum ServiceError {
     AlreadyVoter(String),
     #[error("{0}")]
     TooManyVoters(String),
-    /// What is asked for lies behind more pages of history than one request may read.
+    /// The lookup needs more history pages than one request may read.
     #[error(
         "the request would read more than the limit of {pages} history pages; ask for a newer \
          revision, or follow `history=true` back with `before`"
@@ -83,7 +83,7 @@ pub enum ServiceError {
     TooFarBack { pages: u32 },
     #[error("this node was started with -read-only and refuses client writes; use another node")]
     ReadOnly,
-    /// A stream is to go on after a revision that nobody here has reached.
+    /// A stream's resume point is ahead of the cluster's latest revision.
     #[error(
         "revision {wanted} is ahead of the cluster's latest revision, {current}; was the cluster \
          restored from a backup? Read the state again, or use `on_compacted=snapshot`"

@@ -1,5 +1,5 @@
-//! Nodes of other clusters that take this node's address for that of one of their members: somebody
-//! has reused an address, and should be told where it is seen.
+//! Tracks nodes of other clusters that dial this node. This means that an address was reused, so the status lists
+//! them.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use crate::clock;
 use crate::raft::{ClusterId, NodeId};
 
-/// Strangers remembered; the one that has been quiet for longest goes.
+/// Maximum foreign nodes kept; the least recently seen is evicted.
 const MOST: usize = 16;
-/// A stranger that has been quiet for this long is shown no more.
+/// How long a foreign node is listed after its last connection attempt.
 const SHOWN_FOR: Duration = Duration::from_secs(60 * 60);
 
 /// A node of another cluster that has been refused here.
@@ -25,7 +25,7 @@ pub struct Stranger {
     pub address: SocketAddr,
 }
 
-/// The strangers of late, newest first.
+/// Recently refused foreign nodes, newest first.
 #[derive(Debug, Default)]
 pub(super) struct ForeignPeers(Mutex<VecDeque<(Stranger, Instant)>>);
 

@@ -1,4 +1,4 @@
-//! Who leads: handing leadership over, when asked, before this node is removed, and when it stops.
+//! Leadership transfer: on request, before the leader's removal, and at shutdown.
 
 use std::pin::pin;
 use std::sync::atomic::Ordering;
@@ -15,17 +15,16 @@ use crate::runtime;
 
 /// A leader that is asked to hand over waits this long for its successor.
 const TRANSFER_WAIT: Duration = Duration::from_secs(2);
-/// Time between two looks at whether anybody is there to take over.
+/// Interval between checks that another voter is still reachable.
 const LOOK: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Hands leadership to a voter: the named one, or the one that has most of the log. Answers the
-    /// new leader's name.
+    /// Transfers leadership to the named voter, or to the most up-to-date one. Returns the new leader's name.
     ///
     /// # Errors
     ///
-    /// `MemberNotFound`, or `MembershipConflict` when nobody can take over. `NoLeader` when nobody has
-    /// in time: the old leader takes no writes until somebody is elected.
+    /// `MemberNotFound`, or `MembershipConflict` when no voter can take over. `NoLeader` when the transfer times
+    /// out: writes are then refused until the next election.
     pub async fn transfer_leader(&self, to: Option<String>) -> Result<String, ServiceError> {
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
@@ -50,15 +49,14 @@ impl Node {
         self.hand_over(&facts, target).await
     }
 
-    /// Returns the named voter, or else the one that can take over soonest, with room on its disk
-    /// if there is one.
+    /// Returns the named voter, or else the most up-to-date one, preferring voters with disk space.
     fn successor(&self, facts: &Facts, to: Option<&str>) -> Result<NodeId, ServiceError> {
         let lease = self.0.options.raft.lease();
         if let Some(name) = to {
             let mut named = facts.members_named(name).map(|(id, _)| id);
             let voter = named.find(|id| facts.voters.contains(id));
             let voter = voter.ok_or_else(|| ServiceError::MemberNotFound(name.to_owned()))?;
-            // Asking one that is away would hold up writes for nothing.
+            // A transfer to an unreachable voter would only block writes.
             return match self.silence(voter) > 2 * self.0.options.raft.election_max {
                 true => Err(ServiceError::MembershipConflict(format!(
                     "`{name}` is unreachable"
@@ -66,7 +64,7 @@ impl Node {
                 false => Ok(voter),
             };
         }
-        // One that is away may have as much of the log as the others.
+        // An unreachable voter may have the highest match index too.
         let answers = |ack: Option<Duration>| ack.is_some_and(|age| age < lease);
         let voters = self.0.consensus.followers().into_iter();
         voters
@@ -78,7 +76,7 @@ impl Node {
             })
     }
 
-    /// Hands over to a voter and waits until somebody leads. The caller has the turn.
+    /// Transfers leadership and waits for a new leader. The caller holds the membership lock.
     pub(super) async fn hand_over(
         &self,
         facts: &Facts,
@@ -110,7 +108,7 @@ impl Node {
         }
     }
 
-    /// Hands over, to whom it is best. The caller has the turn.
+    /// Transfers leadership to the best successor. The caller holds the membership lock.
     pub(super) async fn hand_over_to_anybody(&self, facts: &Facts) -> Result<String, ServiceError> {
         let target = self.successor(facts, None)?;
         self.hand_over(facts, target).await
@@ -141,7 +139,7 @@ impl Node {
         loop {
             runtime::sleep(LOOK).await;
             let others = facts.voters.iter().copied().filter(|id| *id != me);
-            // Any question would do: this one is answered at once.
+            // Only a reachability probe; this request is answered at once.
             let asked = others.map(|id| {
                 let question = PeerRequest::Standing { id };
                 self.0.peers.call(id, question, TRANSFER_WAIT)
@@ -161,7 +159,7 @@ impl Node {
         self.0.consensus.shutdown().await;
     }
 
-    /// Returns why this node cannot go on, once it cannot.
+    /// Returns the fatal error that stopped Raft, if any.
     #[must_use]
     pub fn fatal(&self) -> Option<String> {
         self.0.consensus.fatal()

@@ -1,4 +1,4 @@
-//! What this node answers to its peers.
+//! Handles requests from peers.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Heartbeats of streams: how this node and its cluster are, asked once for all watchers.
+//! Stream heartbeats: the cluster status, collected once for all watchers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,12 +12,12 @@ use super::Node;
 use crate::clock;
 use crate::runtime;
 
-/// Time between two heartbeats for those who name none.
+/// Default interval between heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_secs(2);
 /// Age up to which a heartbeat's view of the cluster is shared by all watchers.
 const HEARTBEAT_SHARED: Duration = Duration::from_millis(900);
 
-/// How the cluster is.
+/// The cluster status at one moment.
 #[derive(Debug, Clone)]
 pub struct Heartbeat {
     pub cluster: ClusterStatus,
@@ -25,8 +25,8 @@ pub struct Heartbeat {
 }
 
 impl Node {
-    /// Returns how the cluster is. The members are asked in a task of its own: the others wait for it, and
-    /// a watcher whose client does not read is not polled.
+    /// Returns the cluster status. A separate task collects it: a watcher whose client does not read is not polled,
+    /// and would block the other watchers.
     pub(super) fn heartbeat(&self) -> BoxFuture<'static, Arc<Heartbeat>> {
         let (told, heartbeat) = oneshot::channel();
         let node = self.clone();

@@ -1,5 +1,5 @@
-//! What a node does by itself: notice changes and say so, look after the membership, build
-//! snapshots, let log time pass, keep claims alive.
+//! Background tasks of every node: log state changes, maintain the membership, build snapshots, advance log time
+//! and renew lock sessions.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,11 +14,11 @@ use crate::clock;
 use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
 use crate::runtime::{self, Task};
 
-/// Time between two looks.
+/// Interval between runs of the periodic tasks.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Time between two questions of a node without a leader whether it still is a member.
+/// How often a node without a leader checks that it is still a member.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// The log reaches back this many times further for a member that needs it.
+/// Factor by which log retention grows while a member still needs old entries.
 const PATIENCE: u64 = 4;
 
 /// The running tasks of a node; they stop with this value.
@@ -32,7 +32,7 @@ pub struct Housekeeping {
 }
 
 impl Housekeeping {
-    /// Starts the tasks. `members_changed` is told every new membership.
+    /// Starts the tasks. `members_changed` is called with every new membership.
     #[must_use]
     pub fn start(
         node: &Node,
@@ -52,9 +52,9 @@ impl Housekeeping {
     }
 }
 
-/// Sends heartbeats while this node leads, and looks who answers and what was applied: a change of the
-/// membership may hold up the other duties. openraft sends them by itself only as often as it waits for the
-/// answer to one.
+/// Sends the leader's heartbeats and samples follower and apply progress. This is a separate task because a
+/// membership change can block the others. openraft's own heartbeats are too rare: their interval is also their
+/// timeout.
 async fn keep_beating(node: Node) {
     let consensus = &node.0.consensus;
     loop {
@@ -73,7 +73,7 @@ async fn keep_beating(node: Node) {
     }
 }
 
-/// Takes leadership and membership over as they change, and logs what a person cares about.
+/// Tracks and logs leadership and membership changes.
 async fn follow_facts(node: Node, members_changed: impl Fn(BTreeMap<NodeId, Member>)) {
     let consensus = &node.0.consensus;
     let mut changes = consensus.fact_changes();
@@ -147,22 +147,22 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
     }
 }
 
-/// What was last said of the node's condition, so that only changes are said.
+/// The last logged state, so that only changes are logged.
 #[derive(Debug, Default)]
 struct Said {
     quorum: bool,
     leader: bool,
     caught_up: bool,
     members: SaidOfMembers,
-    /// When the members were last asked for this node's standing, and how many denied it in a row.
+    /// Time of the last removal check, and how many checks in a row reported this node as removed.
     asked: Option<Instant>,
     denied: u8,
 }
 
-/// How far back the log reaches.
+/// Log retention limits.
 struct Reach {
     near: LogReach,
-    /// For a member that still needs what is before: it may never catch up.
+    /// Applies while a member needs older entries. Still bounded, because the member may never catch up.
     far: LogReach,
 }
 
@@ -241,7 +241,7 @@ impl Node {
         }
     }
 
-    /// A node that hears no leader may have been removed without learning it.
+    /// A node without leader contact may have been removed without being notified.
     async fn mind_standing(&self, facts: &Facts, said: &mut Said) {
         if facts.leader.is_some() || self.is_removed() {
             said.denied = 0;
@@ -256,14 +256,14 @@ impl Node {
     async fn keep_snapshot(&self) {
         let (backlog, snapshot) = self.0.consensus.published().snapshot_backlog();
         let due = backlog > self.0.options.raft.snapshot_log_bytes.max(2 * snapshot);
-        // Without room for it, it waits for space.
+        // Postponed until there is enough disk space.
         let due = due && self.0.consensus.has_room_for_snapshot();
         if due && let Err(error) = self.0.consensus.build_snapshot().await {
             tracing::warn!(%error, "cannot start a snapshot");
         }
     }
 
-    /// Lets go of entries below the snapshot that have too many bytes behind them.
+    /// Purges entries that the snapshot covers and that exceed the retention limit in bytes.
     async fn bound_log(&self, reach: &mut Reach) {
         let published = self.0.consensus.published();
         let (index, bytes) = (
@@ -276,7 +276,7 @@ impl Node {
         let far = reach.far.note(index, bytes, PATIENCE * keep);
         let progress = self.0.consensus.progress();
         let mut upto = near.min(progress.snapshot);
-        // Raft would put it off, and does not take a smaller index after that.
+        // Raft would defer the purge, and would not accept a lower index afterwards.
         let consensus = &self.0.consensus;
         let is_wanted = consensus.followers().iter().any(|follower| {
             let id = follower.id;

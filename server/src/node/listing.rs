@@ -1,8 +1,7 @@
 //! Frozen views that paged listings continue from.
 //!
-//! Owns which revisions are kept and what a cursor says. Pins are this node's memory only: they
-//! are lost with the process, and another node continues a cursor only while it is at the same
-//! revision itself.
+//! Defines the page cursor and which revisions stay pinned. Pins are local and in memory: a restart loses them, and
+//! another node accepts a cursor only while it is at the same revision.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,14 +12,14 @@ use conclave_shared::{ReadLevel, limits};
 
 use super::{Answer, AnswerMeta, View};
 
-/// Most views kept; the one not used for longest makes room.
+/// Maximum views kept; the least recently used is evicted.
 pub const PINS: usize = 64;
 /// Time after its last use that a view is kept.
 pub const PIN_TTL: Duration = Duration::from_secs(60);
 
 const CURSOR_FORMAT: u8 = 1;
 
-/// Where a listing goes on: a revision and the first entry of the next page.
+/// A page cursor: a revision and the first entry of the next page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
     pub revision: u64,
@@ -92,7 +91,7 @@ impl Pins {
         });
     }
 
-    /// Returns the view of a revision. What it says of itself is `stale`, and as old as it is.
+    /// Returns the pinned view of a revision, marked `stale` and with its current age.
     pub fn find(&self, revision: u64, now: Instant) -> Option<Answer<Arc<View>>> {
         let mut pins = self.lock();
         let pin = pins.iter_mut().find(|pin| pin.revision() == revision)?;
@@ -112,7 +111,7 @@ impl Pins {
     pub fn sweep(&self, now: Instant) {
         let is_unused = |pin: &mut Pin| now.saturating_duration_since(pin.used_at) >= PIN_TTL;
         let unused: Vec<_> = self.lock().extract_if(.., is_unused).collect();
-        // Without the lock, for which listings wait.
+        // Dropped outside the lock, so that listings are not blocked.
         drop(unused);
     }
 

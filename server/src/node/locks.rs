@@ -1,9 +1,8 @@
 //! Locks as this node serves them: waiting for a grant, and claims that live as long as a connection.
 //!
-//! The queue is part of the replicated state; what waits here waits for that to change. A claim of an
-//! open connection is kept alive by the node that serves it: renewed together with all others that
-//! are due, through whatever leader there is. If the node dies, the claim's TTL ends it; if the node
-//! is cut off, it says that the claim is lost as soon as it cannot rule it out.
+//! A claim is a holder's or waiter's session. The queue is replicated state, and waiters watch it for changes. The
+//! serving node renews the claims of its open connections in batches, through the leader. If the node dies, they
+//! expire by TTL. A partitioned node reports a claim as lost as soon as it may have expired.
 
 mod hold;
 
@@ -24,17 +23,17 @@ use crate::state::{Change, LockChange, LockChangeKind, LockName, Op, Outcome, Se
 
 pub use hold::Hold;
 
-/// Longest time until claims are looked at again without anything being due.
+/// Longest interval between renewal checks.
 const IDLE: Duration = Duration::from_secs(1);
-/// Shortest time between two looks, so that renewals come together.
+/// Shortest interval between renewal checks, so that renewals are batched.
 const TOGETHER: Duration = Duration::from_millis(50);
 /// Pause before a renewal or a release that found no leader is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
-/// Changes that are taken at a time to see what became of claims.
+/// Changes read per batch when tracking claims.
 const TAKE: usize = 256;
 const TAKE_BYTES: usize = 256 << 10;
 
-/// What is known here of a claim that is kept.
+/// The local view of a claim that this node renews.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     Waiting,
@@ -55,7 +54,7 @@ pub(super) struct Keeper {
 
 #[derive(Debug)]
 struct Kept {
-    /// Tells it from another request's entry for the same claim, which takes its place.
+    /// Distinguishes this entry from that of a later request for the same claim.
     number: u64,
     lock: LockName,
     ttl: Duration,
@@ -104,7 +103,7 @@ impl Keeping {
     pub async fn changed(&mut self, known: Standing) -> Standing {
         match self.standing.wait_for(|standing| *standing != known).await {
             Ok(standing) => *standing,
-            // Another request for the same claim has taken the place of this one.
+            // Another request for the same claim has replaced this one.
             Err(_closed) => Standing::Lost,
         }
     }
@@ -116,7 +115,7 @@ pub struct ClaimRequest {
     pub lock: LockName,
     pub owner: Arc<str>,
     pub ttl_ms: u64,
-    /// An earlier claim, which keeps its place or its token.
+    /// An earlier claim, which keeps its queue position or fencing token.
     pub session: Option<SessionId>,
     /// How long to wait in the queue; zero never queues.
     pub wait: Duration,
@@ -152,7 +151,7 @@ impl Node {
             let left = claim.wait.saturating_sub(clock::since(began));
             let session = match answer.value {
                 Outcome::LockQueued { session, .. } if !is_fresh || !left.is_zero() => session,
-                // What was granted to the first request may be lost by now.
+                // A replayed grant may have expired since.
                 Outcome::LockGranted { session, .. } if !is_fresh => session,
                 _ => return Ok(answer),
             };
@@ -160,7 +159,7 @@ impl Node {
             if is_fresh {
                 let mut keeping =
                     self.keep(lock.clone(), session, ttl, confirmed, Standing::Waiting);
-                // Whatever is seen here may be old: the state decides, and the TTL starts again.
+                // The local view may be stale. The renewal below returns the real state and restarts the TTL.
                 let (Ok(_) | Err(runtime::Elapsed)) =
                     runtime::timeout(left, keeping.changed(Standing::Waiting)).await;
                 is_last = keeping.is_superseded();
@@ -170,7 +169,8 @@ impl Node {
             match self.as_it_stands(&lock, session, &answer.meta).await {
                 Ok(now) if is_last => return Ok(now),
                 Ok(now) => (answer, confirmed) = (now, asked),
-                // It is in the queue, and its client must learn of that; after its TTL it may be gone.
+                // Retry, then report the claim as queued: the client needs its session, even if it may have
+                // expired.
                 Err(error) if matches!(answer.value, Outcome::LockQueued { .. }) => {
                     let is_removed = matches!(error, ServiceError::Removed);
                     if is_last || is_removed || clock::since(confirmed) >= ttl {
@@ -192,7 +192,7 @@ impl Node {
         }
     }
 
-    /// Answers how a claim stands now, to the request that made it, and starts its TTL again.
+    /// Renews a claim and returns its current state, under the id of the request that created it.
     async fn as_it_stands(
         &self,
         lock: &LockName,
@@ -207,8 +207,7 @@ impl Node {
         Ok(now)
     }
 
-    /// Keeps a claim alive from now on. `first` is how it stood when it was made, which this node may not
-    /// have applied yet.
+    /// Starts renewing a claim. `first` is its initial state, which this node may not have applied yet.
     fn keep(
         &self,
         lock: LockName,
@@ -229,7 +228,7 @@ impl Node {
             standing: sender,
         };
         keeper.claims.lock().insert(session, kept);
-        // What was applied before it was entered is looked up, what comes later is followed.
+        // Catch up on changes applied before the insert; `follow_claims` handles later ones.
         self.look_up(session);
         keeper.added.notify_one();
         Keeping {
@@ -253,7 +252,7 @@ impl Node {
                     Some(Standing::Holds { token: lock.token })
                 }
                 Some(lock) if lock.position(session).is_some() => Some(Standing::Waiting),
-                // Its claim is made by the entry of this index.
+                // The session id is the index of the log entry that created the claim.
                 _ => (view.applied_index >= session.0).then_some(Standing::Lost),
             }
         });
@@ -275,7 +274,7 @@ impl Kept {
     }
 }
 
-/// Follows what becomes of the claims that are kept. Runs until it is dropped.
+/// Tracks the state of the claims that this node renews. Runs until it is dropped.
 pub(super) async fn follow_claims(node: Node) {
     let events = node.0.consensus.published().events().clone();
     let mut told = events.applied();
@@ -311,8 +310,7 @@ pub(super) async fn follow_claims(node: Node) {
     }
 }
 
-/// A claim is entered after it has waited or was granted, and the changes are followed with a delay: that
-/// it once began to wait is never news.
+/// Ignores `Queued`: a claim is registered only after it was queued or granted, so that change is always outdated.
 fn standing_after(change: &LockChange) -> Option<Standing> {
     match change.kind {
         LockChangeKind::Queued => None,
@@ -329,7 +327,7 @@ pub(super) async fn keep_claims(node: Node) {
     loop {
         let (due, next) = node.0.keeper.take_due();
         for batch in due.chunks(limits::CLAIMS_PER_RENEWAL) {
-            // One that takes long must not hold up the others; it ends with the write's own limit.
+            // Detached, so that a slow renewal does not delay the others. The write timeout bounds it.
             runtime::detach(renew(node.clone(), batch.to_vec()));
         }
         let wait = next.clamp(TOGETHER, IDLE);
@@ -344,7 +342,7 @@ impl Keeper {
         let now = clock::now();
         let (mut due, mut next) = (Vec::new(), IDLE);
         for (session, kept) in self.claims.lock().iter_mut() {
-            // Its client must know before it ends, and the next look may come that much later.
+            // Notify the client before the claim expires, allowing for a late next check.
             let lost_at = kept.confirmed + kept.ttl.saturating_sub(2 * TOGETHER);
             if lost_at <= now {
                 kept.note(Standing::Lost);
@@ -393,7 +391,7 @@ async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
         Ok(answer) => {
             tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal")
         }
-        // They are due again before their time is over, and lost after that.
+        // The renewal is retried before the TTL ends; after that the claims count as lost.
         Err(error) => tracing::debug!(%error, "lock sessions were not renewed: {error}"),
     }
 }

@@ -1,4 +1,4 @@
-//! The cluster's own clock: what a leader stamps into commands.
+//! Log time: the cluster's clock, which the leader stamps into commands.
 
 use std::time::Instant;
 
@@ -6,12 +6,10 @@ use parking_lot::Mutex;
 
 use crate::clock;
 
-/// Log time of one leader: the newest log time that an earlier leader gave plus its own monotonic
-/// time since.
-/// A jump of the wall clock changes nothing, and a new leader goes on where the log is.
+/// A leader's log time: the last applied log time plus the monotonic time since. Wall clock jumps have no effect,
+/// and a new leader continues from the log.
 ///
-/// It stands still while nothing can be committed, for want of a majority or of room on the disks:
-/// nobody can renew a claim or a key then.
+/// The clock pauses while nothing can be committed (no quorum, full disks), because clients cannot renew TTLs then.
 #[derive(Debug, Default)]
 pub(super) struct LogClock(Mutex<Option<Base>>);
 
@@ -31,7 +29,7 @@ impl LogClock {
     /// newest log time applied.
     pub(super) fn now_ms(&self, term: u64, applied_ms: impl FnOnce() -> u64) -> u64 {
         let mut base = self.0.lock();
-        // One after the other: whoever had looked earlier would set the clock back.
+        // Read under the lock: an older reading would set the clock back.
         let (now, applied_ms) = (clock::now(), applied_ms());
         let base = match &mut *base {
             Some(base) if base.term == term => base,

@@ -1,14 +1,14 @@
-//! How far back the log reaches below a snapshot, for members that are behind. openraft bounds the
-//! number of entries; this bounds their bytes, as entries may have megabytes.
+//! Log retention below a snapshot, for members that are behind. openraft limits the number of entries; this module
+//! limits their bytes, because one entry can be megabytes long.
 
 use std::collections::VecDeque;
 
-/// Marks in the log, of which the oldest are let go of together with what is before them.
+/// Samples of the log's size, used to find the purge index.
 #[derive(Debug)]
 pub(super) struct LogReach {
     /// Log index and bytes applied up to there, oldest first.
     marks: VecDeque<(u64, u64)>,
-    /// The newest index with enough behind it.
+    /// The newest index that is followed by enough retained bytes.
     upto: u64,
 }
 
@@ -21,8 +21,7 @@ impl LogReach {
         }
     }
 
-    /// Notes that `bytes` of the log were applied up to `index`. Returns the index up to which the log
-    /// may go, as at least `keep` bytes are behind it.
+    /// Records that `bytes` were applied up to `index`. Returns a purge index that retains at least `keep` bytes.
     pub(super) fn note(&mut self, index: u64, bytes: u64, keep: u64) -> u64 {
         let step = keep / 8;
         if self.marks.back().is_none_or(|(_, at)| bytes > at + step) {

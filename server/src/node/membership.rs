@@ -57,19 +57,19 @@ impl Node {
         let mut changes = self.0.consensus.fact_changes();
         while !self.0.consensus.is_committed_member() {
             if !self.0.consensus.next_facts(&mut changes).await {
-                // Raft has stopped: it never will.
+                // Raft has stopped, so this node will never become a member.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Returns whether a membership that has this node is committed, as far as it knows.
+    /// Returns whether the last known committed membership contains this node.
     #[must_use]
     pub fn is_added(&self) -> bool {
         self.0.consensus.is_committed_member()
     }
 
-    /// Returns whether it is committed that an id is no member's.
+    /// Returns whether a committed membership is known and does not contain `id`.
     #[must_use]
     pub fn is_nobodys(&self, id: NodeId) -> bool {
         self.0.consensus.is_committed_without(id)
@@ -110,14 +110,14 @@ impl Node {
             leader: self.0.name.to_string(),
         };
         if let Some(known) = facts.members.get(&id) {
-            // An earlier leader has added it after all, and it does not know it yet; it may have moved.
+            // A previous leader already added the node, which has not noticed yet. Its address may have changed.
             if *known != member {
                 let changed = self.0.consensus.update_member(&facts, id, member).await;
                 changed.map_err(|error| self.change_error(error))?;
             }
             return Ok(joined);
         }
-        // A voter keeps its vote until the new member has caught up and takes its place.
+        // The old voter stays until the new member has caught up and replaces it.
         let gone = taken.into_iter().filter(|old| !facts.voters.contains(old));
         let added = self
             .0
@@ -145,10 +145,9 @@ impl Node {
         }
     }
 
-    /// Returns what to answer where the membership that this leader sees forbids a change: the refusal
-    /// only if it leads still, with that membership. One that was frozen or cut off may have been
-    /// followed, and does not know who is a member by now. A conflict says nothing of that, and may be
-    /// that no majority answers.
+    /// Returns `refusal` only after confirming that this node is still the leader of the same membership: a deposed
+    /// leader's view may be outdated. A `MembershipConflict` needs no confirmation, as its cause may be a lost
+    /// quorum.
     pub(super) async fn refused(&self, facts: &Facts, refusal: ServiceError) -> ServiceError {
         if matches!(refusal, ServiceError::MembershipConflict(_)) {
             return refusal;
@@ -164,7 +163,7 @@ impl Node {
         }
     }
 
-    /// Checks that nobody alive has the name; answers who had it, to be replaced.
+    /// Checks that no live member has the name. Returns the members to replace.
     fn may_take_name(
         &self,
         facts: &Facts,
@@ -192,8 +191,7 @@ impl Node {
         Ok(taken)
     }
 
-    /// Commits a new id for the node that answers at the asked address, if it is the right one and has
-    /// none of this cluster.
+    /// Returns a callback that checks the dialled node's name and allocates an id, unless the node already has one.
     fn invitation_for(&self, name: String) -> MakeInvitation {
         let this = self.clone();
         Box::new(move |member: Member, has: Option<NodeId>| {
@@ -218,7 +216,7 @@ impl Node {
         })
     }
 
-    /// Commits an id that nobody ever had: those up to the number of voters may be founders'.
+    /// Commits an unused id. Ids up to the maximum number of voters are reserved for founding members.
     async fn allocate_id(&self, name: &str) -> Result<NodeId, ServiceError> {
         loop {
             let proposal = self.own_proposal(Op::AllocateNode { name: name.into() });
@@ -262,8 +260,7 @@ impl Node {
 
     /// Writes this node's own addresses through the log where they differ. True when they agree.
     ///
-    /// The leader may have changed while this node was away, and cannot reach it at its old
-    /// address to say so: every member is asked until one of them turns out to lead.
+    /// A leader elected while this node was down cannot reach its new address, so every member is tried in turn.
     pub(super) async fn announce_addresses(&self) -> bool {
         let (id, own) = (self.0.consensus.id(), &self.0.options.member);
         let facts = self.0.consensus.facts();

@@ -1,4 +1,5 @@
-//! The service that every dialect calls: validate, read level, local or forward. Transport-free.
+//! The transport-independent service behind every API: validates requests, enforces read levels, forwards to the
+//! leader.
 //!
 //! | level | waits for | served by |
 //! |---|---|---|
@@ -6,8 +7,8 @@
 //! | `default` | a quorum's answer to the leader younger than half a lease | the leader |
 //! | `consistent` | a quorum round that began after the request came, then apply | this node |
 //!
-//! A `default` read of one key on a follower is forwarded. A `default` listing, which may be large,
-//! is served here instead, from a state that has applied what the leader's lease vouches for.
+//! A follower forwards a `default` read of one key. A `default` listing may be large, so the follower serves it
+//! locally after applying the leader's lease-based read index.
 
 pub mod backup;
 mod consensus;
@@ -94,10 +95,10 @@ use rounds::Rounds;
 const WRITE_KIB: usize = 64 << 10;
 /// A proposal without an outcome for this long is answered as unknown.
 const WRITE_WAIT: Duration = Duration::from_secs(5);
-/// Pause between two looks for a leader.
+/// Pause between attempts to find a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(20);
 
-/// Who this node is and how it behaves.
+/// This node's identity and settings.
 #[derive(Debug, Clone)]
 pub struct NodeOptions {
     pub cluster: ClusterId,
@@ -107,7 +108,7 @@ pub struct NodeOptions {
     pub raft: RaftOptions,
     /// Build of the dashboard, shown in the status.
     pub ui_build: &'static str,
-    /// Shown in the status: clients are refused where they come in.
+    /// Only shown in the status; the HTTP layer enforces it.
     pub read_only: bool,
     pub metrics: Metrics,
 }
@@ -133,12 +134,12 @@ struct Inner {
     /// Term in which this leader has asked another node to take over; 0 for none. From then on the
     /// lease proves nothing.
     handing_over: AtomicU64,
-    /// This node is no member any more, and never will be.
+    /// This node was removed from the cluster, which is permanent.
     removed: AtomicBool,
     foreign_peers: foreign::ForeignPeers,
     /// Term and moment of this node's last election.
     elected: parking_lot::Mutex<Option<(u64, Instant)>>,
-    /// What this leader has seen of its members.
+    /// The leader's view of its members.
     attention: parking_lot::Mutex<quorum::Attention>,
     recent_log: parking_lot::Mutex<recent_log::RecentLog>,
     commits: stalled_commits::Commits,
@@ -147,12 +148,12 @@ struct Inner {
     /// The newest heartbeat of change streams; the lock is held while one is taken.
     heartbeat: Mutex<Option<Arc<heartbeat::Heartbeat>>>,
     keeper: Arc<locks::Keeper>,
-    /// Room for backups on their way.
+    /// Limits concurrent backups.
     backups: Arc<Semaphore>,
-    /// What this node keeps of the past; set once, before it answers.
+    /// This node's history; set once, before requests are served.
     #[cfg(not(feature = "simulation"))]
     history: past::Kept,
-    /// Wakes streams when another leader, or none, is known.
+    /// Wakes streams when the leader changes or is lost.
     facts_changed: Notify,
 }
 
@@ -221,14 +222,14 @@ impl Node {
         &self.0.name
     }
 
-    /// Returns what this node hears from its leader; the peer protocol feeds it.
+    /// Returns the record of leader contact, which the peer protocol updates.
     #[must_use]
     pub fn contact(&self) -> Contact {
         self.0.contact.clone()
     }
 
-    /// What is known of leadership and membership. A leader that has not been heard for two
-    /// election timeouts is not known any more: openraft keeps it until another one is elected.
+    /// Returns the view of leadership and membership. Omits a leader after two election timeouts without contact;
+    /// openraft would report it until the next election.
     fn facts(&self) -> Arc<Facts> {
         let facts = self.0.consensus.facts();
         if self.is_removed() {
@@ -256,8 +257,8 @@ impl Node {
             .is_some_and(|leader| leader.id == self.0.consensus.id())
     }
 
-    /// Longest time a request waits inside for a leader, or for this node to have caught up with one:
-    /// the lease and the shortest election timeout. A leader whose process died is followed within it.
+    /// Longest time a request waits for a leader, or for this node to catch up. Long enough for the failover after
+    /// a leader's process has died.
     fn leader_wait(&self) -> Duration {
         self.0.options.raft.lease() + self.0.options.raft.election_min
     }
@@ -272,11 +273,11 @@ impl Node {
         }
     }
 
-    /// Reads this node's state, and bounds its age: by its own quorum rounds while it leads, by what
-    /// a leader, maybe this node itself, has vouched for otherwise.
+    /// Reads this node's state with a bound on its age. A leader uses its latest quorum round; other nodes use the
+    /// last recorded freshness guarantee.
     fn dated<T>(&self, read: impl FnOnce(&View) -> T) -> Dated<T> {
-        // The round comes first: one that is answered after the state was read is not about it. The time
-        // comes before both, so that a pause between any two of them counts.
+        // Read the round before the state: a later round proves nothing about it. Read the clock before both, so
+        // that any pause in between adds to the age.
         let asked = clock::now();
         let leads = self.0.consensus.last_known_role() == Role::Leader;
         let round = leads.then(|| self.0.consensus.quorum()).flatten();
@@ -292,7 +293,7 @@ impl Node {
         }
     }
 
-    /// Notes this leader's newest quorum round for the time after it leads. To be called often.
+    /// Records the latest quorum round, to bound staleness after losing leadership. Call frequently.
     fn note_own_round(&self) {
         let asked = clock::now();
         if let Some(vouch) = self.0.consensus.vouch() {
@@ -318,7 +319,7 @@ impl Node {
     }
 }
 
-/// Something read from the state, with where in the log that was and how old it can be.
+/// A value read from the state, with its log position and maximum age.
 struct Dated<T> {
     value: T,
     position: Position,

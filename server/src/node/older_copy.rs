@@ -11,7 +11,7 @@ use super::Node;
 use crate::raft::NodeId;
 use crate::runtime;
 
-/// Time between two looks.
+/// Interval between checks.
 const LOOK: Duration = Duration::from_secs(2);
 
 /// Entries that this node has confirmed to the leader, and that its log does not have.

@@ -1,7 +1,7 @@
-//! Looking back: a key's older versions, and its value as it was.
+//! History reads: a key's earlier versions, and its value at a revision or time.
 //!
-//! What a node keeps of the past is its own (`history`): which state an answer is held against is a
-//! matter of the read level, how far back it reaches is a matter of the node.
+//! History is local to each node (`history`). The read level decides how fresh a result is; the node's retention
+//! decides how far back it goes.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,15 +13,15 @@ use crate::history::{History, HistoryError, Versions};
 use crate::runtime;
 use crate::state::{Key, Record, View};
 
-/// Longest wait for the history to take what is applied already.
+/// Longest wait for the history to catch up with the applied state.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
-/// Looks at the history at a time: each reads and decodes pages.
+/// Maximum concurrent history reads; each reads and decodes pages.
 const AT_ONCE: usize = 8;
-/// Longest wait for one of these places.
+/// Longest wait for a read permit.
 const PLACE_WAIT: Duration = Duration::from_secs(2);
 
-/// Where a node has its history once it is attached, and who may look at it.
+/// The node's history, once attached, and the limit on concurrent reads.
 #[derive(Debug)]
 pub(super) struct Kept {
     history: OnceLock<History>,
@@ -36,7 +36,7 @@ impl Kept {
         }
     }
 
-    /// Waits for a place to look from; it is free again when the result is dropped.
+    /// Waits for a permit to read the history.
     ///
     /// # Errors
     ///
@@ -50,7 +50,7 @@ impl Kept {
     }
 }
 
-/// A moment of the past.
+/// A point in the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Past {
     /// After this revision.
@@ -60,13 +60,13 @@ pub enum Past {
 }
 
 impl Node {
-    /// Puts the history of this node behind its answers. Once; a second one is ignored.
+    /// Attaches this node's history. Later calls are ignored.
     pub fn attach_history(&self, history: History) {
         drop(self.0.history.history.set(history));
     }
 
-    /// Returns a key's changes, newest first, those before revision `before` if it is given; none for
-    /// a key that does not exist and of which nothing is kept.
+    /// Returns a key's changes, newest first, optionally only those before revision `before`. `None` for a key that
+    /// neither exists nor has history.
     ///
     /// # Errors
     ///
@@ -93,7 +93,7 @@ impl Node {
         })
     }
 
-    /// Returns a key's record as it was.
+    /// Returns an earlier version of a key's record.
     ///
     /// # Errors
     ///
@@ -129,7 +129,7 @@ impl Node {
         })
     }
 
-    /// Asks the history about a key, once it has taken what the view shows of it.
+    /// Queries the history for a key, once the history has caught up with `view`.
     async fn look_back<T: Send + 'static>(
         &self,
         key: &Key,
@@ -159,7 +159,7 @@ impl Node {
         let record = view.state.get(key).cloned();
         let place = self.0.history.place().await?;
         let looked = runtime::blocking(move || {
-            // Also when nobody waits for the answer any more.
+            // Hold the permit until the read ends, even if the request was cancelled.
             let _place = place;
             look(&history, record.as_ref())
         })

@@ -1,10 +1,8 @@
 //! Proposals gathered into batches, so that a quorum round, its syncs and its wake-ups are paid for
 //! once per batch.
 //!
-//! One batch is under way at a time, and what arrives meanwhile is the next one: a single writer
-//! waits for nobody, and many writers share more the more they are. More batches under way have not
-//! been faster with 64 writers on two cores: 16,000 to 17,400 puts/s with two to six against 19,200
-//! with one (means of two runs each), and on another day no difference outside of the noise.
+//! One batch is in flight at a time, and proposals that arrive meanwhile form the next. A single writer is never
+//! delayed, and batches grow with the number of writers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -23,7 +21,7 @@ use crate::state::Command;
 const WAITING: usize = 65_536;
 /// Proposals of one batch.
 const BATCH: usize = 512;
-/// A batch that takes longer, for want of a quorum or by a long way to it, no longer holds it up.
+/// After this time a slow batch (no quorum, high latency) stops blocking the next one.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 const QUEUED: u8 = 0;
@@ -36,14 +34,14 @@ pub(super) type Outcomes = BoxStream<'static, Result<Applied, ProposeError>>;
 struct Waiting {
     command: Command,
     writer: Writer,
-    /// Decides who was first: the batch that takes it, or its writer who gives up.
+    /// Resolves the race between submitting the proposal and withdrawing it on timeout.
     stage: Arc<AtomicU8>,
 }
 
-/// What a command takes of the memory for proposals. A writer that gives up frees none of it.
+/// A command's share of the memory budget for proposals. It stays reserved even if the writer gives up.
 pub(super) type Room = Arc<OwnedSemaphorePermit>;
 
-/// Who waits for an outcome, with the command's room until there is one.
+/// The caller waiting for an outcome, and the memory reserved until then.
 struct Writer {
     answer: oneshot::Sender<Result<Applied, ProposeError>>,
     _room: Option<Room>,
@@ -105,7 +103,7 @@ impl Proposals {
     }
 }
 
-/// Moves a proposal on from the queue; false when the other side was first.
+/// Marks a queued proposal as submitted or withdrawn; false if it was no longer queued.
 fn advance(stage: &AtomicU8, to: u8) -> bool {
     stage
         .compare_exchange(QUEUED, to, Ordering::AcqRel, Ordering::Acquire)
@@ -126,7 +124,7 @@ async fn gather(
         if commands.is_empty() {
             continue;
         }
-        // Ends with its outcomes, which Raft gives to every proposal.
+        // Always terminates, because Raft reports an outcome for every proposal.
         let mut settling = Box::pin(settle(submit(commands).await, writers));
         if let Err(Elapsed) = runtime::timeout(PATIENCE, settling.as_mut()).await {
             runtime::detach(settling);
@@ -135,7 +133,7 @@ async fn gather(
 }
 
 async fn settle(outcomes: Outcomes, writers: Vec<Writer>) {
-    // Raft ends it early when it stops.
+    // The stream ends early when Raft stops.
     let mut outcomes = outcomes.fuse();
     for writer in writers {
         let outcome = outcomes.next().await;

@@ -1,4 +1,4 @@
-//! Who answers this leader and has the log, and what follows from it for the quorum.
+//! The leader's view of member health and of the quorum.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,26 +15,26 @@ use crate::raft::NodeId;
 /// replaced under its name.
 pub(super) const SILENT: Duration = Duration::from_secs(10);
 
-/// A leader that did not look for longer was frozen or cut off, and knows nothing of the time between.
+/// A longer gap between checks means that the leader was frozen, so its observations start over.
 const LOOKED_AWAY: Duration = Duration::from_secs(2);
 
-/// A leader that was elected this shortly ago may not know yet who answers, and what they have.
+/// Time after an election during which the followers' health and progress may be unknown.
 const FIRST_ANSWERS: Duration = Duration::from_secs(1);
 
-/// What a leader has seen of its members in its term.
+/// The leader's observations of its members in the current term.
 #[derive(Debug, Default)]
 pub(super) struct Attention {
     term: u64,
     /// When each was first seen in the membership.
     members: BTreeMap<NodeId, Instant>,
-    /// Since when a majority answers without a break.
+    /// Start of the current uninterrupted period with a quorum.
     quorum: Option<Instant>,
     looked: Option<Instant>,
     without_entries: WithoutEntries,
 }
 
 impl Attention {
-    /// Takes a look at the membership.
+    /// Records the current members and quorum.
     fn look(&mut self, facts: &Facts, has_quorum: bool, now: Instant) {
         if self.term != facts.term {
             *self = Self {
@@ -56,7 +56,7 @@ impl Attention {
 }
 
 impl Node {
-    /// Takes a look at who is there; this node leads. To be called often.
+    /// Samples member health on the leader. Call frequently.
     pub(super) fn attend(&self, facts: &Facts) {
         let lease = self.0.options.raft.lease();
         let has_quorum = self
@@ -83,17 +83,16 @@ impl Node {
         }
     }
 
-    /// Returns for how long a member was silent while others were not: what counts before it is
-    /// removed or replaced for that. A leader that was cut off itself has no reason to blame anybody.
+    /// Returns how long a member has been unreachable while this leader had a quorum. Removal and replacement use
+    /// this, so that the leader's own isolation does not count against a member.
     pub(super) fn dead_for(&self, id: NodeId) -> Duration {
         let quorum = self.0.attention.lock().quorum;
         let quorum_for = quorum.map_or(Duration::ZERO, clock::since);
         self.silence(id).min(quorum_for)
     }
 
-    /// Returns for how long a member has certainly not answered this leader: since its last answer,
-    /// or since this leader was elected, or since it is a member. Zero where this node does not lead,
-    /// and for itself.
+    /// Returns the time since a member's last response, this leader's election or the member's joining, whichever
+    /// is latest. Zero on a non-leader and for this node itself.
     pub(super) fn silence(&self, id: NodeId) -> Duration {
         let led_for = self.led_for();
         if id == self.0.consensus.id() {
@@ -106,7 +105,7 @@ impl Node {
             .and_then(|follower| follower.last_ack);
         let seen = self.0.attention.lock().members.get(&id).copied();
         let member_for = seen.map_or(Duration::ZERO, clock::since);
-        // An answer to an earlier term of this leader says nothing about this one.
+        // Time before this leader's current term does not count.
         led_for.map_or(Duration::ZERO, |led_for| {
             let most = led_for.min(member_for);
             last_ack.map_or(most, |age| age.min(most))
@@ -138,8 +137,8 @@ impl Node {
         self.0.recent_log.lock().note(bytes, index, clock::now());
     }
 
-    /// Returns whether a follower has nearly all of the log, and gets the rest from the log. How much that is
-    /// is not known before this leader has applied an entry of its own.
+    /// Returns whether a follower is nearly up to date and needs no snapshot. The size of its lag is unknown until
+    /// this leader has applied an entry of its own term.
     fn has_the_log(&self, follower: &Follower) -> bool {
         let (consensus, matched) = (&self.0.consensus, follower.match_index);
         let progress = consensus.progress();
@@ -150,9 +149,8 @@ impl Node {
         matched >= progress.last_log || matched >= progress.purged && lacks_little
     }
 
-    /// Returns whether a follower lacks so much of the log that it could not take part in a commit soon, or gets
-    /// nothing of what it lacks.
-    /// A leader that was just elected does not know yet what its followers have.
+    /// Returns whether a follower lags too far to help commit soon, or receives no entries. A new leader does not
+    /// count followers of unknown progress as behind.
     pub(super) fn is_behind(&self, follower: &Follower) -> bool {
         let is_known = follower.match_index > 0 && self.has_applied_own();
         (is_known || !self.is_new()) && !self.has_the_log(follower)
@@ -164,7 +162,7 @@ impl Node {
         consensus.published().position().applied_term == consensus.facts().term
     }
 
-    /// Returns whether this leader was elected so shortly ago that it may not know its followers.
+    /// Returns whether the election was so recent that the followers' progress may be unknown.
     pub(super) fn is_new(&self) -> bool {
         self.led_for().is_none_or(|time| time < FIRST_ANSWERS)
     }
@@ -178,8 +176,7 @@ impl Node {
             .any(|f| f.id == id && f.last_ack.is_some_and(|age| age < lease) && self.has_the_log(f))
     }
 
-    /// Returns whether enough voters answer and have nearly all of the log: what is written after a
-    /// change can be committed at once.
+    /// Returns whether a majority of `voters` is reachable and up to date, so that writes would commit at once.
     pub(super) fn can_commit(&self, voters: &[NodeId]) -> bool {
         let me = self.0.consensus.id();
         let able = voters
@@ -188,7 +185,7 @@ impl Node {
         has_majority(&quorum(voters.len() as u64, able.count() as u64))
     }
 
-    /// Returns whether a voter can take the place of one that fails: it answers, and is not behind.
+    /// Returns whether a voter is reachable and not behind.
     pub(super) fn is_healthy(&self, id: NodeId) -> bool {
         let followers = self.0.consensus.followers();
         let found = followers.iter().find(|follower| follower.id == id);
@@ -203,7 +200,7 @@ impl Node {
     }
 }
 
-/// Returns what a number of voters can lose.
+/// Computes the failure tolerance of a set of voters.
 pub(super) const fn quorum(voters: u64, healthy: u64) -> QuorumStatus {
     QuorumStatus {
         voters,

@@ -18,14 +18,13 @@ use crate::runtime::{self, Elapsed};
 use crate::state::{Key, Record, View};
 
 impl Node {
-    /// Reads one key. A follower forwards a `default` read to the leader, and one whose disk is full a
-    /// `consistent` one too: it takes no entries, so that it would wait in vain.
+    /// Reads one key. A follower forwards `default` reads to the leader. With a full disk it also forwards
+    /// `consistent` reads, because it cannot catch up to the read index.
     ///
     /// # Errors
     ///
-    /// `NoLeader` when the level needs a leader with a quorum and none was found within the longest
-    /// wait for one and a lease, `Redirect` when the caller wants that, `NotCaughtUp` when
-    /// `min_revision` was not reached. Nothing was changed in any case. Cancel safe.
+    /// `NoLeader` when the level needs a leader with a quorum and none was found in time, `Redirect` when the
+    /// caller asked for redirects, `NotCaughtUp` when `min_revision` was not reached. Cancel safe.
     pub async fn get(
         &self,
         options: &ReadOptions,
@@ -73,7 +72,7 @@ impl Node {
         }
     }
 
-    /// Returns this node's state, frozen, once it keeps the level's promise; never forwarded.
+    /// Returns an immutable view of this node's state once it satisfies the read level; never forwarded.
     ///
     /// # Errors
     ///
@@ -82,8 +81,8 @@ impl Node {
         self.bounded(options, self.take_view(options)).await
     }
 
-    /// Ends a read that does not get what its level needs: the longest wait to find a leader and one
-    /// lease for its quorum, and beside that the wait that the reader itself asked for.
+    /// Applies the read timeout: the wait for a leader, one lease for its quorum, and the client's wait for
+    /// `min_revision`.
     async fn bounded<T>(
         &self,
         options: &ReadOptions,
@@ -174,7 +173,7 @@ impl Node {
         })
     }
 
-    /// Reads this node's state once it keeps the level's promise.
+    /// Reads this node's state once it satisfies the read level.
     async fn read_here<T>(
         &self,
         options: &ReadOptions,

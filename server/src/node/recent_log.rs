@@ -1,7 +1,7 @@
-//! The newest part of the log by entries, bytes and time: how much a member lacks of it.
+//! Measures a member's replication lag in entries, bytes and time.
 //!
-//! Every node keeps it, so that a new leader knows at once who is behind. Entries can have megabytes,
-//! and a member that lacks a few of these needs as long as one that lacks thousands of small ones.
+//! Every node keeps these samples, so that a new leader can judge its followers at once. Counting entries is not
+//! enough: a few large entries take as long to replicate as thousands of small ones.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -10,8 +10,8 @@ use crate::raft::CAUGHT_UP_ENTRIES;
 
 /// Bytes of the log that a member can lack and still count as up to date.
 const LITTLE_BYTES: u64 = 1 << 20;
-/// Whatever was applied within this time may still be on its way to a member that is up to date, however
-/// much it is; longer where the nodes are far from each other.
+/// Entries applied within this time count as in flight rather than as lag, whatever their size. Extended on
+/// high-latency networks.
 const ON_ITS_WAY: Duration = Duration::from_secs(1);
 
 /// A log index that this node had applied at some moment.
@@ -23,12 +23,12 @@ struct Mark {
     at: Instant,
 }
 
-/// What this node has applied lately, for as far back as a member can be and count as up to date.
+/// Recent apply progress, covering the largest lag that still counts as up to date.
 #[derive(Debug)]
 pub(super) struct RecentLog {
     /// The oldest first; at most [`CAUGHT_UP_ENTRIES`] and those of [`ON_ITS_WAY`].
     marks: VecDeque<Mark>,
-    /// Bytes applied since the start, at the last look.
+    /// Bytes applied since startup, as of the last sample.
     bytes: u64,
     on_its_way: Duration,
 }
@@ -43,10 +43,10 @@ impl RecentLog {
         }
     }
 
-    /// Notes how many bytes this node has applied since its start, and after that up to which index.
+    /// Records the bytes applied since startup and the applied index. The caller must read them in this order.
     pub(super) fn note(&mut self, bytes: u64, index: u64, now: Instant) {
-        // The count may be ahead of the index by a batch that is being applied. The count of the look
-        // before is not: that batch had ended before the index rose.
+        // The byte count may include a batch that the index does not yet. The previous sample's count is safe: its
+        // batch finished before the index advanced.
         let before = std::mem::replace(&mut self.bytes, bytes);
         if self
             .marks
@@ -68,16 +68,15 @@ impl RecentLog {
         }
     }
 
-    /// Returns whether a member that has the log up to `matched` lacks little of it: few entries that are
-    /// small together, or only what was applied a moment ago. What was applied before the membership of
-    /// index `changed` does not count as recent: a new member may have nothing of it.
+    /// Returns whether a member at index `matched` lacks only a few small entries, or only recent ones. Entries
+    /// before the membership change at `changed` never count as recent, because a new member may have none of them.
     pub(super) fn lacks_little(&self, matched: u64, changed: u64, now: Instant) -> bool {
         let Some(newest) = self.marks.back() else {
             return false;
         };
         let mut older = self.marks.iter().rev();
         let has = older.find(|mark| mark.index <= matched);
-        // Older marks are gone: then nobody knows how much it lacks, but it is not little.
+        // A member older than every mark has an unknown but large lag.
         let lacks_few = has.is_some_and(|mark| self.is_little(mark, newest.index));
         let mut settled = self.marks.iter().rev();
         let settled = settled.find(|mark| !self.is_on_its_way(mark, now));

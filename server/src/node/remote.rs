@@ -1,4 +1,4 @@
-//! What nodes ask each other beside Raft, and the two seams to the peer protocol.
+//! Requests between nodes other than Raft's own, and the two traits that connect them to the peer protocol.
 //!
 //! `network` implements [`PeerClient`] and calls a [`PeerHandler`]; neither side knows the other.
 //! The messages are positional on the wire: variants are only appended, and anything else takes a
@@ -16,7 +16,7 @@ use super::{Answer, ChangeRequest, JoinRequest, Joined, ServiceError, Standing, 
 use crate::raft::{ClusterId, Member, NodeId};
 use crate::state::{Guard, Key, Op, Outcome, Record, RequestId};
 
-/// A write on its way to the leader, which adds the times.
+/// A write forwarded to the leader, which adds the timestamps.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Proposal {
     pub request_id: RequestId,
@@ -29,7 +29,7 @@ pub struct Proposal {
     pub op: Op,
 }
 
-/// What one node asks another.
+/// A request from one node to another.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum PeerRequest {
     /// The receiver proposes it, or answers `NoLeader`; it never passes it on.
@@ -54,9 +54,9 @@ pub enum PeerRequest {
         id: NodeId,
         member: Member,
     },
-    /// The receiver removes or promotes a member, or says what that would do.
+    /// Removes or promotes a member, possibly as a dry run.
     Change(ChangeRequest),
-    /// Whether an id is still a member's. Asked by that node itself, or passed on to the leader.
+    /// Checks whether `id` is still a member. Sent by that node, and forwarded to the leader.
     Standing {
         id: NodeId,
     },
@@ -90,7 +90,7 @@ pub enum CallError {
     /// The request never left this node: it had no effect.
     #[error("not sent: {0}")]
     NotSent(String),
-    /// It left, and the answer did not come: it may have had its effect (invariant 9).
+    /// The request was sent but no response came: its outcome is unknown (invariant 9).
     #[error("no answer: {0}")]
     Lost(String),
 }
@@ -105,8 +105,8 @@ pub struct Invitation {
     pub leader: String,
 }
 
-/// Makes the id for a node that has said who it is and that it waits, or the id that it was invited
-/// with and never added; runs on the leader.
+/// Builds the invitation for a waiting node, reusing the id from an unfinished earlier join if there is one. Runs
+/// on the leader.
 pub type MakeInvitation = Box<
     dyn FnOnce(Member, Option<NodeId>) -> BoxFuture<'static, Result<Invitation, ServiceError>>
         + Send
@@ -115,7 +115,7 @@ pub type MakeInvitation = Box<
 
 /// Asks peers. Implemented by the peer protocol.
 pub trait PeerClient: Send + Sync {
-    /// Asks a member. Dropping the future does not call the request back.
+    /// Sends a request to a member. Dropping the future does not cancel the request.
     fn call(
         &self,
         to: NodeId,
@@ -123,9 +123,8 @@ pub trait PeerClient: Send + Sync {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Result<PeerReply, ServiceError>, CallError>>;
 
-    /// Invites the node at an address: it must be empty and wait, and then gets what `make` makes; or
-    /// it was invited before and not added.
-    /// Answers the invited node and its id.
+    /// Invites the node at an address, and returns the node and its id. The node must be empty and waiting to join,
+    /// or invited earlier but never added.
     fn invite(
         &self,
         raft_address: String,
@@ -141,21 +140,19 @@ pub trait PeerHandler: Send + Sync {
         request: PeerRequest,
     ) -> BoxFuture<'_, Result<PeerReply, ServiceError>>;
 
-    /// Adds the node that asks over the peer protocol, which knows no Raft id for it yet.
+    /// Handles a join request from a node that has no Raft id yet.
     fn join(
         &self,
         from: SocketAddr,
         request: JoinRequest,
     ) -> BoxFuture<'_, Result<Joined, ServiceError>>;
 
-    /// Does what is to be done when the connection has ended over which `leader` sent heartbeats: at
-    /// most one lease and an election timeout long.
+    /// Called when the heartbeat connection from `leader` closes. May wait out the lease and start an election.
     fn heartbeats_ended(&self, leader: NodeId) -> BoxFuture<'_, ()>;
 
-    /// Returns whether this node knows of no committed membership that has it, and of none that has it
-    /// no longer.
+    /// Returns true while this node is neither in a committed membership nor known to be removed.
     fn waits_to_be_added(&self) -> bool;
 
-    /// Notes that a node of another cluster has been refused: it takes this address for a member's.
+    /// Records a refused connection from a node of another cluster.
     fn refused(&self, stranger: Stranger);
 }

@@ -1,7 +1,7 @@
-//! Changing one member: removing and promoting it, leaving, and saying beforehand what it does.
+//! Removing and promoting members, leaving the cluster, and dry runs.
 //!
-//! The leader plans a change on the membership it sees and makes it only if that is still the one.
-//! A leader that is to be removed hands over first: its successor removes it.
+//! The leader applies a change only if the membership is unchanged since planning. A leader that is being removed
+//! first transfers leadership, and its successor removes it.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::{Node, PeerReply, PeerRequest, ReadOptions, ServiceError};
 use crate::clock;
 use crate::raft::NodeId;
 
-/// Longest wait for the leader to make a change, another one before it included.
+/// Longest wait for the leader to apply a change, including the wait for a previous change.
 const ANSWER_WAIT: Duration = Duration::from_secs(22);
 /// Longest search for a leader that makes the change, while leadership moves.
 const SEARCH: Duration = Duration::from_secs(8);
@@ -24,8 +24,8 @@ const SEARCH: Duration = Duration::from_secs(8);
 /// Which member is meant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
-    /// While one member replaces another under its name, two have it: the older one is removed as long
-    /// as it votes alone, the newer one promoted.
+    /// During a replacement two members share a name. Promotion selects the newer one; removal selects the older
+    /// one until the newer one is a voter.
     Name(String),
     Id(NodeId),
 }
@@ -35,9 +35,9 @@ pub enum Target {
 pub struct ChangeRequest {
     pub action: MemberAction,
     pub target: Target,
-    /// Makes it although the cluster would lose its quorum as things are now.
+    /// Applies the change even if the cluster would lose its quorum.
     pub force: bool,
-    /// Only says what it would do.
+    /// Returns the plan without applying it.
     pub dry_run: bool,
 }
 
@@ -49,7 +49,7 @@ struct Planned {
 }
 
 impl Node {
-    /// Removes or promotes a member, here or through the leader, or says what that would do.
+    /// Removes or promotes a member, here or through the leader. A dry run only returns the plan.
     ///
     /// # Errors
     ///
@@ -62,7 +62,7 @@ impl Node {
         if !request.dry_run
             && let Some(id) = self.meant_by(&request).await
         {
-            // A repetition must not meet who has taken the name meanwhile.
+            // A retry must not hit a new member that has taken the name meanwhile.
             request.target = Target::Id(id);
         }
         let end = clock::now() + SEARCH;
@@ -87,7 +87,7 @@ impl Node {
                 }
             };
             if facts.leader.is_some() {
-                // It may be handing over at this moment.
+                // A leadership transfer may be in progress.
                 deadline = end.min(clock::now() + self.leader_wait());
             }
             self.pause(deadline, failure).await?;
@@ -99,9 +99,8 @@ impl Node {
         Ok(plan)
     }
 
-    /// Returns the member that has the name, no earlier than this call: the one that this node shows
-    /// otherwise may be gone, and the name another's; a leader may have been followed without knowing
-    /// it. `None` without a quorum; then the leader finds it.
+    /// Resolves the target to an id. A name needs a `consistent` read, because the local membership may be
+    /// outdated, even on a leader. Returns `None` without a quorum; the leader then resolves the name.
     async fn meant_by(&self, request: &ChangeRequest) -> Option<NodeId> {
         if matches!(request.target, Target::Name(_)) {
             let fresh = ReadOptions::level(ReadLevel::Consistent);
@@ -195,7 +194,7 @@ impl Node {
             None | Some(ServiceError::WouldLoseQuorum(_)) if facts.joint => {
                 conflict("a change started by a previous leader is still in progress")
             }
-            // It would wait in the log, and come true at a bad moment.
+            // The change would stay in the log and take effect at an unpredictable time.
             None | Some(ServiceError::WouldLoseQuorum(_)) if !has_majority(&before) => {
                 conflict("no majority of the voters is healthy: restore a majority first")
             }
@@ -261,14 +260,14 @@ impl Node {
     }
 }
 
-/// Returns why a member cannot become a voter, whatever it has of the log.
+/// Returns why a member cannot become a voter, regardless of its replication progress.
 fn no_place(facts: &Facts, id: NodeId) -> Option<ServiceError> {
     let (name, most) = (facts.name_of(id), limits::VOTERS);
     if facts.voters.contains(&id) {
         let text = format!("`{name}` is a voter already");
         return Some(ServiceError::AlreadyVoter(text));
     }
-    // The place of an older member of its name becomes free in the same change.
+    // The same change removes any older member with this name.
     let after = facts.promotion(id).voters_after(facts);
     (after.len() > most).then(|| {
         let text =
@@ -285,7 +284,7 @@ fn find(facts: &Facts, request: &ChangeRequest) -> Result<NodeId, ServiceError> 
             let named: Vec<_> = facts.members_named(name).map(|(id, _)| id).collect();
             let voter = named.iter().rfind(|id| facts.voters.contains(id));
             let meant = match request.action {
-                // Once the newer one votes, the older one is going already.
+                // Once the newer member votes, the older one is already being removed.
                 MemberAction::Remove => voter.or(named.first()),
                 MemberAction::Promote => named.last(),
             };
@@ -295,7 +294,7 @@ fn find(facts: &Facts, request: &ChangeRequest) -> Result<NodeId, ServiceError> 
     }
 }
 
-/// Says what a change does, for a person.
+/// Describes a change for the operator.
 fn in_words(
     action: MemberAction,
     name: &str,

@@ -73,14 +73,14 @@ impl WriteRequest {
     }
 }
 
-/// A value with the facts about the node and the moment it was read or written at.
+/// A value with metadata about the node and state that produced it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Answer<T> {
     pub value: T,
     pub meta: AnswerMeta,
 }
 
-/// What the response headers of `api.md` §2 say.
+/// Metadata of a response, sent to clients in HTTP headers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct AnswerMeta {
     /// State revision that the answer reflects.
@@ -89,7 +89,7 @@ pub struct AnswerMeta {
     pub level: ReadLevel,
     pub term: u64,
     pub applied_index: u64,
-    /// Log time of that state; deadlines are left to run from it.
+    /// Log time of that state; remaining TTLs are computed from it.
     pub log_time_ms: u64,
     /// Name of the node whose state was read, or that proposed the write.
     pub served_by: SmolStr,
@@ -101,7 +101,7 @@ pub struct AnswerMeta {
     pub forwarded: bool,
     /// Id of the write; `None` for a read.
     pub request_id: Option<RequestId>,
-    /// The write was a repetition: this is the first one's outcome.
+    /// The write was a retry, and this is the original outcome.
     pub replayed: bool,
     /// Where the time went, for `Server-Timing`.
     pub timing: Timing,
@@ -110,7 +110,7 @@ pub struct AnswerMeta {
 /// Parts of the time a request took; `None` where the part did not happen.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Timing {
-    /// Waiting for the read level's promise.
+    /// Waiting until the state satisfies the read level.
     pub read_index: Option<Duration>,
     /// From the proposal to its outcome.
     pub commit: Option<Duration>,
@@ -130,7 +130,7 @@ pub struct JoinRequest {
     pub replace: bool,
 }
 
-/// What became of a join: the node is a learner now and will be promoted when it has caught up.
+/// The result of a join: the node is a learner and will be promoted when it has caught up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Joined {
     pub id: u64,

@@ -1,4 +1,4 @@
-//! What became of a request: the look-up, and the settlement for good.
+//! Looking up the outcome of a write by request id, and making that outcome final.
 
 use conclave_shared::ReadLevel;
 
@@ -8,8 +8,8 @@ use crate::state::{Op, Outcome, RequestId, SettledRequest};
 impl Node {
     /// Looks a request id up, at `consistent`.
     ///
-    /// `None`: nothing is known of it at this moment. It may still be on its way, or its outcome
-    /// may be forgotten; [`Self::settle`] decides that.
+    /// `None` means that the request may still be in flight or that its outcome has expired; [`Self::settle`] gives
+    /// a final answer.
     ///
     /// # Errors
     ///
@@ -26,12 +26,12 @@ impl Node {
         })
     }
 
-    /// Settles a request id for good: answers its outcome, or withdraws it, so that no attempt that
-    /// any node has taken before can ever be applied. Asked again, it answers the same.
+    /// Returns a request's outcome, or withdraws the request so that no pending attempt can ever be applied.
+    /// Idempotent.
     ///
     /// # Errors
     ///
-    /// As [`Self::write`]; nothing is settled then, or it is and another call will say so.
+    /// As [`Self::write`]; call again to get the result.
     pub async fn settle(
         &self,
         id: RequestId,

@@ -1,5 +1,5 @@
-//! The round-trip time that each member was started with (`-round-trip`). The election timeouts follow
-//! from it, and so does the lease that a voter grants: the one that a leader counts on is the shortest of all.
+//! Each member's `-round-trip` setting. It determines the member's election timeouts and the lease it grants. A
+//! leader relies only on the shortest lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use parking_lot::RwLock;
 
 use crate::raft::{NodeId, RaftOptions};
 
-/// The values that members have told when they connected; clones share them.
+/// The values that members reported in their handshakes; clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct RoundTrips(Arc<RwLock<BTreeMap<NodeId, Duration>>>);
 
 impl RoundTrips {
-    /// Notes what a member has told; `None` for a version that tells nothing. Returns whether that is new.
+    /// Records a member's value; `None` for an older version that reports none. Returns whether the value changed.
     pub fn note(&self, id: NodeId, value: Option<Duration>) -> bool {
         if self.0.read().get(&id).copied() == value {
             return false;
@@ -27,14 +27,13 @@ impl RoundTrips {
         before != value
     }
 
-    /// Returns whether a member has told its value.
+    /// Returns whether a member has reported its value.
     #[must_use]
     pub fn has(&self, id: NodeId) -> bool {
         self.0.read().contains_key(&id)
     }
 
-    /// Returns the value of a member; the default counts for one that has told nothing, and is the smallest
-    /// that there is.
+    /// Returns a member's value, or else the default, which is also the minimum.
     #[must_use]
     pub fn of(&self, id: NodeId) -> Duration {
         let told = self.0.read().get(&id).copied();

@@ -1,8 +1,7 @@
 //! Read-index rounds shared by all reads that wait at the same time.
 //!
-//! A read may use only a round that started after the read arrived (etcd #20418 shows what a
-//! reused one does). So while one round is on its way, newcomers gather for the next: under any
-//! load there is one round at a time, and each serves everybody who waited for it.
+//! A read may only use a round that started after the read arrived, or it could be stale (etcd #20418). One round
+//! runs at a time, and reads that arrive meanwhile share the next.
 
 use tokio::sync::{mpsc, oneshot};
 

@@ -1,8 +1,8 @@
-//! Time in slots, so that all watchers of a node stand at the same places.
+//! Time slots that align event batches across all watchers of a node.
 
 use std::time::{Duration, Instant};
 
-/// Slots of time: the changes of one are told in the next, to all watchers of the node the same ones.
+/// The changes of one slot are sent during the next, so that all watchers get the same batch.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slots {
     pub(super) origin: Instant,

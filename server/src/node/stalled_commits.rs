@@ -1,10 +1,10 @@
-//! A leader that can commit nothing although a majority answers its heartbeats. Heartbeats are small: large
-//! messages may vanish on the leader's links, in a tunnel for example, while the other voters reach each other.
+//! Detects a leader that cannot commit although a majority responds to heartbeats. This happens when the leader's
+//! links drop large packets, for example in a tunnel.
 //!
-//! Such a leader says so, and falls silent for a few election timeouts: it sends no heartbeats and takes
-//! neither writes nor reads that need a leader. Once its lease is over the others elect one of those that have
-//! most of the log. An orderly transfer would not do, as openraft's successor needs the whole log first. When
-//! nobody takes over, or when an entry is committed after all, the leader goes on.
+//! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats, and refuses
+//! writes and reads that need a leader. When its lease expires, the other voters elect a new leader. A leadership
+//! transfer would not work, because openraft requires the successor to have the whole log. The leader resumes if no
+//! voter takes over or an entry commits.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -19,13 +19,13 @@ use crate::clock;
 
 /// Longest time without a commit, while entries wait and a majority answers.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
-/// Least time from the beginning of one silence to that of the next; four times its length where that is more.
+/// Minimum time between the starts of two silences; raised to four times the length of a silence if that is longer.
 const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// Length of a silence in election timeouts: time for two elections, of which the first one may fail.
 const SILENT_FOR: u32 = 6;
 /// Time until a majority answers again after a silence.
 const ANSWERS_AFTER: Duration = Duration::from_secs(3);
-/// A leader that did not look for longer was frozen, and knows nothing of the time between.
+/// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
 const LOOKED_AWAY: Duration = Duration::from_secs(1);
 
 /// The log as its leader sees it.
@@ -33,7 +33,7 @@ const LOOKED_AWAY: Duration = Duration::from_secs(1);
 struct LeadersLog {
     term: u64,
     committed: u64,
-    /// Index up to which a majority of the voters has it.
+    /// Highest index replicated to a majority of voters.
     on_majority: u64,
 }
 
@@ -47,15 +47,15 @@ struct Silence {
 #[derive(Debug, Default)]
 pub(super) struct Commits {
     watch: Mutex<CommitWatch>,
-    /// As `watch` has it, for every request.
+    /// A copy of the state in `watch` that requests can read without locking.
     is_silent: AtomicBool,
 }
 
-/// What a leader knows of its commits.
+/// Tracks the leader's commit progress.
 #[derive(Debug, Default)]
 struct CommitWatch {
     log: Option<LeadersLog>,
-    /// Since when entries wait and nothing of the log has changed.
+    /// Since when entries have been pending without progress.
     waits_since: Option<Instant>,
     looked: Option<Instant>,
     /// The newest silence.
@@ -64,12 +64,12 @@ struct CommitWatch {
 }
 
 impl CommitWatch {
-    /// Takes a look at the log; `last` is its last index, and `is_heard` says whether a majority answers.
+    /// Samples the log. `last` is its last index; `is_heard` is true while a majority responds.
     fn look(&mut self, log: LeadersLog, last: u64, is_heard: bool, now: Instant) {
         let looked = self.looked.replace(now);
         let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
         let is_same = self.log.replace(log) == Some(log);
-        // Nobody answers a leader that is silent itself.
+        // Missing responses are expected while heartbeats are paused.
         let is_heard = is_heard || self.was_silent(now);
         let waits = has_looked && is_same && is_heard && log.committed < last;
         self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
@@ -92,7 +92,7 @@ impl CommitWatch {
         })
     }
 
-    /// Returns whether a new silence, of `most`, may begin.
+    /// Returns whether a new silence of length `most` may begin.
     fn may_fall_silent(&self, most: Duration, now: Instant) -> bool {
         let pause = SILENT_AGAIN_AFTER.max(4 * most);
         self.silence
@@ -120,8 +120,7 @@ impl CommitWatch {
 }
 
 impl Node {
-    /// Looks whether this node, as the leader, gets anything committed, and returns whether it is to send
-    /// heartbeats. To be called often.
+    /// Checks for stalled commits and returns whether this node should send heartbeats. Call frequently.
     pub(super) fn mind_commits(&self, facts: &Facts) -> bool {
         let now = clock::now();
         let mut watch = self.0.commits.watch.lock();
@@ -284,7 +283,7 @@ mod tests {
         let now = watch(&mut commits, clock::now(), 2 * STALLED_AFTER, stuck);
         assert!(commits.may_fall_silent(SILENCE, now) && !commits.must_speak(SILENCE, now));
         commits.fall_silent(now);
-        // Nobody answers now, and it still knows why it is silent.
+        // The stall is still tracked although the responses have stopped.
         let silent = |_| (log(99, 99), false);
         let later = watch(&mut commits, now, SILENCE - LOOK, silent);
         assert!(!commits.must_speak(SILENCE, later));

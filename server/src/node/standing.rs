@@ -1,8 +1,8 @@
-//! How a node that was removed learns it. Nobody replicates to it any more, so it may never see the
-//! entry that removed it: a node that hears no leader asks the members it knows.
+//! Detects that this node was removed. A removed node may never receive the entry that removed it, so a node
+//! without leader contact queries its peers.
 //!
-//! Only a leader that has its quorum says it, of an id that is not in its membership while no member
-//! is being added. Ids are never given twice (invariant 10), so it is true for ever.
+//! Only a leader with a quorum confirms a removal, and only while no member is being added. Ids are never reused
+//! (invariant 10), so the answer is final.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,27 +15,27 @@ use crate::raft::NodeId;
 
 /// Longest wait for one member's answer.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
-/// Answers in a row that a node believes.
+/// Confirmations in a row before a node considers itself removed.
 const BELIEVED: u8 = 2;
 
-/// What a cluster says of an id.
+/// The membership state of a node id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
     Member,
     /// It was removed, or never added, and never will be.
     Removed,
-    /// The asked node cannot say.
+    /// The queried node cannot determine the state.
     Unsure,
 }
 
 impl Node {
-    /// Returns true once this node knows that it is no member of its cluster any more.
+    /// Returns true once this node has detected its removal.
     #[must_use]
     pub fn is_removed(&self) -> bool {
         self.0.removed.load(Ordering::SeqCst)
     }
 
-    /// Asks the members whether this node still is one. `said` counts those that denied it in a row.
+    /// Asks the peers whether this node is still a member. `said` counts consecutive `Removed` results.
     pub(super) async fn ask_standing(&self, said: &mut u8) {
         let (me, facts) = (self.0.consensus.id(), self.0.consensus.facts());
         let others = facts.members.keys().copied().filter(|id| *id != me);
@@ -60,7 +60,7 @@ impl Node {
         }
     }
 
-    /// Takes note that this node has left its cluster, as it was asked to.
+    /// Records that this node left the cluster at its own request.
     pub(super) fn note_left(&self) {
         if self.retire() {
             let cluster = self.0.options.cluster;
@@ -68,7 +68,7 @@ impl Node {
         }
     }
 
-    /// Takes note that this node was removed from its cluster, which somebody else has done.
+    /// Records that this node was removed through another node.
     pub fn note_removed(&self) {
         if self.retire() {
             let cluster = self.0.options.cluster;
@@ -79,8 +79,8 @@ impl Node {
         }
     }
 
-    /// From now on this node is no member: it campaigns no longer, and serves `stale` reads only.
-    /// Returns false when that was known.
+    /// Marks this node as removed: it stops campaigning and serves only `stale` reads. Returns false if already
+    /// marked.
     fn retire(&self) -> bool {
         if self.0.removed.swap(true, Ordering::SeqCst) {
             return false;
@@ -92,7 +92,7 @@ impl Node {
         true
     }
 
-    /// Answers a node that asks for itself, or a member that asks for one.
+    /// Answers a membership query, sent by node `id` or forwarded on its behalf.
     pub(super) async fn standing_for_peer(
         &self,
         from: NodeId,

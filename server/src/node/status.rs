@@ -1,4 +1,4 @@
-//! What this node says of itself and of its cluster.
+//! Node and cluster status.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -112,7 +112,7 @@ impl Node {
             .collect()
     }
 
-    /// Asks every member for its status; one that does not answer never hides the others.
+    /// Collects every member's status. An unreachable member does not fail the result.
     pub async fn cluster(&self) -> ClusterStatus {
         let facts = self.facts();
         let asked = facts
@@ -198,7 +198,7 @@ impl Node {
     }
 }
 
-/// Returns the members that are behind, as the leader of the newest term says.
+/// Returns the members that are behind, according to the leader of the newest term.
 fn behind(members: &[MemberStatus]) -> BTreeSet<NodeId> {
     let statuses = members.iter().filter_map(|member| member.status.as_ref());
     let leaders = statuses.filter(|status| status.role == Role::Leader);
@@ -208,7 +208,7 @@ fn behind(members: &[MemberStatus]) -> BTreeSet<NodeId> {
     behind.map(|follower| follower.id).collect()
 }
 
-/// Takes over from the leader which members are dead to it.
+/// Marks unreachable members as dead if the leader has had no contact for too long.
 fn mark_dead(members: &mut [MemberStatus]) {
     let statuses = members.iter().filter_map(|member| member.status.as_ref());
     let followers = statuses.flat_map(|status| &status.followers);

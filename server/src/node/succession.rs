@@ -1,13 +1,11 @@
-//! What the voters do when the connection ends over which their leader sent heartbeats.
+//! Fast failover when the leader's heartbeat connection closes.
 //!
-//! The kernel of a machine whose process died ends its connections at once, long before an election
-//! timeout runs out. The lease that the voters have granted must still be over before another node
-//! leads (Raft dissertation, section 6.4.1), but nothing is to be waited for after it. The voters
-//! have turns in the order of their ids, so that they do not split the votes between them.
+//! When a process dies, the kernel closes its connections long before an election timeout. The voters must still
+//! wait out the lease (Raft dissertation, section 6.4.1), but no longer. They campaign in turn, ordered by id, to
+//! avoid split votes.
 //!
-//! This makes an election earlier, and nothing else: Raft asks for pre-votes first, which no voter
-//! gives that has heard a leader within its lease. A leader that is cut off or halted has connections
-//! that stay, and is followed after the election timeout.
+//! This only makes the election earlier: voters with leader contact within the lease refuse the pre-vote. A
+//! partitioned or frozen leader keeps its connections, and is replaced after the normal election timeout.
 
 use std::time::Duration;
 
@@ -20,9 +18,8 @@ use crate::runtime;
 const TURN: Duration = Duration::from_millis(50);
 
 impl Node {
-    /// Stands for election after `leader`, whose connection has ended, unless that or another leader
-    /// is heard or voted for. Gives up two election timeouts after the lease: Raft stands by itself at
-    /// the latest one after that. Cancel safe.
+    /// Campaigns after the connection from `leader` has closed. Stops on any leader contact or new vote. Gives up
+    /// two election timeouts after the lease, when Raft's own timer takes over. Cancel safe.
     pub(super) async fn succeed(&self, leader: NodeId) {
         let (consensus, raft) = (&self.0.consensus, self.0.options.raft);
         let ended = clock::now();
@@ -54,14 +51,14 @@ impl Node {
     }
 }
 
-/// A place in the order of those who can follow a leader.
+/// A voter's position in the campaign order.
 #[derive(Debug, PartialEq, Eq)]
 struct Place {
     before: u32,
     of: u32,
 }
 
-/// Returns a node's place; `None` where it has no vote, or is the leader itself.
+/// Returns a node's position; `None` for a non-voter and for the leader.
 fn place(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<Place> {
     let others: Vec<_> = voters.iter().filter(|id| **id != leader).collect();
     if !others.contains(&&me) {

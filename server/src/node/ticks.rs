@@ -1,4 +1,4 @@
-//! The leader's tick: lets log time pass while anything has a deadline, and ends what is due.
+//! The leader's tick: advances log time and expires keys and lock sessions.
 //!
 //! Deadlines are log time, which only commands carry (invariant 1). So while a key or a claim has
 //! one, the leader commits a tick at least every [`INTERVAL`], and at once when something is due by
@@ -14,7 +14,7 @@ use crate::state::{Op, Outcome};
 
 /// Longest time without a command while anything has a deadline.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Time between two looks at what is due. Short TTLs end this much late.
+/// Interval between expiry checks. A TTL can expire this much late.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Runs until it is dropped; does nothing on a node that does not lead.
@@ -23,7 +23,7 @@ pub(super) async fn keep_ticking(node: Node) {
         runtime::sleep(LOOK).await;
         while node.must_tick() {
             match node.tick().await {
-                // There is more to end than one command may.
+                // More has expired than one command can remove.
                 Ok(true) => {}
                 Ok(false) => break,
                 // The leader has no quorum, or leads no more.

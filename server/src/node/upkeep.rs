@@ -1,5 +1,5 @@
-//! What a leader does for the membership by itself: finish a change that a crashed leader left, make
-//! voters of learners, report dead members, and remove them where that is wanted.
+//! The leader's background membership tasks: finish interrupted changes, promote learners, report dead members and,
+//! if configured, remove them.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,19 +13,18 @@ use crate::clock;
 use crate::raft::NodeId;
 use crate::runtime;
 
-/// Longest wait for whoever changes the membership now: one that dials a new node takes 2 s.
+/// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
 const TURN: Duration = Duration::from_secs(3);
-/// Voters that must remain when a dead one goes without an heir: with fewer, its place is all that
-/// is left to lose.
+/// Voters that must remain after a dead voter is removed. A smaller cluster tolerates no failure.
 const LEFT: usize = 3;
-/// An even number of voters is advised against when it has stayed for this long.
+/// How long the number of voters must stay even before a warning is logged.
 const EVEN_FOR: Duration = Duration::from_secs(30);
 
-/// What a leader has said of its members, so that only changes are said.
+/// The last logged member states, so that only changes are logged.
 #[derive(Debug, Default)]
 pub(super) struct SaidOfMembers {
     dead: BTreeSet<NodeId>,
-    /// An even number of voters, since when, and whether that was said.
+    /// The even number of voters, when it began, and whether the warning was logged.
     even: Option<(usize, Instant, bool)>,
 }
 
@@ -80,7 +79,7 @@ impl Node {
         let Ok(_turn) = runtime::timeout(TURN, self.0.membership.lock()).await else {
             return;
         };
-        // Decided on what the membership is now that nobody else changes it.
+        // Read under the lock, so that the membership cannot change concurrently.
         let facts = self.facts();
         if !self.is_leader(&facts) {
             return;
@@ -103,7 +102,7 @@ impl Node {
         }
     }
 
-    /// A learner that has caught up becomes a voter, in the place of older members of its name.
+    /// Plans the promotion of a learner that has caught up. It replaces older members with the same name.
     fn next_promotion(&self, facts: &Facts) -> Option<Swap> {
         let caught_up = |id: &NodeId| self.is_caught_up(*id);
         let mut learners = facts.learners().filter(|(id, _)| caught_up(id));
@@ -118,15 +117,15 @@ impl Node {
         })
     }
 
-    /// Returns whether more voters would be needed than now, while one of them is not healthy: the
-    /// newcomer would be one more that must not fail.
+    /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new voter would then
+    /// be one more node that must not fail.
     fn spends_the_margin(&self, facts: &Facts, voters: &[NodeId]) -> bool {
         let needs_more = voters.len() / 2 > facts.voters.len() / 2;
         needs_more && facts.voters.iter().any(|id| !self.is_healthy(*id))
     }
 
-    /// A member that has been dead for as long as `-remove-dead-after` says goes; a learner that has
-    /// caught up takes a voter's place.
+    /// Plans the removal of a member that has been dead for `-remove-dead-after`. An up-to-date learner replaces a
+    /// dead voter.
     fn next_burial(&self, facts: &Facts) -> Option<Swap> {
         let after = self.0.options.raft.remove_dead_after?;
         let is_dead = |id: &NodeId| self.dead_for(*id) > after;
@@ -139,7 +138,7 @@ impl Node {
             voters_gone: [dead].into(),
             learners_gone: BTreeSet::new(),
         });
-        // One that must stay keeps no learner.
+        // A dead voter that must stay does not block the removal of a dead learner.
         let swap = match without_it.filter(|swap| swap.voters_after(facts).len() >= LEFT) {
             Some(swap) => swap,
             None => Swap {
@@ -147,7 +146,7 @@ impl Node {
                 ..Swap::default()
             },
         };
-        // Without a majority it would wait in the log until the dead one is back to agree.
+        // Without a majority the change would stay uncommitted until the dead member returns.
         let sides = [facts.voters.clone(), swap.voters_after(facts)];
         if !sides.iter().all(|voters| self.can_commit(voters)) {
             return None;

@@ -1,10 +1,9 @@
-//! Change streams: what a watcher is told, in which order, and what it costs.
+//! Change streams: the events that a watcher receives, their order and their cost.
 //!
-//! A watcher is a place in the revision order. It takes the changes after it, wherever they are
-//! kept (`events`), and tells them to its client as fast as that reads: nothing waits for it, and
-//! nothing is kept for it but a handful of changes under way (`TAKE_BYTES`). Its guarantees are
-//! etcd's: ordered, unique, reliable, atomic, resumable, bookmarkable (etcd, "API guarantees", watch
-//! APIs). A gap is never silent: [`WatchEvent::Reset`] or [`WatchEvent::Lagged`] says so.
+//! A watcher is a resume point in the revision order. It reads later changes from `events` and sends them as fast
+//! as its client reads. It never blocks writes and buffers only one small batch (`TAKE_BYTES`). Its guarantees are
+//! etcd's: ordered, unique, reliable, atomic, resumable, bookmarkable (etcd, "API guarantees", watch APIs).
+//! [`WatchEvent::Reset`] or [`WatchEvent::Lagged`] reports every gap.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,68 +23,65 @@ use crate::mutants::{self, Mutant};
 use crate::runtime;
 use crate::state::{Key, Lock, LockName, Record, View};
 
-/// Streams of one node at a time.
+/// Maximum concurrent streams per node.
 const WATCHERS: u64 = 2_048;
-/// Changes that a watcher takes at a time. Kept small: those of a client that does not read stay in
-/// memory.
+/// Changes per batch. Small, because the batch of a stalled client stays in memory.
 const TAKE: usize = 64;
 const TAKE_BYTES: usize = 16 << 10;
-/// Time for which changes gather before they are told, for each watcher of the node; and the longest
-/// such time. With many of them, telling each change to each of them at once would be a system call
-/// for every delivery, and soon all of them would be late.
+/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one system call per
+/// watcher.
 const GATHER_EACH: Duration = Duration::from_micros(20);
 const GATHER_MOST: Duration = Duration::from_millis(20);
-/// A shorter time than a timer's is none.
+/// Delays below the timer resolution are skipped.
 const GATHER_LEAST: Duration = Duration::from_millis(1);
-/// Keys or locks of a state that are told at a time.
+/// Keys or locks per part when sending the state.
 const STATE: usize = 64;
-/// Longest time that telling a state takes: until then its memory is held. A client that reads more
-/// slowly is told that it lags.
+/// Time limit for sending the state, which pins its memory. A slower client gets `Lagged`.
 const STATE_LIMIT: Duration = Duration::from_secs(120);
 /// Time without an id after which the client gets one to resume from.
 const PROGRESS: Duration = Duration::from_secs(5);
-/// Longest time between two looks at who leads.
+/// Longest interval between checks for a leader change.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// What a client wants to watch.
 #[derive(Debug, Clone)]
 pub struct WatchRequest {
     pub filter: Filter,
-    /// The first change told is the first one after this revision; `None`: the next one to come.
+    /// Starts after this revision; `None` starts with the next change.
     pub since: Option<u64>,
-    /// Tells the state instead when `since` is no longer kept.
+    /// Sends the current state instead when `since` has been compacted.
     pub reset_when_gone: bool,
-    /// Tells who leads whenever that changes.
+    /// Sends an event on every leader change.
     pub leader: bool,
-    /// Tells how the node and its cluster are, so often.
+    /// Sends the node and cluster status at this interval.
     pub heartbeat: Option<Duration>,
 }
 
-/// What a watcher is told.
+/// An event sent to a watcher.
 #[derive(Debug)]
 pub enum WatchEvent {
-    /// First of all: where the watcher stands.
+    /// The first event, with the initial resume point.
     Hello(Hello),
     /// Changes in revision order; there is at least one.
     Changes(Arc<Selection>),
-    /// Everything up to this revision has been told.
+    /// Everything up to this revision has been sent.
     Progress(u64),
     /// The changes after `since` are no longer kept: the matching state follows, as of `revision`.
     Reset { revision: u64, oldest: u64 },
     /// A part of that state.
     State(StatePart),
-    /// The state is told; changes after this revision follow.
+    /// The state is complete; changes after this revision follow.
     Synced(u64),
-    /// Another leader, or none, is known.
+    /// The leader has changed or was lost.
     Leader { leader: Option<SmolStr>, term: u64 },
     /// This node as it is now, and the cluster as it was when all members were last asked.
     Heartbeat(Box<NodeStatus>, Arc<Heartbeat>),
-    /// Changes after `resume` are no longer kept, as the client has read too slowly, or never were this
-    /// cluster's. The last event.
+    /// The last event: the changes after `resume` were compacted before the client read them, or `resume` is ahead
+    /// of the cluster.
     Lagged { resume: u64, oldest: u64 },
 }
 
-/// Where a watcher stands at its start.
+/// The starting point of a stream.
 #[derive(Debug, Clone)]
 pub struct Hello {
     pub node: Arc<str>,
@@ -93,9 +89,9 @@ pub struct Hello {
     pub term: u64,
     /// The revision of the node's state.
     pub revision: u64,
-    /// Where the watcher resumes if its connection ends before anything is told.
+    /// The resume point if the connection closes before any further event.
     pub place: u64,
-    /// First revision from which on every change is kept.
+    /// The oldest available revision.
     pub oldest: u64,
 }
 
@@ -114,18 +110,18 @@ pub struct Watch {
     events: Events,
     request: WatchRequest,
     stage: Stage,
-    /// Every change up to here has been told, or did not match.
+    /// Every change up to this revision was sent or filtered out.
     told: u64,
     /// When the client last got an id.
     id_given: Instant,
-    /// The client was told all there was: until then, further changes gather.
+    /// The client is up to date; new changes are batched until this time.
     gathers_until: Option<Instant>,
     heartbeat_due: Instant,
-    /// Members are being asked. One that is down takes its time, and changes do not wait for that.
+    /// The cluster status query in progress. An unreachable member makes it slow, so changes do not wait for it.
     asking: Option<BoxFuture<'static, Arc<Heartbeat>>>,
-    /// What they answered, to be told next.
+    /// The result of that query, to be sent next.
     asked: Option<Arc<Heartbeat>>,
-    /// The place is of another history: the client gets the state first. `None` while no quorum can say.
+    /// Whether the resume point is ahead of the cluster. `None` until a quorum can decide.
     is_foreign: Option<bool>,
     leader: (Option<SmolStr>, u64),
     _counted: Watcher,
@@ -133,18 +129,18 @@ pub struct Watch {
 
 enum Stage {
     Hello(Hello),
-    /// The client must first be told that there is a gap.
+    /// The gap must be reported first.
     Reset,
     State(Box<Telling>),
     Follow,
     Ended,
 }
 
-/// A frozen state that is told part by part.
+/// An immutable view of the state, sent in parts.
 struct Telling {
     view: Arc<View>,
     began: Instant,
-    /// Where the next part starts; `None` when all are told.
+    /// Where the next part starts; `None` when all were sent.
     keys_from: Option<String>,
     locks_from: Option<String>,
 }
@@ -224,9 +220,8 @@ impl Node {
         })
     }
 
-    /// Returns whether a revision is newer than all that the cluster has, as after a restore from a backup:
-    /// whoever waited for it here would miss the changes up to it without a word. `None` while no quorum
-    /// can say.
+    /// Returns whether a revision is ahead of the cluster, as after a restore. Waiting for such a revision would
+    /// silently skip changes. `None` without a quorum.
     async fn is_ahead_of_all(&self, since: Option<u64>) -> Option<bool> {
         let applied = self.0.consensus.published().position().applied_index;
         let Some(since) = since.filter(|since| *since > applied) else {
@@ -238,13 +233,13 @@ impl Node {
 }
 
 impl Watch {
-    /// Waits for what the client is to be told next; `None` after the last event.
+    /// Waits for the next event; `None` after the last.
     ///
-    /// Not cancel safe: a dropped future may have taken changes along.
+    /// Not cancel safe: dropping the future can lose changes.
     ///
     /// # Errors
     ///
-    /// What is kept on disk cannot be read.
+    /// The history on disk cannot be read.
     pub async fn next(&mut self) -> Result<Option<WatchEvent>, ServiceError> {
         match std::mem::replace(&mut self.stage, Stage::Follow) {
             Stage::Hello(hello) => {
@@ -255,7 +250,7 @@ impl Watch {
             }
             Stage::Reset => Ok(Some(self.reset())),
             Stage::State(telling) => Ok(Some(self.tell_state(telling))),
-            // Nothing comes here any more. Who follows the node itself is told how it is.
+            // A removed node receives no more changes. Only streams with heartbeats stay open.
             Stage::Follow if self.node.is_removed() && self.request.heartbeat.is_none() => {
                 self.stage = Stage::Ended;
                 Ok(None)
@@ -284,7 +279,7 @@ impl Watch {
         }
     }
 
-    /// Tells the next part of a frozen state, or that it is told.
+    /// Returns the next part of the state, or `Synced` after the last.
     fn tell_state(&mut self, mut telling: Box<Telling>) -> WatchEvent {
         if clock::since(telling.began) > STATE_LIMIT {
             return self.lag(self.events.oldest());
@@ -329,7 +324,7 @@ impl Watch {
         WatchEvent::State(part)
     }
 
-    /// Ends the stream: changes behind its place are not kept, or are those of another history.
+    /// Ends the stream because its resume point is compacted or ahead of the cluster.
     fn lag(&mut self, oldest: u64) -> WatchEvent {
         self.stage = Stage::Ended;
         WatchEvent::Lagged {
@@ -387,7 +382,7 @@ impl Watch {
         }
     }
 
-    /// Returns what must be told before any further change.
+    /// Returns an event that must be sent before any further change.
     fn due(&mut self) -> Option<WatchEvent> {
         if self.request.leader {
             let facts = self.node.facts();
@@ -437,7 +432,7 @@ impl Watch {
         })
     }
 
-    /// Waits until there may be something to tell.
+    /// Waits until an event may be ready.
     async fn wait(&mut self) {
         let mut until = self.id_given + PROGRESS;
         if self.request.heartbeat.is_some() && self.asking.is_none() {

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use super::consensus::Follower;
 use crate::raft::NodeId;
 
-/// A follower that lacks entries and has got none for this long is behind, however few these are.
+/// A follower that lacks entries and receives none for this long is behind, however small its lag.
 const LONGEST: Duration = Duration::from_secs(10);
 
-/// How far the log of each follower goes, and since when.
+/// Each follower's match index, and how long it has been stuck.
 #[derive(Debug, Default)]
 pub(super) struct WithoutEntries(BTreeMap<NodeId, Place>);
 
@@ -21,8 +21,8 @@ struct Place {
 }
 
 impl WithoutEntries {
-    /// Takes a look at a follower of a log that ends at `last`. `answers` says whether it answers heartbeats. Returns
-    /// whether it has just become one that gets no entries.
+    /// Samples a follower. `last` is the leader's last index; `answers` is true if the follower responds to
+    /// heartbeats. Returns true when a stall is first detected.
     pub(super) fn look(
         &mut self,
         follower: &Follower,

@@ -1,4 +1,4 @@
-//! Writes: propose here, or pass on to the leader; never re-send one of unknown fate.
+//! Writes: proposed locally or forwarded to the leader. A write with an unknown outcome is never resent.
 
 use std::sync::Arc;
 
@@ -22,8 +22,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `NoLeader`, `Overloaded`, `DiskFull`, `Redirect`: certainly not applied. `OutcomeUnknown`: the proposal
-    /// left and nobody can say (invariant 9). Dropping the future does not take a proposal back.
+    /// `NoLeader`, `Overloaded`, `DiskFull`, `Redirect`: certainly not applied. `OutcomeUnknown`: may have been
+    /// applied (invariant 9). Dropping the future does not cancel a proposal.
     pub async fn write(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
         let room = self.room(&request.op)?;
         let mut proposal = self.own_proposal(request.op);
@@ -53,7 +53,7 @@ impl Node {
         }
     }
 
-    /// Returns what a write would come to, at `consistent`. Nothing is proposed.
+    /// Returns the outcome of a dry run against a `consistent` view. Nothing is proposed.
     ///
     /// # Errors
     ///
@@ -75,7 +75,7 @@ impl Node {
             guard: request.guard,
             op: proposal.op,
         };
-        // It may touch many keys: not on a thread that other requests wait for.
+        // A dry run may touch many keys, so it must not block the async threads.
         let index = view.applied_index + 1;
         let tried = runtime::blocking(move || view.state.try_out(index, &command)).await;
         let value = tried.map_err(|error| ServiceError::Internal(error.to_string()))?;
@@ -94,7 +94,7 @@ impl Node {
         }
     }
 
-    /// Returns the time of the cluster's own clock, as the leader of `term` gives it.
+    /// Returns the current log time for the leader of `term`.
     pub(super) fn log_time_ms(&self, term: u64) -> u64 {
         let published = self.0.consensus.published();
         let applied = || published.position().log_time_ms;
@@ -203,7 +203,7 @@ impl Node {
         }
     }
 
-    /// Takes room for a proposal, or refuses it.
+    /// Reserves memory for a proposal, or fails with `Overloaded`.
     pub(super) fn room(&self, op: &Op) -> Result<Room, ServiceError> {
         let kib = (op.bytes() >> 10) + 1;
         let kib = u32::try_from(kib.min(WRITE_KIB)).unwrap_or(u32::MAX);

@@ -1,5 +1,5 @@
-//! What a leader does to the membership and to leadership. Every change is one log entry, or a
-//! joint configuration and its end, and fails when another one came between.
+//! Membership and leadership changes. A membership change is one log entry, or a joint configuration followed by
+//! the final one. It fails if the membership changed concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,24 +13,24 @@ use crate::raft::{LogId, Member, NodeId};
 use crate::runtime;
 use crate::storage::SnapshotFile;
 
-/// Longest wait for a change to be committed; it may still be, later.
+/// Longest wait for a change to commit. The change may still commit afterwards.
 const CHANGE_WAIT: Duration = Duration::from_secs(10);
 /// Longest wait for this node's own facts to show a change that is committed.
 const SHOWN_WAIT: Duration = Duration::from_secs(1);
 
-/// A change of voters in one step: who comes in, and who goes for it.
+/// A promotion and removals, applied as one membership change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::node) struct Swap {
     /// A learner that becomes a voter.
     pub promoted: Option<NodeId>,
-    /// Voters that are members no longer.
+    /// Voters to remove.
     pub voters_gone: BTreeSet<NodeId>,
-    /// Learners that are members no longer.
+    /// Learners to remove.
     pub learners_gone: BTreeSet<NodeId>,
 }
 
 impl Swap {
-    /// Returns who would vote afterwards.
+    /// Returns the voters after the change.
     pub(in crate::node) fn voters_after(&self, facts: &Facts) -> Vec<NodeId> {
         let stays = |id: &NodeId| !self.voters_gone.contains(id);
         let mut voters: Vec<_> = facts.voters.iter().copied().filter(stays).collect();
@@ -40,7 +40,7 @@ impl Swap {
 }
 
 impl Facts {
-    /// Returns what makes a learner a voter: older members of its name go in the same step.
+    /// Returns the change that promotes a learner and removes older members with the same name.
     pub(in crate::node) fn promotion(&self, id: NodeId) -> Swap {
         let name = self.name_of(id);
         let older = self.members_named(&name).map(|(id, _)| id);
@@ -55,10 +55,9 @@ impl Facts {
     }
 }
 
-/// All of it is for the leader.
+/// Operations on membership, elections and snapshots.
 impl Consensus {
-    /// Makes the first members of a new cluster. Every founder does, with the same members; it does
-    /// nothing where that was done before.
+    /// Initializes a new cluster. Every founding node calls this with the same members; repeating it has no effect.
     ///
     /// # Errors
     ///
@@ -70,7 +69,7 @@ impl Consensus {
         }
     }
 
-    /// Adds a learner in the place of others; does not wait until it has caught up.
+    /// Adds a learner and removes the members in `gone`. Does not wait for the learner to catch up.
     pub(in crate::node) async fn add_learner(
         &self,
         on: &Facts,
@@ -131,7 +130,7 @@ impl Consensus {
                     .log_id();
                 match now == on.0 {
                     true => Err(propose_error(error)),
-                    // Its first step may be in the log, and then it will be finished.
+                    // The joint configuration may already be in the log, in which case the change will complete.
                     false => Err(ProposeError::Unknown(format!(
                         "the membership has changed, possibly as a result of this request: \
                          {error}"
@@ -140,7 +139,7 @@ impl Consensus {
             }
             Ok(Ok(changed)) => {
                 let shown = self.shows(changed.log_id);
-                // It shows a little later if it must: the precondition keeps decisions apart.
+                // Outdated facts are harmless: the precondition rejects any change based on them.
                 if runtime::timeout(SHOWN_WAIT, shown).await.is_err() {
                     tracing::debug!(
                         "the membership change is committed but not yet visible on this node"
@@ -182,10 +181,10 @@ impl Consensus {
             .map_err(|error| error.to_string())
     }
 
-    /// Asks the others whether they would vote for this node, and for their votes if enough would;
-    /// returns false, and does nothing, when this node's own vote is not that for `leader`, elected.
-    /// Nor does Raft while this node has no vote or has heard a leader within its lease. Does not wait
-    /// for the result.
+    /// Starts an election with pre-vote, without waiting for the result.
+    ///
+    /// Returns false and does nothing unless this node still follows `leader`. Raft ignores the trigger on a
+    /// non-voter, and within one lease of the last leader contact.
     pub(in crate::node) async fn stand_for_election_after(
         &self,
         leader: NodeId,
@@ -215,14 +214,14 @@ impl Consensus {
         self.raft.runtime_config().heartbeat(enabled);
     }
 
-    /// Returns how long ago a majority answered this leader, whether it has committed anything or not.
+    /// Returns the time since the last quorum acknowledgement, even if this leader has committed nothing yet.
     pub(in crate::node) fn last_quorum_answer(&self) -> Option<Duration> {
         let metrics = self.raft.data_metrics();
         let answered = metrics.borrow_watched().last_quorum_acked;
         answered.map(|at| openraft::Instant::elapsed(&*at))
     }
 
-    /// Ends the pause before the next try to replicate to a member that was away.
+    /// Resets the replication backoff for a member that is reachable again.
     pub async fn replicate_at_once(&self, to: NodeId) {
         if let Err(error) = self.raft.trigger().reset_backoff([to]).await {
             tracing::debug!(%error, "raft has stopped");
@@ -234,8 +233,7 @@ impl Consensus {
         self.raft.runtime_config().elect(false);
     }
 
-    /// Lets go of the log up to an index that is in a snapshot. Does not wait for it, and a member that is
-    /// just being sent some of it holds it up.
+    /// Starts purging the log up to an index that a snapshot covers. Replication of those entries delays the purge.
     pub(in crate::node) async fn purge_log(&self, upto: u64) -> Result<(), String> {
         let trigger = self.raft.trigger();
         trigger

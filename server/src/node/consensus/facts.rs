@@ -1,4 +1,4 @@
-//! What a node knows of leadership and membership.
+//! A node's view of leadership and membership.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use smol_str::SmolStr;
 
 use crate::raft::{LogId, Member, NodeId};
 
-/// What changes only with leadership and membership.
+/// The part of the Raft state that changes only with leadership and membership.
 #[derive(Debug, Clone)]
 pub struct Facts {
     pub role: Role,
@@ -20,7 +20,7 @@ pub struct Facts {
     pub(in crate::node) version: MembershipVersion,
 }
 
-/// Which membership a decision was made on: a change fails when another one came between.
+/// Identifies the membership that a change was planned on, to detect concurrent changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::node) struct MembershipVersion(pub(super) Option<LogId>);
 
@@ -32,7 +32,7 @@ impl MembershipVersion {
 }
 
 impl Facts {
-    /// Returns what is known before Raft has said anything.
+    /// Returns the facts before Raft's first report.
     pub(in crate::node) const fn unknown() -> Self {
         Self {
             role: Role::Follower,
@@ -45,7 +45,7 @@ impl Facts {
         }
     }
 
-    /// Returns the member with a name. While one is replaced, two have it: this is the older one.
+    /// Finds a member by name. During a replacement two members share the name; returns the older one.
     #[must_use]
     pub fn member_named(&self, name: &str) -> Option<(NodeId, &Member)> {
         self.members_named(name).next()

@@ -1,9 +1,8 @@
-//! A leader that has lost its quorum and still reaches some voters keeps them from electing another one: each
-//! heartbeat renews the lease that they have granted. So it is silent for a while, and tries again after that.
+//! Pauses the heartbeats of a leader that has lost its quorum but still reaches some voters. Each heartbeat would
+//! renew their lease and keep them from electing another leader.
 //!
-//! It is silent only where that can help: when a voter has answered since the quorum was lost. With three
-//! voters that never happens, and neither when no voter answers at all: then the quorum is back with the
-//! first heartbeat that passes.
+//! The leader pauses only if a voter has responded since the quorum was lost. That never happens with three voters
+//! or with a fully isolated leader, so there the first heartbeat that gets through restores the quorum.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +29,7 @@ impl FirstQuorum {
 }
 
 impl Consensus {
-    /// Returns whether this leader must send no heartbeats now, so that the others can elect one.
+    /// Returns whether this leader must pause its heartbeats so that the other voters can elect a leader.
     #[must_use]
     pub fn is_silent(&self) -> bool {
         let acked = {
@@ -54,9 +53,9 @@ impl Consensus {
     }
 }
 
-/// `newest` is the age of the last answer of any voter. Phases are long enough for the lease that this voter
-/// has granted to end, for its longest election timeout, which is a lease as well, and for an election: it may be the
-/// only one whose log is long enough to win.
+/// `newest` is the age of the latest response from any voter. That voter may be the only one whose log can win. A
+/// phase therefore lasts three leases: one for its lease to expire, one for its election timeout, one for the
+/// election.
 fn is_silent(lost_for: Duration, newest: Duration, lease: Duration) -> bool {
     let answers_alone = lost_for.saturating_sub(newest) > lease / 2;
     let phase = lost_for.saturating_sub(lease).as_nanos() / (3 * lease).as_nanos().max(1);

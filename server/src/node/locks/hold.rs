@@ -1,4 +1,4 @@
-//! Claims that live as long as a connection: made by the node that serves it, and given back at its end.
+//! Claims tied to a connection: the serving node acquires them, and releases them when the connection closes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::state::{LockName, Op, Outcome, Release, RequestId, SessionId};
 /// TTL of a claim that lives as long as its connection, milliseconds.
 const CONNECTION_TTL_MS: u64 = 10_000;
 
-/// What a claim does that finds no leader.
+/// What to do when there is no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WithoutLeader {
     Fail,
@@ -22,18 +22,16 @@ enum WithoutLeader {
 }
 
 impl Node {
-    /// Claims a lock for as long as the result lives, in the queue if it must be. A dropped future
-    /// gives the claim back, too.
+    /// Acquires or queues for a lock until the result is dropped. Dropping the future also releases the claim.
     ///
     /// # Errors
     ///
-    /// As [`Self::write`], and `Overloaded` when as many wait as may.
+    /// As [`Self::write`], and `Overloaded` when the queue is full.
     pub async fn hold(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, ServiceError> {
         self.claim(lock, owner, WithoutLeader::Fail).await
     }
 
-    /// As [`Self::hold`], and tries again until a leader has taken the claim. Whatever becomes of single
-    /// attempts, the lock is claimed once.
+    /// As [`Self::hold`], but retries until a leader accepts the claim. Retries never create a duplicate claim.
     ///
     /// # Errors
     ///
@@ -54,7 +52,7 @@ impl Node {
     ) -> Result<Hold, ServiceError> {
         let (claimed, hold) = oneshot::channel();
         let node = self.clone();
-        // The claim is made whether or not somebody still waits for it: then it is released here.
+        // Detached, so that a claim that succeeds after the caller has gone is still released.
         runtime::detach(async move {
             let mut id = node.0.request_ids.make();
             let held = loop {
@@ -138,7 +136,7 @@ impl Node {
     }
 }
 
-/// Returns whether a claim can still be made after this, under the same request id.
+/// Returns whether the error allows a retry with the same request id.
 const fn may_pass(error: &ServiceError) -> bool {
     matches!(
         error,
@@ -159,7 +157,7 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Returns what the claim came to at first: `LockGranted` or `LockQueued`.
+    /// Returns the initial outcome: `LockGranted` or `LockQueued`.
     #[must_use]
     pub const fn first(&self) -> &Outcome {
         &self.outcome
@@ -183,7 +181,7 @@ impl Drop for Hold {
     }
 }
 
-/// Gives a claim back. Tried again until it is certainly gone, at the latest by its TTL.
+/// Releases a claim, retrying for at most its TTL.
 async fn release(node: Node, lock: LockName, session: SessionId) {
     let began = clock::now();
     while clock::since(began) < Duration::from_millis(CONNECTION_TTL_MS) {
