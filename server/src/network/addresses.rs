@@ -10,11 +10,10 @@ use parking_lot::RwLock;
 use crate::node::RoundTrips;
 use crate::raft::{Member, NodeId};
 
-/// Current addresses: those of the membership, and those that members themselves have told. openraft keeps
-/// the client that it made when a node was added, so a connection looks its address up here each time it
-/// connects. Clones share it.
+/// Current addresses, from the membership and from handshakes. openraft keeps the client that it created when a
+/// node was added, so every new connection looks up the address here. Clones share the data.
 ///
-/// The membership cannot follow a majority that has moved, because only a leader can change it.
+/// The membership alone is not enough: if a majority changes address, there is no leader to update it.
 #[derive(Debug, Clone, Default)]
 pub struct Addresses {
     inner: Arc<RwLock<Inner>>,
@@ -27,22 +26,22 @@ struct Inner {
     told: BTreeMap<NodeId, Told>,
 }
 
-/// What a member has told when it connected.
+/// The address that a member reported in its handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Told {
     raft: String,
-    /// Its port at the address that its connection came from: its name may lead elsewhere here.
+    /// The connection's source IP with the reported port, in case the host name resolves differently here.
     seen: Option<String>,
 }
 
 impl Addresses {
-    /// Returns what members have told of `-round-trip`.
+    /// Returns the members' `-round-trip` values.
     #[must_use]
     pub const fn round_trips(&self) -> &RoundTrips {
         &self.round_trips
     }
 
-    /// Notes the value of `-round-trip` that a member has told to this node, whose own value is `own`.
+    /// Records a member's `-round-trip`, and warns if it differs from `own`.
     pub(super) fn note_round_trip(&self, id: NodeId, told: Option<Duration>, own: Duration) {
         let is_new = self.round_trips.note(id, told);
         let theirs = self.round_trips.of(id);
@@ -58,8 +57,8 @@ impl Addresses {
         }
     }
 
-    /// Replaces the membership's addresses. What a member told before it was given another one counts no
-    /// longer.
+    /// Replaces the membership's addresses. Drops a reported address when the membership changes that member's
+    /// address.
     pub fn set(&self, members: BTreeMap<NodeId, Member>) {
         let mut inner = self.inner.write();
         let Inner {
@@ -95,7 +94,7 @@ impl Addresses {
         members.find_map(|(id, member)| (member.name == name).then_some(*id))
     }
 
-    /// Notes the Raft address that a member has told; `from` is where its connection came from.
+    /// Records the Raft address that a member reported; `from` is the connection's source address.
     pub fn note(&self, id: NodeId, raft: &str, from: Option<SocketAddr>) {
         let port = raft
             .rsplit_once(':')
@@ -111,14 +110,14 @@ impl Addresses {
             return;
         }
         let mut inner = self.inner.write();
-        // Anybody can connect and tell anything: only members are remembered.
+        // Handshakes are not authenticated, so only members are recorded.
         if inner.members.contains_key(&id) {
             inner.told.insert(id, told);
         }
     }
 
-    /// Returns the addresses at which a member may be, the likeliest first. `added_as` counts until a
-    /// membership is known that has it.
+    /// Returns a member's candidate addresses, best first. `added_as` is used until the membership contains the
+    /// member.
     pub(super) fn candidates(&self, id: NodeId, added_as: Option<&Member>) -> Vec<String> {
         let inner = self.inner.read();
         let told = inner.told.get(&id);
@@ -167,7 +166,7 @@ mod tests {
             addresses.candidates(2, None),
             ["new:5", "old:5", "10.0.0.9:5"]
         );
-        // Its name may lead elsewhere on this machine.
+        // The host name may resolve differently on this machine.
         addresses.note(2, "old:5", from);
         assert_eq!(addresses.candidates(2, None), ["old:5", "10.0.0.9:5"]);
         addresses.set([(2, member("new:5"))].into());

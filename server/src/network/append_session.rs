@@ -1,4 +1,4 @@
-//! One append connection: what openraft wants to replicate, and the answers.
+//! The sending side of an append connection.
 
 use std::io;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::raft::{NodeId, TypeConfig, Vote};
 
 /// Unanswered requests on one append connection.
 const IN_FLIGHT: usize = 64;
-/// Time for which news of a commit waits for entries to go with. While writes follow each other that
-/// spares each follower a request per batch; otherwise it learns of a commit so much later.
+/// How long a commit index update waits to be sent along with entries. Under load this saves one request per
+/// follower and batch; otherwise followers see the commit this much later.
 const COMMIT_ALONE: Duration = Duration::from_millis(1);
 
 /// Sends what openraft wants to replicate until it ends or the connection breaks.
@@ -36,7 +36,7 @@ async fn send_appends<S>(
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
     let mut input = input.fuse();
-    // One timer that is put off again and again: an earlier one than all others would wake the runtime.
+    // Reuse one timer: registering a new earliest timer would wake the runtime.
     let mut alone = std::pin::pin!(tokio::time::sleep(COMMIT_ALONE));
     while let Ok(permit) = window.acquire().await {
         permit.forget();
@@ -48,7 +48,7 @@ async fn send_appends<S>(
             alone.as_mut().reset((clock::now() + COMMIT_ALONE).into());
             tokio::select! {
                 biased;
-                // In its place: it says all that the first one does.
+                // The next request carries the commit index too, so it replaces the empty one.
                 Some(next) = input.next() => request = next,
                 () = alone.as_mut() => {}
             }
@@ -66,8 +66,8 @@ async fn send_appends<S>(
     drop(sink.close().await);
 }
 
-/// One append connection. Sends only while it is asked for a reply, in one task with openraft's: no
-/// request is given between a reply and what openraft makes of it.
+/// One append connection. Sends only while openraft polls for a reply, in the same task. So no request is issued
+/// between receiving a reply and openraft's handling of it.
 pub(super) struct AppendSession {
     replies: SplitStream<Connection>,
     /// `None` when everything was sent.
@@ -75,9 +75,9 @@ pub(super) struct AppendSession {
     window: Arc<Semaphore>,
     unanswered: Arc<Unanswered>,
     movement: Movement,
-    /// Longest time without any movement while something is unanswered.
+    /// Longest time without progress while a request is unanswered.
     stall: Duration,
-    /// The member, the leadership, and what was confirmed in it.
+    /// The member, the leader's vote, and the entries acknowledged under that vote.
     member: (NodeId, Vote, Confirmed),
 }
 
@@ -111,8 +111,8 @@ impl AppendSession {
     pub(super) async fn next(mut self) -> Option<(Result<AppendReply, RpcError>, Option<Self>)> {
         loop {
             let Some(frame) = self.receive().await else {
-                // Without room on its disk a peer takes no more. openraft is told, as it keeps all of the
-                // log that it takes for under way.
+                // A peer with a full disk closes the connection. Report an error, or openraft would keep the
+                // entries that it considers in flight.
                 let ended = unreachable(io::ErrorKind::UnexpectedEof.into());
                 return (!self.unanswered.is_empty()).then_some((Err(ended), None));
             };
@@ -143,7 +143,7 @@ impl AppendSession {
         let look = self.stall / LOOKS;
         loop {
             let sender = OptionFuture::from(self.sender.as_mut());
-            // What has come first: it was there before what is given next.
+            // Replies first: they arrived before the next request is issued.
             let frame = tokio::select! {
                 biased;
                 frame = tokio::time::timeout(look, self.replies.next()) => frame,

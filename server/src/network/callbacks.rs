@@ -1,5 +1,5 @@
-//! Connections over which a leader wants to be asked. A member that cannot dial its leader, because a firewall
-//! lets only one direction pass, sends its requests over the connection that the leader has made.
+//! Reverse connections for one-way firewalls. A member that cannot dial its leader sends its requests over a
+//! connection that the leader opened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,10 +18,10 @@ use super::wire::{Connection, HANDSHAKE, Purpose};
 use crate::node::PeerHandler;
 use crate::raft::NodeId;
 
-/// Pause before a connection is made again that has ended.
+/// Pause before reconnecting.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The unused connections of members that want to be asked, the newest of each; clones share them.
+/// The newest unused callback connection from each member; clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Callbacks(Arc<Inner>);
 
@@ -40,7 +40,7 @@ impl Callbacks {
     /// Returns the connection that a member has offered, unless it has ended.
     fn take(&self, of: NodeId) -> Option<Connection> {
         let mut connection = self.0.connections.lock().remove(&of)?;
-        // Nothing comes before it is asked: anything else than silence is the end.
+        // The peer sends nothing unsolicited, so a readable connection has closed.
         connection
             .next()
             .now_or_never()
@@ -58,8 +58,7 @@ impl Callbacks {
         }
     }
 
-    /// Waits for a connection to a member that is being dialled; after a head start, or when that fails,
-    /// one that the member has offered will do.
+    /// Waits for the direct connection. Falls back to a callback connection after `head_start` or on failure.
     pub(super) async fn beside(
         &self,
         direct: impl Future<Output = io::Result<Connection>>,
@@ -120,7 +119,7 @@ pub async fn offer_callbacks(
 /// Connects to a member and answers what it asks, until the connection ends.
 async fn answer(peers: &Peers, member: NodeId, handler: Arc<dyn PeerHandler>) {
     let dialler = &peers.dialler;
-    // Earlier versions know no such connections.
+    // Earlier versions do not support callback connections.
     if !dialler.addresses().round_trips().has(member) {
         return;
     }

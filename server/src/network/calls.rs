@@ -48,7 +48,7 @@ struct Call {
     answer: Answer,
 }
 
-/// Requests on their way, by number. Dropping one tells its caller that it was lost.
+/// Requests in flight, by number. Dropping one reports it to its caller as lost.
 #[derive(Clone, Default)]
 struct Pending(Arc<Mutex<HashMap<u64, Answer>>>);
 
@@ -65,14 +65,14 @@ impl Pending {
     }
 }
 
-/// Handle for asking members; clones share the connections.
+/// Handle for sending requests to members; clones share the connections.
 #[derive(Clone)]
 pub struct Peers {
     pub(super) dialler: Dialler,
     callbacks: Callbacks,
     links: Arc<Mutex<BTreeMap<NodeId, Link>>>,
     numbers: Arc<AtomicU64>,
-    /// Where the connections are served. Who asks may be on a thread with other work.
+    /// The runtime that serves the connections; the caller's thread may be busy with other work.
     runtime: Handle,
 }
 
@@ -107,7 +107,7 @@ impl Peers {
         }
     }
 
-    /// Returns where connections go over which members want to be asked.
+    /// Returns the registry of callback connections.
     #[must_use]
     pub fn callbacks(&self) -> Callbacks {
         self.callbacks.clone()
@@ -205,7 +205,7 @@ async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<Call>, reason: &
             refuse(call, reason);
         }
     };
-    // Ends by the time running out, or by the last handle going.
+    // Ends on timeout, or when the last handle is dropped.
     drop(tokio::time::timeout(pause, refuse_all).await);
 }
 
@@ -214,9 +214,8 @@ fn refuse(call: Call, reason: &str) {
     drop(call.answer.send(Err(CallError::NotSent(reason.to_owned()))));
 }
 
-/// Writes requests and reads answers until the connection breaks, or nothing that was sent arrives for as
-/// long as `stall`; then everything that was written and not answered is lost, and what is still queued
-/// waits for the next connection.
+/// Writes requests and reads replies until the connection breaks or makes no progress for `stall`. Unanswered
+/// requests then fail as lost; queued requests wait for the next connection.
 async fn session(
     connection: Connection,
     first: Call,
@@ -247,7 +246,7 @@ async fn session(
                     Err(error) => error.to_string(),
                 },
                 () = tokio::time::sleep(stall / LOOKS), if !pending.is_empty() => {
-                    // A firewall may have forgotten the connection: then new ones pass.
+                    // A firewall may have dropped this connection's state while allowing new connections.
                     if movement.is_blocked(stall) {
                         break format!("connection lost: nothing has arrived for {stall:?}");
                     }
@@ -321,11 +320,11 @@ async fn read_replies<R: tokio::io::AsyncRead + Unpin>(
     }
 }
 
-/// Time for which a node that is over still says so: the others have not heard yet who leads instead.
+/// How long a stopped node keeps replying, while its peers discover the new leader.
 const GOODBYE: Duration = Duration::from_millis(100);
 
-/// The receiving side: answers many requests at once, in any order. Takes no more of them once the handler's
-/// node is `over`, and then ends with the last answer.
+/// Serves requests concurrently and replies in any order. Shortly after `over` is cancelled, stops reading and
+/// returns once the last reply is written.
 pub(super) async fn serve_calls(
     connection: Connection,
     from: NodeId,

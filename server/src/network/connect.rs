@@ -1,4 +1,4 @@
-//! Dialling a member: connect, and prove both identities.
+//! Dialling a member: connects and checks both identities.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -20,13 +20,13 @@ use crate::raft::{Member, NodeId};
 
 /// Attempts to reach one member at the same time.
 const ATTEMPTS: usize = 6;
-/// Longest time of all attempts together; then the next caller begins anew.
+/// Time limit for all attempts together; the next caller then starts over.
 const DIAL: Duration = Duration::from_secs(10);
-/// Time for which a connection waits for somebody who wants it.
+/// How long an unclaimed connection is kept.
 const KEPT: Duration = Duration::from_secs(2);
 /// Pause after a member could not be reached.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Pause after somebody else was found at a member's address.
+/// Pause after the node at a member's address refused the handshake.
 const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 /// Dials members in this node's name; clones share what they remember.
@@ -36,7 +36,7 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone)]
 pub(super) struct Dialler {
     shared: Arc<Shared>,
-    /// By whom and what for.
+    /// Keyed by member and purpose.
     dials: Arc<Mutex<Dials>>,
 }
 
@@ -46,8 +46,7 @@ type Dials = HashMap<(NodeId, Purpose), Dial>;
 struct Shared {
     local: LocalNode,
     addresses: Addresses,
-    /// The last refusal of each member: connecting is tried again all the time, and a person wants
-    /// to read of a refusal once.
+    /// The last refusal by each member, so that retries do not log it again.
     refusals: Mutex<BTreeMap<NodeId, String>>,
 }
 
@@ -57,7 +56,7 @@ struct Dial {
     _task: AbortOnDropHandle<()>,
 }
 
-/// What came of dialling.
+/// The result of dialling.
 #[derive(Debug, Default)]
 struct Outcome {
     result: Mutex<Option<Result<Connection, (io::ErrorKind, String)>>>,
@@ -84,8 +83,8 @@ impl Dialler {
         &self.shared.addresses
     }
 
-    /// Connects to a member for a purpose. Cancel safe: dialling goes on, and the next call gets the
-    /// connection. `added_as` counts until a membership is known that has the member.
+    /// Connects to a member. Cancel safe: dialling continues, and the next call gets the connection. `added_as` is
+    /// used until the membership contains the member.
     pub(super) async fn connect(
         &self,
         to: NodeId,
@@ -107,7 +106,7 @@ impl Dialler {
         within(limit, there).await
     }
 
-    /// Returns a connection if one is there, and else sees to it that there soon is one.
+    /// Returns a connection if one is ready; otherwise dials in the background.
     pub(super) fn connected(
         &self,
         to: NodeId,
@@ -118,7 +117,7 @@ impl Dialler {
         self.take(&outcome, (to, purpose))?.ok()
     }
 
-    /// Returns where the outcome of dialling a member will be; begins to dial unless somebody has.
+    /// Starts dialling unless already in progress, and returns the shared result.
     fn dial(&self, to: NodeId, added_as: Option<&Member>, purpose: Purpose) -> Arc<Outcome> {
         let mut dials = self.dials.lock();
         let dial = dials.entry((to, purpose)).or_insert_with(|| {
@@ -137,7 +136,7 @@ impl Dialler {
         dial.outcome.clone()
     }
 
-    /// Takes a connection out. A failure stays for the pause after it.
+    /// Takes the connection. A failure stays cached during the retry pause.
     fn take(
         &self,
         outcome: &Arc<Outcome>,
@@ -158,7 +157,7 @@ impl Dialler {
     }
 }
 
-/// Ends what was begun for an outcome, unless another one has taken its place.
+/// Removes the dial that belongs to `outcome`, unless a newer one has replaced it.
 fn forget(dials: &Mutex<Dials>, of: (NodeId, Purpose), outcome: &Arc<Outcome>) {
     let mut dials = dials.lock();
     let is_it = |dial: &Dial| Arc::ptr_eq(&dial.outcome, outcome);
@@ -193,8 +192,7 @@ async fn run_dial(
 }
 
 impl Shared {
-    /// Connects to the addresses of a member in turns, each beside those before it, until the member answers
-    /// at one. Fails once all have failed.
+    /// Tries a member's addresses concurrently with staggered starts, until one succeeds or all have failed.
     async fn reach(
         &self,
         to: NodeId,
@@ -202,7 +200,7 @@ impl Shared {
         purpose: Purpose,
     ) -> Result<Connection, Failure> {
         let hello = Hello::new(purpose, &self.local, to);
-        // Longer than connecting takes: a healed link is used at once, and a long one is not tried twice.
+        // Short enough to notice a healed link quickly, long enough not to dial a slow link twice.
         let head_start = 3 * self.local.round_trip;
         let mut attempts = FuturesUnordered::new();
         let mut failed = 0;
@@ -222,7 +220,7 @@ impl Shared {
             }
             let failure = match tokio::time::timeout(head_start, attempts.next()).await {
                 Ok(Some(Ok((stream, address)))) => {
-                    // One is enough: the member would serve each of them.
+                    // Cancel the other attempts, or the member would serve each of them.
                     attempts.clear();
                     match self.greet(stream, address, &hello).await {
                         Ok(connection) => return Ok(connection),
@@ -241,7 +239,7 @@ impl Shared {
         Err(io::Error::from(io::ErrorKind::TimedOut).into())
     }
 
-    /// Exchanges the first frames with who answers at an address.
+    /// Performs the handshake.
     async fn greet(
         &self,
         stream: TcpStream,
@@ -296,7 +294,7 @@ impl Shared {
 #[derive(Debug)]
 struct Failure {
     error: io::Error,
-    /// Somebody there refuses this node, which a person should know.
+    /// The address that refused the handshake, for the log.
     refused_at: Option<String>,
 }
 

@@ -1,8 +1,7 @@
 //! The sending end of a control connection: heartbeats, votes and leader transfers, answered in order.
 //!
-//! openraft gives up a heartbeat soon, and sends the next one. A link that is busy or long then still brings
-//! the answer, late. So the connection stays, and answers that nobody waits for any more are passed over:
-//! a new connection would need the time of two such answers.
+//! openraft times heartbeats out quickly, but a busy or slow link still delivers the reply. The connection
+//! therefore stays open and late replies are discarded; reconnecting would cost two more round trips.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -15,7 +14,7 @@ use crate::clock;
 use crate::node::{BeatSender, Vouch};
 use crate::raft::TypeConfig;
 
-/// Answers that may be under way. Further requests wait for one of them first.
+/// Maximum outstanding replies. Further requests wait.
 const UNDER_WAY: usize = 64;
 
 #[derive(Debug)]
@@ -24,12 +23,12 @@ pub(super) struct ControlLink {
     beats: BeatSender,
     /// Requests without an answer yet.
     unanswered: usize,
-    /// The last answer, or the request that has waited longest, whichever is later.
+    /// Time of the last reply or of the oldest unanswered request, whichever is later.
     heard: Instant,
     has_answered: bool,
 }
 
-/// What is asked; a heartbeat is made when it leaves.
+/// A control request. A heartbeat's freshness data is added when it is sent.
 #[derive(Debug)]
 pub(super) enum Control {
     Heartbeat(openraft::raft::AppendEntriesRequest<TypeConfig>),
@@ -52,7 +51,7 @@ impl ControlLink {
         self.has_answered
     }
 
-    /// Returns for how long the peer has owed an answer and sent none.
+    /// Returns how long the peer has been silent while a reply was outstanding.
     pub(super) fn silence(&self) -> Duration {
         match self.unanswered {
             0 => Duration::ZERO,
@@ -60,7 +59,7 @@ impl ControlLink {
         }
     }
 
-    /// Sends a request and waits for its answer. Cancel safe: the answer is passed over when it comes.
+    /// Sends a request and waits for its reply. Cancel safe: an abandoned reply is discarded.
     pub(super) async fn exchange(
         &mut self,
         request: Control,
@@ -73,7 +72,7 @@ impl ControlLink {
             Control::Other(request) => request,
             Control::Heartbeat(rpc) => ControlRequest::Heartbeat(Heartbeat {
                 rpc,
-                // With an answer under way this end does not know when the peer last replied.
+                // While a reply is outstanding, the time of the peer's last reply is unknown.
                 beat: match self.unanswered {
                     0 => self.beats.next(vouch),
                     _ => BeatSender::default().next(vouch),
@@ -82,7 +81,7 @@ impl ControlLink {
         };
         let frame = encode(&request)?;
         self.connection.feed(frame).await?;
-        // Nothing comes between: a request that is in the buffer is counted.
+        // No await between buffering and counting the request, for cancel safety.
         if self.unanswered == 0 {
             self.heard = clock::now();
         }

@@ -1,5 +1,4 @@
-//! One question and its answer between nodes that may become one cluster. What they mean is
-//! `formation`'s.
+//! Transport for cluster formation: one request and one reply, both defined in `formation`.
 
 use std::io;
 use std::sync::Arc;
@@ -14,14 +13,14 @@ use super::wire::{
 };
 use crate::formation::{Question, Reply};
 
-/// Answers the questions of other nodes, whatever this one is doing.
+/// Handles formation requests in every phase of the node.
 pub type AnswerForming = Arc<dyn Fn(Question) -> BoxFuture<'static, Reply> + Send + Sync>;
 
-/// Asks the node at an address who it is and what it is doing.
+/// Queries the identity and formation state of the node at an address.
 ///
 /// # Errors
 ///
-/// Nobody answers there, or what answers takes no part or speaks another version of the protocol.
+/// The node is unreachable, takes no part in formation, or uses another protocol version.
 pub async fn ask_forming(address: &str, question: &Question, limit: Duration) -> io::Result<Reply> {
     let local = LocalNode {
         name: question.member.name.clone(),

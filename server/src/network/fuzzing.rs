@@ -1,5 +1,4 @@
-//! Reads of bytes that may come over a peer connection: whatever they are, there is a message or an
-//! error. For [`crate::fuzzing`].
+//! Fuzz target for the peer protocol: any input must decode to a message or an error. See [`crate::fuzzing`].
 
 use bytes::BytesMut;
 use serde::Serialize;
@@ -12,7 +11,7 @@ use super::wire::{
     SnapshotReply, codec, decode, encode,
 };
 
-/// Reads bytes as one frame of every kind, and as what a connection brings.
+/// Decodes the bytes as every kind of frame, and as a stream of frames.
 ///
 /// # Panics
 ///
@@ -44,8 +43,8 @@ fn every_message(frame: &[u8]) {
     same_again::<FormReply>(frame);
 }
 
-/// Not every message can be compared, and a number can be written in several ways: what counts is that
-/// nothing changes once it was read.
+/// Checks that encoding is stable after the first decode. Not every message is comparable, and a number has several
+/// valid encodings.
 fn same_again<T: Serialize + DeserializeOwned>(frame: &[u8]) {
     let Ok(message) = decode::<T>(&BytesMut::from(frame)) else {
         return;
@@ -274,7 +273,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// An outcome in an outcome, and so on for a megabyte, must not use up the stack of its reader.
+    /// Deeply nested outcomes must not overflow the decoder's stack.
     #[test]
     fn a_reply_that_is_nested_without_end_is_refused() {
         let reply = |outcome| ReplyFrame {

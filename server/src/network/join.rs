@@ -1,9 +1,8 @@
 //! How a new node and a cluster find each other, before the node has an id.
 //!
-//! The new node asks any member to be added; the leader then dials the new node's own address,
-//! sees that it is empty and waits, makes an id for it through the log, and hands it over. So a
-//! node is added only where it can be reached, and only once. When the leader dies in between, the
-//! next one finds the node invited, and adds it under the id that it has.
+//! The new node sends a join request to any member. The leader dials the node, checks that it is empty and waiting,
+//! allocates an id through the log and sends it. So a node is added only at a reachable address, and only once. If
+//! the leader dies midway, the next leader adds the node under the same id.
 
 use std::io;
 use std::time::Duration;
@@ -57,10 +56,10 @@ pub(super) async fn invite(
     }
 }
 
-/// What came of asking one address.
+/// Why a join request to one address failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    /// Nobody answers there: ask another one, or again.
+    /// No usable response: retry, or try another address.
     #[error("{0}")]
     Unreachable(io::Error),
     /// A member answered and refused.

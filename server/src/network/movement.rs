@@ -1,5 +1,5 @@
-//! Whether anything moves on a connection. A message that takes long is no fault of the connection, one of
-//! which nothing arrives is: the kernel knows how many bytes the peer's has taken, and `sock_diag` tells.
+//! Detects stalled connections. A slow transfer is healthy as long as the peer acknowledges bytes, which the kernel
+//! reports through `sock_diag`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -9,18 +9,17 @@ use tokio::net::TcpStream;
 
 use crate::clock;
 
-/// A peer that has taken everything may work on it, on a slow disk for example. It is given up when it is
-/// silent for so many times the limit: its answer may be lost.
+/// Timeout multiplier once the peer has received everything: it may still be working, for example on a slow disk.
 const WORK: u32 = 10;
-/// Looks within the time after which a connection without movement is given up.
+/// Checks per stall timeout.
 pub(super) const LOOKS: u32 = 4;
 
-/// What the kernel says of one connection.
+/// The kernel's send counters for one connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Sent {
-    /// Bytes that the peer's kernel has taken since the connection was made.
+    /// Bytes acknowledged by the peer since the connection was opened.
     taken: u64,
-    /// Bytes that it has not.
+    /// Bytes not yet acknowledged.
     waiting: u32,
 }
 
@@ -46,18 +45,17 @@ impl Movement {
         self.moved = clock::now();
     }
 
-    /// Returns whether to give the connection up for an answer that has been waited for `since` a moment:
-    /// nothing has arrived for `limit`, or the peer has all of it and is silent. To be called [`LOOKS`]
-    /// times within the limit.
+    /// Returns whether to abandon a connection whose reply has been outstanding since `since`: sending has stalled
+    /// for `limit`, or the peer received everything and stays silent. Call [`LOOKS`] times per `limit`.
     pub(super) fn has_ended(&mut self, since: Instant, limit: Duration) -> bool {
         let is_sending = self.look();
         let still = clock::since(self.moved.max(since));
-        // Where the kernel does not say, a slow link must not pass for a broken one.
+        // Without kernel counters, use the long timeout so that a slow link is not taken for a broken one.
         still >= limit * if is_sending { 1 } else { WORK }
     }
 
-    /// Returns whether something is on its way and nothing has arrived for `limit`. To be called [`LOOKS`]
-    /// times within the limit, while anything is sent.
+    /// Returns whether pending data has made no progress for `limit`. Call [`LOOKS`] times per `limit` while
+    /// sending.
     pub(super) fn is_blocked(&mut self, limit: Duration) -> bool {
         let is_sending = self.look();
         if !is_sending {
@@ -66,7 +64,7 @@ impl Movement {
         is_sending && clock::since(self.moved) >= limit
     }
 
-    /// Takes a look, and returns whether the peer's kernel certainly lacks something that was sent.
+    /// Samples the counters, and returns whether they show unacknowledged bytes.
     fn look(&mut self) -> bool {
         let sent = self.ends.and_then(|(local, remote)| ask(local, remote));
         let before = std::mem::replace(&mut self.last, sent);
@@ -78,7 +76,7 @@ impl Movement {
         sent.is_some_and(|sent| sent.waiting > 0)
     }
 
-    /// Waits for a future for as long as something moves.
+    /// Waits for a future as long as the connection makes progress.
     pub(super) async fn within<T>(
         &mut self,
         limit: Duration,
@@ -98,7 +96,7 @@ impl Movement {
     }
 }
 
-/// Asks the kernel for one socket; `None` when it does not say.
+/// Reads a socket's counters from the kernel; `None` if they are unavailable.
 fn ask(local: SocketAddr, remote: SocketAddr) -> Option<Sent> {
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
     const REQUEST: u16 = 1;

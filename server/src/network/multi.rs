@@ -1,6 +1,6 @@
-//! Multi-master keys between members: this node dials every other member of its last membership, and sends what that
-//! one lacks; who dials this node sends, and is told what this node has. Also after this node was removed: so it hands on
-//! what only it has.
+//! Replication of multi-master keys. Each node dials every other member of its last membership and sends the
+//! changes that the member lacks. The receiver reports back what it has. A removed node keeps sending, so that
+//! changes that only it has are not lost.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,14 +24,14 @@ use crate::multi::state::{Copy, State};
 use crate::raft::NodeId;
 use crate::runtime::{self, Task};
 
-/// Shortest time between two reports of news, and longest time without a report.
+/// Minimum and maximum interval between reports.
 const REPORT: Duration = Duration::from_millis(100);
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
 /// A connection without a report for this long is given up.
 const SILENT: Duration = Duration::from_secs(5);
-/// A copy that brings nothing for this long is given up.
+/// Idle timeout while receiving a full copy.
 const COPY_SILENT: Duration = Duration::from_secs(30);
-/// Time between two looks at what the runs of other nodes need, and at the members.
+/// Interval between checks for membership changes and for other nodes' changes to relay.
 const LOOK: Duration = Duration::from_millis(100);
 /// Longest time to dial, and the bounds of the pause after a connection has ended.
 const DIAL: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses) {
     let mut senders: BTreeMap<NodeId, Task> = BTreeMap::new();
     loop {
         let mut members = addresses.names();
-        // Before it is a member nobody is known, and afterwards it is not among the others.
+        // Check before removing this node: an empty list means that no membership is known yet.
         let is_known = !members.is_empty();
         members.remove(&local.id);
         senders.retain(|id, _| members.contains_key(id));
@@ -78,7 +78,7 @@ async fn keep_sending(multi: Multi, dialler: Dialler, to: NodeId) {
     }
 }
 
-/// Sends until the connection ends. Reports are read beside: a slow link holds up what is sent, and not them.
+/// Sends until the connection ends. Reports are read concurrently, so that slow sending does not delay them.
 async fn send_to(multi: &Multi, connection: Connection, to: NodeId) -> io::Result<()> {
     let (sink, reports) = connection.split();
     let outbox = Mutex::new(Outbox::default());
@@ -163,7 +163,7 @@ pub(super) async fn receive(connection: Connection, multi: &Multi) -> io::Result
     }
 }
 
-/// Tells what this node has: all of it, then what is new, and at least once a second.
+/// Reports this node's progress: in full first, then incrementally, at least once a second.
 async fn report(multi: &Multi, mut sink: Sink, wants_copy: &Notify) -> io::Result<()> {
     let mut told = State::default();
     let mut is_first = true;

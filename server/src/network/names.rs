@@ -1,8 +1,8 @@
-//! Connecting to `host:port`. Names are looked up once at a time each, whoever asks, and all addresses of
-//! a name are tried side by side; the last one that worked comes first.
+//! Connecting to `host:port`. Callers share one lookup per name. All addresses of a name are tried concurrently,
+//! starting with the last one that worked.
 //!
-//! A look-up blocks a thread and cannot be called off, and a resolver may take seconds. So it outlives
-//! the caller whose time is over, and the next one gets its answer.
+//! A lookup blocks a thread, cannot be cancelled and may take seconds. It therefore outlives a caller that times
+//! out, and the next caller gets the result.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,11 +20,11 @@ use crate::{clock, hosts};
 
 /// Head start of each address before the next one is tried beside it (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(100);
-/// Time for which the answer of a resolver is not asked for again.
+/// How long a lookup result is cached.
 const FRESH: Duration = Duration::from_secs(1);
 /// Addresses of one name that are tried.
 const ADDRESSES: usize = 16;
-/// Names remembered. A cluster has few; beyond that all are forgotten.
+/// Maximum cached names. The cache is cleared when full.
 const NAMES: usize = 1_024;
 
 type Found = Result<Vec<SocketAddr>, Arc<io::Error>>;
@@ -37,7 +37,7 @@ struct Name {
     lookup: Option<Shared<BoxFuture<'static, Found>>>,
 }
 
-/// The names of this process: a member's is the same for every part that dials it.
+/// Process-wide cache of resolved names.
 static NAMES_KNOWN: LazyLock<Mutex<HashMap<String, Name>>> = LazyLock::new(Mutex::default);
 
 /// Connects to `host:port`. Cancel safe; a look-up goes on.
@@ -77,7 +77,7 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
 async fn race_others(address: &str, known: &[SocketAddr]) -> Option<io::Result<TcpStream>> {
     let mut others = match look_up(address).await {
         Ok(found) => found,
-        // Without any address that is the reason.
+        // Report the lookup error only if there was no cached address to try.
         Err(error) => return known.is_empty().then_some(Err(error)),
     };
     others.retain(|other| !known.contains(other));
@@ -87,7 +87,7 @@ async fn race_others(address: &str, known: &[SocketAddr]) -> Option<io::Result<T
     }
 }
 
-/// Forgets the addresses of a name: who answers there is somebody else by now.
+/// Drops a name's cached addresses, because they now lead to another node.
 pub(super) fn forget(address: &str) {
     with_name(address, |name| {
         name.addresses.clear();
@@ -144,7 +144,7 @@ fn ask_resolver(address: String) -> Shared<BoxFuture<'static, Found>> {
     answer.boxed().shared()
 }
 
-/// Connects to the first of these addresses that can be connected to, each a head start later.
+/// Tries the addresses with staggered starts, and returns the first connection.
 async fn race(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut attempts = FuturesUnordered::new();
     let mut rest = addresses.iter();

@@ -25,11 +25,11 @@ use crate::node::{FullDisks, Vouch};
 use crate::raft::{Member, NodeId, TypeConfig, Vote};
 use crate::storage::{Snapshot, SnapshotFile};
 
-/// Tells what this leader can vouch for, once it has committed in its own term.
+/// Returns this leader's freshness guarantee, once it has committed in its own term.
 type Vouching = Arc<dyn Fn() -> Option<Vouch> + Send + Sync>;
 /// Returns whether this leader must not send heartbeats now.
 type Silence = Arc<dyn Fn() -> bool + Send + Sync>;
-/// Told of a member that answers the first heartbeat on a connection.
+/// Called when a member replies to the first heartbeat on a connection.
 type Returning = Arc<dyn Fn(NodeId) + Send + Sync>;
 
 /// Makes openraft's clients. Never connects by itself.
@@ -79,7 +79,8 @@ impl NetworkFactory {
         self
     }
 
-    /// Tells of each member that answers the first heartbeat on a connection: it can be replicated to.
+    /// Calls `returned` when a member replies to the first heartbeat on a connection, so that replication can
+    /// resume.
     #[must_use]
     pub fn telling(mut self, returned: impl Fn(NodeId) + Send + Sync + 'static) -> Self {
         self.returned = Arc::new(returned);
@@ -160,8 +161,8 @@ impl PeerLink {
             .await
     }
 
-    /// Takes a new connection in the place of one whose answers are late, once there is one. Each gets more
-    /// time than a busy peer needs, and less than an election takes: the old one may still bring them.
+    /// Replaces a control connection whose replies are overdue, once a new one is ready. The threshold is longer
+    /// than a busy peer needs and shorter than an election takes.
     fn replace_late_control(&mut self) {
         let late = 12 * self.network.dialler.local().round_trip;
         if self.control.as_ref().is_some_and(|it| it.silence() > late) {
@@ -196,7 +197,7 @@ impl PeerLink {
                     self.control = None;
                     return Err(broken(error));
                 }
-                // It stays: the answer may only be late.
+                // Keep the connection: the reply may only be late.
                 Err(_elapsed) => return Err(broken(io::ErrorKind::TimedOut.into())),
             };
         let is_beat = matches!(
@@ -275,8 +276,8 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft's pause after a failure is in the stream of requests: connecting before the
-            // first one has come would dial a dead peer a thousand times a second.
+            // openraft backs off by delaying the first request. Connecting before it arrives would dial a dead peer
+            // in a tight loop.
             let mut input = input;
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
@@ -328,7 +329,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         }
     }
 
-    /// The option's time is for connecting, and for a transfer that stands still.
+    /// The option's timeout applies to connecting and to a stalled transfer.
     async fn full_snapshot(
         &mut self,
         vote: Vote,
@@ -407,7 +408,7 @@ mod tests {
         peer
     }
 
-    /// openraft counts its lease from when it gave the newest request that an answer covers.
+    /// openraft starts its lease at the issue time of the newest request that a reply covers.
     #[tokio::test]
     async fn an_answer_never_stands_for_a_request_that_was_given_later() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -420,7 +421,7 @@ mod tests {
         let mut answered = session.unwrap().map(|reply| reply.unwrap().unwrap());
         let answer = |index| -> AppendReply { Ok(Some(log_id(index))) };
 
-        // Nothing later: it is passed on.
+        // No later request exists, so the reply is passed on.
         let arrives = async {
             let got: AppendRequest = receive(&mut peer).await.unwrap();
             assert_eq!(got.entries.len(), 6);
@@ -431,7 +432,7 @@ mod tests {
             Some(Some(log_id(10)))
         );
 
-        // Entries that follow do not end there.
+        // The later request ends at another index, so the reply is unambiguous.
         give.unbounded_send(request(10, 20)).unwrap();
         give.unbounded_send(request(20, 30)).unwrap();
         let arrives = async {
@@ -445,7 +446,7 @@ mod tests {
             Some(Some(log_id(20)))
         );
 
-        // News of a commit is given, and the answer to what was before it arrives.
+        // A commit index update is issued, then the reply to the previous request arrives.
         give.unbounded_send(request(30, 30)).unwrap();
         let mut waiting = answered.next();
         let arrives = async {
@@ -462,7 +463,7 @@ mod tests {
         send(&mut peer, &answer(30)).await.unwrap();
         assert_eq!(waiting.await, Some(Some(log_id(30))));
 
-        // Entries go in the place of news, which were given before they were.
+        // A request with entries replaces the commit index update issued before it.
         give.unbounded_send(request(30, 40)).unwrap();
         let mut waiting = answered.next();
         let arrives = receive::<AppendRequest>(&mut peer);
@@ -500,7 +501,7 @@ mod tests {
             send(&mut peer, &answer).await.unwrap();
         };
         assert!(tokio::join!(replies.next(), arrives).0.unwrap().is_ok());
-        // Nothing to answer for longer than that.
+        // Idle for longer than the stall timeout.
         let idle = tokio::time::timeout(stall * 3, replies.next()).await;
         assert!(idle.is_err(), "an idle connection is healthy");
         let began = clock::now();

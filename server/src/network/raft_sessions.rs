@@ -49,13 +49,13 @@ pub(super) async fn append_session(
     sink.close().await
 }
 
-/// What the requests of one session take of the disk until they are answered, in their order.
+/// Disk space reserved for a session's unanswered requests, oldest first.
 #[derive(Default)]
 struct UnderWay(Mutex<VecDeque<Option<Admitted>>>);
 
 impl UnderWay {
-    /// Returns whether there is room for a request. For one without commands there always is: what a
-    /// leader appends when it is elected lets it answer reads.
+    /// Reserves disk space for a request; false if there is none. Requests without commands are always admitted,
+    /// because a new leader must commit its first entry before it can serve reads.
     fn admit(&self, disk: &DiskSpace, request: &AppendRequest) -> bool {
         let commands = request.entries.iter().map(|entry| &entry.payload);
         let commands = commands.filter(|payload| matches!(payload, Payload::Normal(_)));
@@ -91,7 +91,7 @@ pub(super) async fn control_session(
     ended
 }
 
-/// `beats` is there from the first heartbeat on.
+/// Sets `beats` on the first heartbeat.
 async fn answer_control(
     mut connection: Connection,
     beats: &mut Option<BeatReceiver>,
@@ -144,7 +144,7 @@ async fn control(request: ControlRequest, raft: &Raft) -> ControlReply {
     reply.unwrap_or_else(|error| ControlReply::Stopped(error.to_string()))
 }
 
-/// Answers a heartbeat and notes what its leader vouches for.
+/// Answers a heartbeat and records the leader's freshness guarantee.
 async fn beat(
     heartbeat: Heartbeat,
     beats: &BeatReceiver,
@@ -156,7 +156,7 @@ async fn beat(
     let arrived = clock::now();
     match take_heartbeat(raft, rpc).await {
         Ok(reply) => {
-            // A refused heartbeat comes from a leader of the past and proves nothing.
+            // A refused heartbeat comes from a deposed leader and proves nothing.
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
                 contact.heard(arrived, commit_index);
                 beats.received(beat, contact);

@@ -39,18 +39,18 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Takes an invitation: makes the identity durable and starts Raft; answers when it runs.
 pub type Adopt = Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// What a started node answers its peers with.
+/// The components that a running node needs to serve its peers.
 #[derive(Clone)]
 pub struct Running {
     pub local: LocalNode,
-    /// Who this node is called, if it was invited and had not seen itself added when it started.
+    /// This node's name and addresses, if it was invited but not yet added when it started.
     pub invited: Option<Member>,
     pub raft: Raft,
     pub snapshots: Snapshots,
     pub disk: DiskSpace,
     pub contact: Contact,
     pub handler: Arc<dyn PeerHandler>,
-    /// Where members can be dialled, which they tell when they connect.
+    /// The members' addresses, updated from their handshakes.
     pub addresses: Addresses,
     pub callbacks: Callbacks,
     pub multi: Multi,
@@ -71,7 +71,7 @@ enum Phase {
     Starting(&'static str),
     /// Empty, and waits for a leader's invitation.
     Waiting { member: Member, adopt: Adopt },
-    /// With what ends the sessions that its Raft answers.
+    /// The token cancels this phase's Raft sessions.
     Running(Box<Running>, CancellationToken),
 }
 
@@ -91,7 +91,7 @@ impl Phase {
 pub struct PeerServer {
     phase: Arc<ArcSwap<Phase>>,
     forming: Arc<ArcSwapOption<AnswerForming>>,
-    /// Refusals of each node id: it tries again all the time, and a person wants to read of each once.
+    /// Refusals already logged, so that retries do not log them again.
     refusals: Arc<Mutex<BTreeSet<(NodeId, String)>>>,
     /// Named to HTTP clients that dial this port.
     http_address: Arc<str>,
@@ -130,13 +130,12 @@ impl PeerServer {
         server
     }
 
-    /// Answers what others ask who look for a cluster, in every phase from now on.
+    /// Serves cluster formation requests from now on, in every phase.
     pub fn answer_forming(&self, answer: AnswerForming) {
         self.forming.store(Some(Arc::new(answer)));
     }
 
-    /// Refuses everything again but questions about forming; the text says why. The sessions of Raft
-    /// end; calls that are being answered are answered.
+    /// Refuses all but formation requests, with `why` as the reason. Raft sessions end; calls in progress complete.
     pub fn wait(&self, why: &'static str) {
         self.enter(Phase::Starting(why));
     }
@@ -144,7 +143,7 @@ impl PeerServer {
     fn enter(&self, phase: Phase) {
         if let Phase::Running(_, over) = &*self.phase.swap(Arc::new(phase)) {
             over.cancel();
-            // It is of the state that this node had.
+            // A partial snapshot belongs to the node's previous state.
             let incoming = self.incoming.clone();
             self.tasks.spawn(async move { incoming.clear().await });
         }
@@ -246,7 +245,7 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
 }
 
 impl PeerServer {
-    /// Tells the peer why, and the log on this side as well: a refusal means a wrong address.
+    /// Sends the reason to the peer and logs it: a refusal usually means a wrong address.
     async fn refuse(
         &self,
         mut connection: Connection,
@@ -327,10 +326,10 @@ async fn run(
         Some(_) => send_introduced(&mut connection, &HelloAck::Welcome, &running.local).await?,
         None => send(&mut connection, &HelloAck::Welcome).await?,
     }
-    // On the heap: it would be part of every future around it, several times.
+    // Boxed, so that the enclosing futures do not each contain copies of it.
     let session = Box::pin(serve(server, connection, from, &first, (running, over)));
     match hello.purpose {
-        // Those who have no id yet are many, and are answered once.
+        // Joining nodes have no id to count sessions by, and send only one request.
         Purpose::Join => session.await,
         Purpose::Forward => {
             server
@@ -345,7 +344,7 @@ async fn run(
     }
 }
 
-/// Takes note of what a member says of itself.
+/// Records the address and `-round-trip` from a member's handshake.
 fn note_introduction(first: &Introduced<Hello>, from: SocketAddr, running: &Running) {
     let addresses = &running.addresses;
     let (id, introduction) = (first.message.from, &first.introduction);
@@ -398,7 +397,7 @@ async fn serve(
     }
 }
 
-/// Returns a peer's name as far as it is shown: anybody can send anything.
+/// Sanitizes and truncates a peer's name, which is untrusted input.
 fn shown_name(name: &str) -> String {
     const MOST: usize = 128;
     let plain = name.chars().filter(|c| !c.is_control());

@@ -1,5 +1,5 @@
-//! The sessions of each peer. One that vanished without a word leaves connections behind that look
-//! healthy from here; they must not take the places of those that it makes when it is back.
+//! Limits the sessions per peer. A peer that vanishes leaves half-open connections behind, which must not use up
+//! the connection slots that it needs when it returns.
 
 use std::future::Future;
 use std::io;
@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use super::wire::Purpose;
 use crate::raft::NodeId;
 
-/// Sessions of one peer for one purpose at once. It needs one, or for control one of its heartbeats
-/// and one of its votes.
+/// Maximum concurrent sessions per peer and purpose. Most purposes need one; control needs two, one for heartbeats
+/// and one for votes.
 const SESSIONS: usize = 4;
 
 #[derive(Debug)]
@@ -27,8 +27,8 @@ struct Session {
 pub(super) struct Sessions(Arc<Mutex<Vec<Arc<Session>>>>);
 
 impl Sessions {
-    /// Runs a session to its end. It is ended before when four newer ones of the same peer and purpose
-    /// have begun, with an error of kind `ConnectionAborted`. Cancel safe.
+    /// Runs a session. Aborts it with `ConnectionAborted` once four newer sessions of the same peer and purpose
+    /// have started. Cancel safe.
     pub(super) async fn run(
         &self,
         from: NodeId,
@@ -51,7 +51,7 @@ impl Sessions {
         });
         let mut all = self.0.lock();
         let same = |other: &&Arc<Session>| other.from == from && other.purpose == purpose;
-        // One that was told to end may not have left yet.
+        // A cancelled session may still be in the list.
         let others: Vec<_> = all.iter().filter(same).collect();
         let surplus = (others.len() + 1).saturating_sub(SESSIONS);
         for oldest in others.into_iter().take(surplus) {
@@ -66,7 +66,7 @@ impl Sessions {
     }
 }
 
-/// A session's place, left when it is dropped.
+/// A session's connection slot, released on drop.
 struct Place {
     sessions: Sessions,
     session: Arc<Session>,

@@ -1,5 +1,5 @@
-//! A snapshot on its way from one node to another: streamed, one chunk in memory at a time. A transfer that
-//! breaks off goes on where it stopped, if the leader sends the same snapshot again.
+//! Snapshot transfer, streamed one chunk at a time. An interrupted transfer resumes if the leader sends the same
+//! snapshot again.
 
 use std::io;
 use std::sync::Arc;
@@ -74,8 +74,8 @@ async fn read_chunk(file: SnapshotFile, position: u64) -> io::Result<Bytes> {
     tokio::task::spawn_blocking(read).await?
 }
 
-/// The snapshot that is being received, also between two connections; clones share it. The newest transfer
-/// owns it: one before it may hang on a connection that is broken.
+/// The partly received snapshot, kept across connections; clones share it. The newest transfer owns it, because an
+/// older one may hang on a broken connection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Incoming(Arc<Mutex<Slot>>);
 
@@ -125,7 +125,7 @@ impl Incoming {
         slot.transfer += 1;
         let is_same = |it: &Partial| resumes && it.meta == *meta && it.announced == announced;
         if !slot.partial.as_ref().is_some_and(is_same) {
-            // Its room is needed for the next one.
+            // Free the old file's disk space first.
             slot.partial = None;
             slot.partial = Some(Partial {
                 meta: meta.clone(),
@@ -147,7 +147,7 @@ impl Incoming {
             let written = partial.file.write(&chunk);
             match written {
                 Ok(()) => partial.received += chunk.len() as u64,
-                // Nobody knows how much of the chunk is in the file.
+                // The chunk may be partly written.
                 Err(_) => slot.partial = None,
             }
             written
@@ -155,7 +155,7 @@ impl Incoming {
         tokio::task::spawn_blocking(write).await?
     }
 
-    /// Takes out what a transfer has brought.
+    /// Takes the received file.
     async fn finish(&self, transfer: u64) -> io::Result<IncomingSnapshot> {
         let mut slot = self.of(transfer).await?;
         let partial = slot.partial.take();

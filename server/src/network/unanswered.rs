@@ -1,4 +1,4 @@
-//! What one append connection waits for.
+//! Tracks the outstanding requests of an append connection.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -9,14 +9,13 @@ use parking_lot::Mutex;
 use crate::clock;
 use crate::raft::{LogId, TypeConfig};
 
-/// Requests of one session that openraft has given and the peer has not answered, the oldest first.
+/// Requests that openraft has issued and the peer has not answered, oldest first.
 ///
-/// openraft notes when it gave each, and counts its lease and its quorum rounds from there. But it
-/// takes an answer for one to every request that ends where the answer does, and so for one to news
-/// of a commit that it gave later and the peer has not seen yet. A leader that thaws gives such news,
-/// then reads answers from before it was frozen, and would trust a lease that is long over. So an
-/// answer that a later request could take for its own is not passed on: that request's own answer
-/// comes behind it and says no less.
+/// openraft dates its lease and quorum rounds from the time it issued a request. But it credits a reply to every
+/// request that ends at the same log id, including later commit index updates that the peer has not seen. A leader
+/// that resumes after a freeze could issue such an update, read an old reply, and trust an expired lease.
+///
+/// Such ambiguous replies are therefore dropped. The reply to the later request follows and supersedes them.
 #[derive(Default)]
 pub(super) struct Unanswered(Mutex<VecDeque<Given>>);
 
@@ -36,8 +35,7 @@ impl Unanswered {
         });
     }
 
-    /// Takes note of an answer to the oldest; returns whether no later request could take it for its
-    /// own.
+    /// Records the reply to the oldest request. Returns true if it cannot be mistaken for the reply to a later one.
     pub(super) fn answered(&self, matching: Option<LogId>) -> bool {
         let mut given = self.0.lock();
         given.pop_front();
@@ -50,7 +48,7 @@ impl Unanswered {
         self.0.lock().is_empty()
     }
 
-    /// Returns when the oldest was given.
+    /// Returns when the oldest request was issued.
     pub(super) fn since(&self) -> Option<Instant> {
         self.0.lock().front().map(|oldest| oldest.at)
     }

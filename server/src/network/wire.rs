@@ -24,20 +24,20 @@ use crate::raft::{ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConf
 pub(super) const PROTOCOL: u16 = 3;
 /// Largest frame. A request is at most 8 MiB and one `AppendEntries` about 1 MiB above that.
 pub(super) const FRAME_BYTES: usize = 16 << 20;
-/// What most frames need, so that their buffer seldom grows.
+/// Initial buffer size, enough for most frames.
 const USUAL_BYTES: usize = 1 << 10;
 /// First bytes of every connection's first frame.
 const MAGIC: [u8; 4] = *b"CNCL";
 /// Longest wait for the first frame of a connection, and for its acknowledgement.
 pub(super) const HANDSHAKE: Duration = Duration::from_secs(2);
 
-/// Who a node is on the peer protocol.
+/// A node's identity in the peer protocol.
 #[derive(Debug, Clone)]
 pub struct LocalNode {
     pub cluster: ClusterId,
     pub id: NodeId,
     pub name: String,
-    /// Where it can be dialled now; empty for one that is no member.
+    /// The current Raft address; empty for a non-member.
     pub raft: String,
     /// Its value of `-round-trip`.
     pub round_trip: Duration,
@@ -73,8 +73,8 @@ pub(super) enum Purpose {
     Invite,
     Join,
     Form,
-    /// As `Forward`, but the receiver asks and the sender answers: for members that cannot dial
-    /// their leader. Only for those that have introduced themselves.
+    /// `Forward` in reverse, for members that cannot dial their leader. Offered only to members that sent an
+    /// introduction.
     Callback,
     /// Multi-master keys. Earlier versions do not know it, and end the connection.
     Multi,
@@ -111,9 +111,8 @@ impl Hello {
     }
 }
 
-/// What a member says of itself behind the known fields of the first frames, [`Hello`] and
-/// [`HelloAck::Welcome`]. Earlier versions send none, and ignore what stands there. New fields are
-/// appended, and are missing in what earlier versions send.
+/// Extra fields appended to [`Hello`] and [`HelloAck::Welcome`]. Earlier versions neither send nor read them. New
+/// fields go at the end and are absent in frames from earlier versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
     /// The address at which it can be dialled now.
@@ -140,12 +139,11 @@ pub(super) enum HelloAck {
     Welcome,
     /// The text names both sides.
     Refused(String),
-    /// To `Invite`: the receiver is empty and waits; this is who it wants to be.
+    /// Reply to `Invite`: the receiver is empty and waiting to join with this name and these addresses.
     Waiting(Member),
     /// The receiver is starting or stopping: nothing is wrong, try again.
     NotYet(String),
-    /// To `Invite` by a leader of its cluster: an earlier leader has invited the receiver, which has
-    /// this id since then, and sees itself in no membership yet.
+    /// Reply to `Invite`: a previous leader of this cluster assigned this id, but the receiver is not a member yet.
     Invited(Member, NodeId),
 }
 
@@ -198,8 +196,7 @@ pub(super) enum SnapshotFrame {
 pub(super) enum SnapshotReply {
     Installed(SnapshotResponse<TypeConfig>),
     Refused(String),
-    /// To `Begin` of a sender that has introduced itself: the receiver has so many bytes of the snapshot
-    /// from an earlier transfer, and wants those behind them.
+    /// Reply to `Begin` if the sender sent an introduction: the byte offset at which to resume.
     Has(u64),
 }
 
@@ -238,15 +235,14 @@ pub(super) type FormReply = crate::formation::Reply;
 
 pub(super) type Connection = Framed<TcpStream, LengthDelimitedCodec>;
 
-/// Silence after which TCP asks whether the peer is still there.
+/// Idle time before the first TCP keepalive probe.
 const ASK_AFTER: Duration = Duration::from_secs(10);
-/// Time between two such questions.
+/// Interval between keepalive probes.
 const ASK_EVERY: Duration = Duration::from_secs(5);
-/// Questions without an answer after which the connection is broken.
+/// Unanswered probes after which the connection is closed.
 const ASK_TIMES: u32 = 3;
 
-/// Makes a connection of the protocol. It breaks within about 25 s when the peer's host vanishes
-/// without a word, also while nothing is sent.
+/// Adds framing and TCP keepalive. Even an idle connection fails within about 25 s if the peer's host vanishes.
 pub(super) fn framed(stream: TcpStream) -> io::Result<Connection> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&stream, true)?;
@@ -276,7 +272,7 @@ pub(super) fn decode<T: DeserializeOwned>(frame: &BytesMut) -> io::Result<T> {
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }
 
-/// A first frame and what the sender says of itself behind it.
+/// A first frame and the sender's introduction, if any.
 #[derive(Debug)]
 pub(super) struct Introduced<T> {
     pub(super) message: T,

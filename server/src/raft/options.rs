@@ -1,4 +1,4 @@
-//! What of Raft can be set, and the openraft configuration that follows from it.
+//! Raft settings and the openraft configuration derived from them.
 
 use std::time::Duration;
 
@@ -7,22 +7,22 @@ use openraft::{Config, SnapshotPolicy};
 /// Timeouts and log bounds of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RaftOptions {
-    /// Longest way from one node to another and back. All times below follow from it.
+    /// Longest round-trip time between nodes. The timeouts below derive from it.
     pub round_trip: Duration,
     /// Longest time between heartbeats.
     pub heartbeat: Duration,
-    /// Longest wait for the answer to one; it counts when it comes within three quarters of it. Only the
-    /// first answer to a new leader waits for the follower's disk.
+    /// Heartbeat timeout; a reply counts if it arrives within three quarters of this time. Only the first reply to
+    /// a new leader waits for the follower's disk.
     pub heartbeat_wait: Duration,
     /// Shortest randomised election timeout.
     pub election_min: Duration,
-    /// Longest one; also the leader's lease.
+    /// Longest election timeout; also the leader's lease.
     pub election_max: Duration,
     /// Log bytes applied since the last snapshot that start the next one (or twice that
     /// snapshot's size, whichever is more).
     pub snapshot_log_bytes: u64,
-    /// Entries kept below a snapshot, so that a follower that was away briefly needs none; but no more
-    /// bytes of them than the snapshot has, or `snapshot_log_bytes`.
+    /// Entries kept below a snapshot, so that a briefly absent follower can catch up from the log. Their size is
+    /// limited to the larger of the snapshot's size and `snapshot_log_bytes`.
     pub snapshot_log_keep: u64,
     /// A leader removes a member that has not answered for this long; `None` never does.
     pub remove_dead_after: Option<Duration>,
@@ -44,12 +44,12 @@ impl Default for RaftOptions {
 }
 
 impl RaftOptions {
-    /// The default, and the smallest value: a node that tells none has it.
+    /// The default and minimum, also assumed for a node that reports no value.
     pub const ROUND_TRIP: Duration = Duration::from_millis(50);
-    /// The largest value: a dead leader is followed after about a minute.
+    /// The maximum. Failover then takes about a minute.
     pub const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(2);
 
-    /// Returns the defaults for a cluster whose nodes are so far apart.
+    /// Returns the defaults for the given round-trip time.
     #[must_use]
     pub fn for_round_trip(round_trip: Duration) -> Self {
         Self {
@@ -61,14 +61,14 @@ impl RaftOptions {
         }
     }
 
-    /// Time for which a quorum's answer keeps other leaders out.
+    /// Time after a quorum's acknowledgement during which no other leader can be elected.
     #[must_use]
     pub const fn lease(&self) -> Duration {
         self.election_max
     }
 }
 
-/// Entries one step behind which a learner counts as caught up.
+/// Lag, in entries, below which a learner counts as caught up.
 pub(crate) const CAUGHT_UP_ENTRIES: u64 = 1_000;
 
 /// Builds openraft's configuration.
@@ -94,7 +94,7 @@ pub fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, S
         replication_lag_threshold: CAUGHT_UP_ENTRIES,
         max_in_snapshot_log_to_keep: options.snapshot_log_keep,
         purge_batch_size: 4_096,
-        // A member that was away for a moment is back at once; one that is dead costs one try a second.
+        // Retry quickly after a short outage, and once a second for a dead member.
         backoff: "50ms 100ms 200ms ...1s".to_owned(),
         // The network uses it for one chunk, not for the whole snapshot.
         install_snapshot_timeout: 10_000,
