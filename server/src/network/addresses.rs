@@ -23,7 +23,7 @@ pub struct Addresses {
 #[derive(Debug, Default)]
 struct Inner {
     members: BTreeMap<NodeId, Member>,
-    told: BTreeMap<NodeId, Told>,
+    reported: BTreeMap<NodeId, Told>,
 }
 
 /// The address that a member reported in its handshake.
@@ -42,8 +42,8 @@ impl Addresses {
     }
 
     /// Records a member's `-round-trip`, and warns if it differs from `own`.
-    pub(super) fn note_round_trip(&self, id: NodeId, told: Option<Duration>, own: Duration) {
-        let is_new = self.round_trips.note(id, told);
+    pub(super) fn note_round_trip(&self, id: NodeId, reported: Option<Duration>, own: Duration) {
+        let is_new = self.round_trips.note(id, reported);
         let theirs = self.round_trips.of(id);
         if is_new && theirs != own {
             let name = self
@@ -63,9 +63,9 @@ impl Addresses {
         let mut inner = self.inner.write();
         let Inner {
             members: before,
-            told,
+            reported,
         } = &mut *inner;
-        told.retain(|id, _| match (before.get(id), members.get(id)) {
+        reported.retain(|id, _| match (before.get(id), members.get(id)) {
             (Some(before), Some(now)) => before.raft == now.raft,
             (None, Some(_)) => true,
             (_, None) => false,
@@ -99,20 +99,20 @@ impl Addresses {
         let port = raft
             .rsplit_once(':')
             .and_then(|(_, port)| port.parse().ok());
-        let told = Told {
+        let reported = Told {
             raft: raft.to_owned(),
             seen: from.zip(port).map(|(from, port)| {
                 let seen = SocketAddr::new(from.ip().to_canonical(), port);
                 seen.to_string()
             }),
         };
-        if self.inner.read().told.get(&id) == Some(&told) {
+        if self.inner.read().reported.get(&id) == Some(&reported) {
             return;
         }
         let mut inner = self.inner.write();
         // Handshakes are not authenticated, so only members are recorded.
         if inner.members.contains_key(&id) {
-            inner.told.insert(id, told);
+            inner.reported.insert(id, reported);
         }
     }
 
@@ -120,12 +120,12 @@ impl Addresses {
     /// member.
     pub(super) fn candidates(&self, id: NodeId, added_as: Option<&Member>) -> Vec<String> {
         let inner = self.inner.read();
-        let told = inner.told.get(&id);
+        let reported = inner.reported.get(&id);
         let member = inner.members.get(&id).or(added_as);
         let all = [
-            told.map(|told| &told.raft),
+            reported.map(|reported| &reported.raft),
             member.map(|member| &member.raft),
-            told.and_then(|told| told.seen.as_ref()),
+            reported.and_then(|reported| reported.seen.as_ref()),
         ];
         let mut addresses: Vec<String> = Vec::with_capacity(all.len());
         for address in all.into_iter().flatten() {

@@ -341,10 +341,10 @@ pub(super) async fn serve_calls(
     let mut frames = std::pin::pin!(frames.take_until(ended));
     let (replies, outgoing) = mpsc::channel(CONCURRENT);
     let writer = AbortOnDropHandle::new(tokio::spawn(write_replies(writer, outgoing)));
-    let places = Arc::new(Semaphore::new(CONCURRENT));
+    let permits = Arc::new(Semaphore::new(CONCURRENT));
     while let Some(frame) = frames.next().await {
         let CallFrame { number, request } = decode(&frame?)?;
-        let place = places
+        let permit = permits
             .clone()
             .acquire_owned()
             .await
@@ -355,7 +355,7 @@ pub(super) async fn serve_calls(
             let result = handler.handle(from, request).await;
             // The peer may be gone; it will then ask about the outcome elsewhere.
             drop(replies.send(ReplyFrame { number, result }).await);
-            drop(place);
+            drop(permit);
         });
     }
     if over.is_cancelled() {

@@ -24,7 +24,7 @@ pub(super) struct ControlLink {
     /// Requests without an answer yet.
     unanswered: usize,
     /// Time of the last reply or of the oldest unanswered request, whichever is later.
-    heard: Instant,
+    last_contact: Instant,
     has_answered: bool,
 }
 
@@ -41,7 +41,7 @@ impl ControlLink {
             connection,
             beats: BeatSender::default(),
             unanswered: 0,
-            heard: clock::now(),
+            last_contact: clock::now(),
             has_answered: false,
         }
     }
@@ -55,7 +55,7 @@ impl ControlLink {
     pub(super) fn silence(&self) -> Duration {
         match self.unanswered {
             0 => Duration::ZERO,
-            _ => clock::since(self.heard),
+            _ => clock::since(self.last_contact),
         }
     }
 
@@ -83,7 +83,7 @@ impl ControlLink {
         self.connection.feed(frame).await?;
         // No await between buffering and counting the request, for cancel safety.
         if self.unanswered == 0 {
-            self.heard = clock::now();
+            self.last_contact = clock::now();
         }
         self.unanswered += 1;
         SinkExt::<Bytes>::flush(&mut self.connection).await?;
@@ -98,7 +98,7 @@ impl ControlLink {
     async fn answer(&mut self) -> io::Result<ControlReply> {
         let reply = receive(&mut self.connection).await?;
         self.unanswered -= 1;
-        self.heard = clock::now();
+        self.last_contact = clock::now();
         self.has_answered = true;
         if matches!(
             reply,

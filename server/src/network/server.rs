@@ -121,11 +121,11 @@ impl PeerServer {
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         };
-        let places = Arc::new(Semaphore::new(CONNECTIONS));
+        let permits = Arc::new(Semaphore::new(CONNECTIONS));
         for listener in listeners {
             server
                 .tasks
-                .spawn(accept(server.clone(), listener, places.clone()));
+                .spawn(accept(server.clone(), listener, permits.clone()));
         }
         server
     }
@@ -168,9 +168,9 @@ impl PeerServer {
     }
 }
 
-async fn accept(server: PeerServer, listener: TcpListener, places: Arc<Semaphore>) {
+async fn accept(server: PeerServer, listener: TcpListener, permits: Arc<Semaphore>) {
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else {
+        let Ok(permit) = permits.clone().acquire_owned().await else {
             return;
         };
         let accepted = tokio::select! {
@@ -186,7 +186,7 @@ async fn accept(server: PeerServer, listener: TcpListener, places: Arc<Semaphore
                     if let Some(Err(error)) = ended {
                         tracing::debug!(%from, %error, "peer connection ended");
                     }
-                    drop(place);
+                    drop(permit);
                 });
             }
             Err(error) => {
@@ -299,8 +299,10 @@ async fn run(
         && running.handler.waits_to_be_added()
     {
         let (id, leader) = (running.local.id, shown_name(&hello.from_name));
-        tracing::info!(%leader, "a previous leader did not finish adding this node: `{leader}` is adding it with id \
-             {id}");
+        tracing::info!(
+            %leader,
+            "a previous leader did not finish adding this node: `{leader}` is adding it with id {id}"
+        );
         return send(&mut connection, &HelloAck::Invited(member.clone(), id)).await;
     }
     if let Some(reason) = mismatch(hello, &running.local) {

@@ -35,8 +35,8 @@ impl Sessions {
         purpose: Purpose,
         session: impl Future<Output = io::Result<()>>,
     ) -> io::Result<()> {
-        let place = self.enter(from, purpose);
-        let ended = place.session.end.run_until_cancelled(session).await;
+        let slot = self.enter(from, purpose);
+        let ended = slot.session.end.run_until_cancelled(session).await;
         ended.unwrap_or_else(|| {
             let why = "the peer has newer connections";
             Err(io::Error::new(io::ErrorKind::ConnectionAborted, why))

@@ -236,20 +236,20 @@ pub(super) type FormReply = crate::formation::Reply;
 pub(super) type Connection = Framed<TcpStream, LengthDelimitedCodec>;
 
 /// Idle time before the first TCP keepalive probe.
-const ASK_AFTER: Duration = Duration::from_secs(10);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
 /// Interval between keepalive probes.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Unanswered probes after which the connection is closed.
-const ASK_TIMES: u32 = 3;
+const KEEPALIVE_PROBES: u32 = 3;
 
 /// Adds framing and TCP keepalive. Even an idle connection fails within about 25 s if the peer's host vanishes.
 pub(super) fn framed(stream: TcpStream) -> io::Result<Connection> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&stream, true)?;
-    sockopt::set_tcp_keepidle(&stream, ASK_AFTER)?;
-    sockopt::set_tcp_keepintvl(&stream, ASK_EVERY)?;
-    sockopt::set_tcp_keepcnt(&stream, ASK_TIMES)?;
-    let unacknowledged = ASK_AFTER + ASK_EVERY * ASK_TIMES;
+    sockopt::set_tcp_keepidle(&stream, KEEPALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepcnt(&stream, KEEPALIVE_PROBES)?;
+    let unacknowledged = KEEPALIVE_IDLE + KEEPALIVE_INTERVAL * KEEPALIVE_PROBES;
     let unacknowledged = u32::try_from(unacknowledged.as_millis()).map_err(io::Error::other)?;
     sockopt::set_tcp_user_timeout(&stream, unacknowledged)?;
     Ok(codec().new_framed(stream))

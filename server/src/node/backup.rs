@@ -26,7 +26,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 #[derive(Debug)]
 pub struct Backup {
     file: SnapshotFile,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Backup {
@@ -60,8 +60,8 @@ impl Node {
     ///
     /// As [`Self::view`]; `Overloaded` when too many backups are in progress.
     pub async fn backup(&self, level: ReadLevel) -> Result<Answer<Backup>, ServiceError> {
-        let place = self.0.backups.clone().try_acquire_owned();
-        let place = place.map_err(|_taken| ServiceError::Overloaded)?;
+        let permit = self.0.backups.clone().try_acquire_owned();
+        let permit = permit.map_err(|_taken| ServiceError::Overloaded)?;
         // The view is taken only to wait for the read level, and is dropped at once.
         let meta = self.view(&ReadOptions::level(level)).await?.meta;
         self.snapshot().await?;
@@ -70,7 +70,7 @@ impl Node {
             Some(file) => Ok(Answer {
                 value: Backup {
                     file,
-                    _place: place,
+                    _permit: permit,
                 },
                 meta,
             }),

@@ -78,7 +78,7 @@ impl BeatReceiver {
         // The leader had our reply before it sent this.
         let sent = self.replied.zip(beat.since_reply);
         if let Some(((replied, after), vouch)) = sent.zip(beat.vouch) {
-            contact.vouched(replied + after, vouch);
+            contact.note_freshness(replied + after, vouch);
         }
     }
 
@@ -97,7 +97,7 @@ struct Heard {
 
 #[derive(Debug, Default)]
 struct Inner {
-    last_heard: Option<Instant>,
+    last_contact: Option<Instant>,
     /// Commit index in the last heartbeat.
     commit_index: u64,
     /// Start of the newest round whose index is known to be applied.
@@ -114,12 +114,12 @@ impl Contact {
     /// Notes that a heartbeat arrived at `arrived`.
     pub fn heard(&self, arrived: Instant, commit_index: u64) {
         let mut inner = self.0.lock();
-        inner.last_heard = Some(arrived);
+        inner.last_contact = Some(arrived);
         inner.commit_index = commit_index;
     }
 
     /// Records the freshness guarantee of a heartbeat sent no earlier than `sent`.
-    fn vouched(&self, sent: Instant, vouch: Vouch) {
+    fn note_freshness(&self, sent: Instant, vouch: Vouch) {
         let mut inner = self.0.lock();
         let Some(round_began) = sent.checked_sub(vouch.quorum_age) else {
             return;
@@ -164,13 +164,13 @@ impl Contact {
     #[must_use]
     pub fn leaders_commit(&self) -> Option<u64> {
         let inner = self.0.lock();
-        inner.last_heard.map(|_| inner.commit_index)
+        inner.last_contact.map(|_| inner.commit_index)
     }
 
     /// Returns the time since any heartbeat.
     #[must_use]
     pub fn since_heard(&self) -> Option<Duration> {
-        self.0.lock().last_heard.map(clock::since)
+        self.0.lock().last_contact.map(clock::since)
     }
 }
 
@@ -189,8 +189,8 @@ mod tests {
     fn age_counts_from_the_newest_heartbeat_that_is_applied() {
         let contact = Contact::default();
         assert_eq!(contact.age(100), None);
-        contact.vouched(clock::now(), vouch(5, 10));
-        contact.vouched(clock::now(), vouch(1, 20));
+        contact.note_freshness(clock::now(), vouch(5, 10));
+        contact.note_freshness(clock::now(), vouch(1, 20));
         assert_eq!(contact.age(9), None);
         assert!(contact.age(15).unwrap() >= Duration::from_secs(5));
         let age = contact.age(20).unwrap();
@@ -207,7 +207,7 @@ mod tests {
             .checked_sub(Duration::from_secs(9))
             .expect("the machine runs for longer than that");
         contact.heard(clock::now(), 10);
-        contact.vouched(held_up, vouch(0, 10));
+        contact.note_freshness(held_up, vouch(0, 10));
         assert!(contact.age(10).unwrap() >= Duration::from_secs(9));
         assert!(contact.since_heard().unwrap() < Duration::from_secs(9));
     }
@@ -241,7 +241,7 @@ mod tests {
         let age = contact.age(12).unwrap();
         let bounds = Duration::from_secs(3)..Duration::from_secs(9);
         assert!(bounds.contains(&age), "{age:?}");
-        contact.vouched(clock::now(), vouch(1, 20));
+        contact.note_freshness(clock::now(), vouch(1, 20));
         assert!(contact.age(19).unwrap() >= Duration::from_secs(3));
         assert!(contact.age(20).unwrap() < Duration::from_secs(3));
     }
@@ -250,7 +250,7 @@ mod tests {
     fn memory_is_bounded_while_the_state_lags() {
         let contact = Contact::default();
         for index in 0..1_000 {
-            contact.vouched(clock::now(), vouch(1_000 - index, 1_000 + index));
+            contact.note_freshness(clock::now(), vouch(1_000 - index, 1_000 + index));
         }
         assert_eq!(contact.0.lock().ahead.len(), REMEMBERED);
         let age = |applied| contact.age(applied).expect("the oldest is remembered");

@@ -52,7 +52,7 @@ impl Node {
         if self.0.consensus.has_room(self.0.consensus.id()) {
             return Ok(());
         }
-        match self.heir(facts) {
+        match self.successor_with_room(facts) {
             Some(_) => {
                 Err(self.no_leader("the leader's disk is full, and another voter is taking over"))
             }
@@ -65,20 +65,22 @@ impl Node {
         if self.0.consensus.has_room(self.0.consensus.id()) {
             return;
         }
-        let Some(heir) = self.heir(facts) else {
+        let Some(successor) = self.successor_with_room(facts) else {
             return;
         };
         tracing::warn!(
             "the disk of this leader is full: transferring leadership to `{}`",
-            facts.name_of(heir)
+            facts.name_of(successor)
         );
         let handed = match self.turn().await {
-            Ok(_turn) => self.hand_over(facts, heir).await,
+            Ok(_turn) => self.hand_over(facts, successor).await,
             Err(error) => Err(error),
         };
         if let Err(error) = handed {
-            tracing::warn!(%error, "leadership transfer failed, so this node remains leader with a full disk: \
-                 {error}");
+            tracing::warn!(
+                %error,
+                "leadership transfer failed, so this node remains leader with a full disk: {error}"
+            );
         }
     }
 
@@ -90,7 +92,7 @@ impl Node {
     }
 
     /// Returns the most up-to-date voter that has disk space.
-    fn heir(&self, facts: &Facts) -> Option<NodeId> {
+    fn successor_with_room(&self, facts: &Facts) -> Option<NodeId> {
         let consensus = &self.0.consensus;
         if !self.quorum_has_room(facts) {
             return None;

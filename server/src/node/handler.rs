@@ -91,7 +91,7 @@ impl Node {
                     .map_err(|error| ServiceError::Internal(error.to_string()))
             }
             PeerRequest::Standing { id } => self
-                .standing_for_peer(from, id)
+                .member_state_for_peer(from, id)
                 .await
                 .map(PeerReply::Standing),
             PeerRequest::UpdateMember { id, .. } => Err(ServiceError::InvalidArgument(format!(

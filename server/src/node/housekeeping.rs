@@ -167,7 +167,7 @@ struct Reach {
 }
 
 async fn duties(node: Node) {
-    let mut said = Said::default();
+    let mut logged = Said::default();
     let mut addresses_agree = false;
     let snapshot = node.0.consensus.progress().snapshot;
     let mut reach = Reach {
@@ -177,16 +177,16 @@ async fn duties(node: Node) {
     loop {
         let facts = node.facts();
         if node.is_leader(&facts) {
-            node.report_quorum(&mut said);
-            node.report_members(&facts, &mut said.members);
+            node.report_quorum(&mut logged);
+            node.report_members(&facts, &mut logged.members);
             node.make_way(&facts).await;
             if node.check_room(&facts).is_ok() {
                 node.keep_membership().await;
             }
         } else {
-            said.members = SaidOfMembers::default();
-            node.report_following(&facts, &mut said);
-            node.mind_standing(&facts, &mut said).await;
+            logged.members = SaidOfMembers::default();
+            node.report_following(&facts, &mut logged);
+            node.check_for_removal(&facts, &mut logged).await;
         }
         if !addresses_agree {
             addresses_agree = node.announce_addresses().await;
@@ -198,42 +198,42 @@ async fn duties(node: Node) {
 }
 
 impl Node {
-    fn report_quorum(&self, said: &mut Said) {
-        (said.leader, said.caught_up) = (true, true);
+    fn report_quorum(&self, logged: &mut Said) {
+        (logged.leader, logged.caught_up) = (true, true);
         let lease = self.0.options.raft.lease();
         match self.0.consensus.quorum_age() {
-            Some(age) if age > lease && said.quorum => {
-                said.quorum = false;
+            Some(age) if age > lease && logged.quorum => {
+                logged.quorum = false;
                 tracing::warn!("lost the quorum: no majority has answered for {age:?}");
             }
-            Some(age) if age <= lease && !said.quorum => {
-                said.quorum = true;
+            Some(age) if age <= lease && !logged.quorum => {
+                logged.quorum = true;
                 tracing::info!("this leader has a quorum and accepts writes");
             }
             _ => {}
         }
     }
 
-    fn report_following(&self, facts: &Facts, said: &mut Said) {
-        said.quorum = false;
+    fn report_following(&self, facts: &Facts, logged: &mut Said) {
+        logged.quorum = false;
         let hears = facts.leader.is_some();
-        if said.leader && !hears {
+        if logged.leader && !hears {
             tracing::warn!(
                 "no contact with a leader: serving only `stale` reads until one is elected"
             );
         }
-        if said.leader != hears {
+        if logged.leader != hears {
             self.0.facts_changed.notify_waiters();
         }
-        said.leader = hears;
+        logged.leader = hears;
         let applied = self.0.consensus.published().position().applied_index;
         match self.0.contact.leaders_commit().filter(|_| hears) {
-            Some(commit) if applied >= commit && !said.caught_up => {
-                said.caught_up = true;
+            Some(commit) if applied >= commit && !logged.caught_up => {
+                logged.caught_up = true;
                 tracing::info!("caught up with the leader at log index {applied}");
             }
-            Some(commit) if applied + CAUGHT_UP_ENTRIES < commit && said.caught_up => {
-                said.caught_up = false;
+            Some(commit) if applied + CAUGHT_UP_ENTRIES < commit && logged.caught_up => {
+                logged.caught_up = false;
                 let behind = commit - applied;
                 tracing::warn!("{behind} log entries behind the leader");
             }
@@ -242,14 +242,14 @@ impl Node {
     }
 
     /// A node without leader contact may have been removed without being notified.
-    async fn mind_standing(&self, facts: &Facts, said: &mut Said) {
+    async fn check_for_removal(&self, facts: &Facts, logged: &mut Said) {
         if facts.leader.is_some() || self.is_removed() {
-            said.denied = 0;
+            logged.denied = 0;
             return;
         }
-        if said.asked.is_none_or(|at| clock::since(at) >= ASK_AGAIN) {
-            said.asked = Some(clock::now());
-            self.ask_standing(&mut said.denied).await;
+        if logged.asked.is_none_or(|at| clock::since(at) >= ASK_AGAIN) {
+            logged.asked = Some(clock::now());
+            self.query_own_membership(&mut logged.denied).await;
         }
     }
 

@@ -389,7 +389,7 @@ async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
             ..
         }) => node.0.keeper.confirm(&batch, &lost, began),
         Ok(answer) => {
-            tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal")
+            tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal");
         }
         // The renewal is retried before the TTL ends; after that the claims count as lost.
         Err(error) => tracing::debug!(%error, "lock sessions were not renewed: {error}"),

@@ -19,20 +19,20 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 /// Maximum concurrent history reads; each reads and decodes pages.
 const AT_ONCE: usize = 8;
 /// Longest wait for a read permit.
-const PLACE_WAIT: Duration = Duration::from_secs(2);
+const PERMIT_WAIT: Duration = Duration::from_secs(2);
 
 /// The node's history, once attached, and the limit on concurrent reads.
 #[derive(Debug)]
 pub(super) struct Kept {
     history: OnceLock<History>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl Kept {
     pub(super) fn new() -> Self {
         Self {
             history: OnceLock::new(),
-            places: Arc::new(Semaphore::new(AT_ONCE)),
+            permits: Arc::new(Semaphore::new(AT_ONCE)),
         }
     }
 
@@ -41,10 +41,10 @@ impl Kept {
     /// # Errors
     ///
     /// `Overloaded` when there is none in time.
-    async fn place(&self) -> Result<OwnedSemaphorePermit, ServiceError> {
-        let place = self.places.clone().acquire_owned();
-        match runtime::timeout(PLACE_WAIT, place).await {
-            Ok(Ok(place)) => Ok(place),
+    async fn permit(&self) -> Result<OwnedSemaphorePermit, ServiceError> {
+        let permit = self.permits.clone().acquire_owned();
+        match runtime::timeout(PERMIT_WAIT, permit).await {
+            Ok(Ok(permit)) => Ok(permit),
             Ok(Err(_)) | Err(runtime::Elapsed) => Err(ServiceError::Overloaded),
         }
     }
@@ -157,10 +157,10 @@ impl Node {
             });
         }
         let record = view.state.get(key).cloned();
-        let place = self.0.history.place().await?;
+        let permit = self.0.history.permit().await?;
         let looked = runtime::blocking(move || {
             // Hold the permit until the read ends, even if the request was cancelled.
-            let _place = place;
+            let _permit = permit;
             look(&history, record.as_ref())
         })
         .await;
@@ -187,16 +187,16 @@ mod tests {
     #[tokio::test]
     async fn only_so_many_look_back_at_a_time_and_the_next_waits_for_a_stated_time() {
         let kept = Kept::new();
-        let mut places = Vec::new();
+        let mut permits = Vec::new();
         for _ in 0..AT_ONCE {
-            places.push(kept.place().await.unwrap());
+            permits.push(kept.permit().await.unwrap());
         }
         let began = crate::clock::now();
-        assert_eq!(kept.place().await.unwrap_err(), ServiceError::Overloaded);
-        assert!(crate::clock::since(began) >= PLACE_WAIT);
-        let (next, ()) = tokio::join!(kept.place(), async {
-            runtime::sleep(PLACE_WAIT / 2).await;
-            drop(places.pop());
+        assert_eq!(kept.permit().await.unwrap_err(), ServiceError::Overloaded);
+        assert!(crate::clock::since(began) >= PERMIT_WAIT);
+        let (next, ()) = tokio::join!(kept.permit(), async {
+            runtime::sleep(PERMIT_WAIT / 2).await;
+            drop(permits.pop());
         });
         drop(next.unwrap());
     }

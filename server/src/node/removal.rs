@@ -251,7 +251,7 @@ impl Node {
     }
 
     fn promotion_refused(&self, facts: &Facts, id: NodeId) -> Option<ServiceError> {
-        let refusal = no_place(facts, id);
+        let refusal = cannot_be_voter(facts, id);
         refusal.or_else(|| {
             let name = facts.name_of(id);
             let text = format!("`{name}` has not caught up; it becomes a voter when it has");
@@ -261,7 +261,7 @@ impl Node {
 }
 
 /// Returns why a member cannot become a voter, regardless of its replication progress.
-fn no_place(facts: &Facts, id: NodeId) -> Option<ServiceError> {
+fn cannot_be_voter(facts: &Facts, id: NodeId) -> Option<ServiceError> {
     let (name, most) = (facts.name_of(id), limits::VOTERS);
     if facts.voters.contains(&id) {
         let text = format!("`{name}` is a voter already");
@@ -372,13 +372,13 @@ mod tests {
             voters: (1..=7).collect(),
             ..Facts::unknown()
         };
-        assert_eq!(no_place(&facts, 20), None);
-        let refusal = no_place(&facts, 21);
+        assert_eq!(cannot_be_voter(&facts, 20), None);
+        let refusal = cannot_be_voter(&facts, 21);
         assert!(
             matches!(refusal, Some(ServiceError::TooManyVoters(_))),
             "{refusal:?}"
         );
-        let refusal = no_place(&facts, 3);
+        let refusal = cannot_be_voter(&facts, 3);
         assert!(
             matches!(refusal, Some(ServiceError::AlreadyVoter(_))),
             "{refusal:?}"

@@ -154,8 +154,7 @@ impl Node {
                 }
                 if watch.may_fall_silent(most, now) && self.can_be_followed(facts) {
                     tracing::warn!(
-                        "pausing heartbeats so that a voter with better connectivity can take \
-                         over"
+                        "pausing heartbeats so that a voter with better links can take over"
                     );
                     watch.fall_silent(now);
                     self.set_silent(true);

@@ -16,7 +16,7 @@ use crate::raft::NodeId;
 /// Longest wait for one member's answer.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// Confirmations in a row before a node considers itself removed.
-const BELIEVED: u8 = 2;
+const CONFIRMATIONS: u8 = 2;
 
 /// The membership state of a node id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,8 +35,8 @@ impl Node {
         self.0.removed.load(Ordering::SeqCst)
     }
 
-    /// Asks the peers whether this node is still a member. `said` counts consecutive `Removed` results.
-    pub(super) async fn ask_standing(&self, said: &mut u8) {
+    /// Asks the peers whether this node is still a member. `confirmations` counts consecutive `Removed` results.
+    pub(super) async fn query_own_membership(&self, confirmations: &mut u8) {
         let (me, facts) = (self.0.consensus.id(), self.0.consensus.facts());
         let others = facts.members.keys().copied().filter(|id| *id != me);
         let asked = others.map(|id| {
@@ -51,11 +51,11 @@ impl Node {
         });
         let standings: Vec<_> = standings.collect();
         if standings.contains(&Standing::Member) {
-            *said = 0;
+            *confirmations = 0;
         } else if standings.contains(&Standing::Removed) {
-            *said += 1;
+            *confirmations += 1;
         }
-        if *said >= BELIEVED {
+        if *confirmations >= CONFIRMATIONS {
             self.note_removed();
         }
     }
@@ -93,14 +93,14 @@ impl Node {
     }
 
     /// Answers a membership query, sent by node `id` or forwarded on its behalf.
-    pub(super) async fn standing_for_peer(
+    pub(super) async fn member_state_for_peer(
         &self,
         from: NodeId,
         id: NodeId,
     ) -> Result<Standing, ServiceError> {
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
-            None => Ok(self.standing_here(id).await),
+            None => Ok(self.local_member_state(id).await),
             // Passed on once: only by the node that was asked first.
             Some(leader) if from == id && leader.id != id => {
                 let asked = self
@@ -116,7 +116,7 @@ impl Node {
         }
     }
 
-    async fn standing_here(&self, id: NodeId) -> Standing {
+    async fn local_member_state(&self, id: NodeId) -> Standing {
         // A member that is being added has its id before it is in the membership.
         let Ok(_turn) = self.0.membership.try_lock() else {
             return Standing::Unsure;

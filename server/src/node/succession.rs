@@ -23,10 +23,10 @@ impl Node {
     pub(super) async fn succeed(&self, leader: NodeId) {
         let (consensus, raft) = (&self.0.consensus, self.0.options.raft);
         let ended = clock::now();
-        let Some(place) = place(consensus.id(), leader, &consensus.facts().voters) else {
+        let Some(position) = position(consensus.id(), leader, &consensus.facts().voters) else {
             return;
         };
-        let first = raft.lease() + TURN * place.before;
+        let first = raft.lease() + TURN * position.before;
         let mut turn = first;
         while turn < raft.lease() + 2 * raft.election_max {
             runtime::sleep(turn.saturating_sub(clock::since(ended))).await;
@@ -46,7 +46,7 @@ impl Node {
                 Ok(false) => return,
                 Err(error) => return tracing::debug!(%error, "raft has stopped"),
             }
-            turn += TURN * place.of;
+            turn += TURN * position.of;
         }
     }
 }
@@ -59,7 +59,7 @@ struct Place {
 }
 
 /// Returns a node's position; `None` for a non-voter and for the leader.
-fn place(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<Place> {
+fn position(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<Place> {
     let others: Vec<_> = voters.iter().filter(|id| **id != leader).collect();
     if !others.contains(&&me) {
         return None;
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn each_voter_but_the_leader_has_a_turn_of_its_own() {
         let voters = [7, 3, 5, 9];
-        let turn = |me| place(me, 5, &voters).map(|place| (place.before, place.of));
+        let turn = |me| position(me, 5, &voters).map(|position| (position.before, position.of));
         assert_eq!(turn(3), Some((0, 3)));
         assert_eq!(turn(7), Some((1, 3)));
         assert_eq!(turn(9), Some((2, 3)));

@@ -16,7 +16,7 @@ use crate::runtime;
 /// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
 const TURN: Duration = Duration::from_secs(3);
 /// Voters that must remain after a dead voter is removed. A smaller cluster tolerates no failure.
-const LEFT: usize = 3;
+const MIN_VOTERS: usize = 3;
 /// How long the number of voters must stay even before a warning is logged.
 const EVEN_FOR: Duration = Duration::from_secs(30);
 
@@ -29,10 +29,10 @@ pub(super) struct SaidOfMembers {
 }
 
 impl Node {
-    pub(super) fn report_members(&self, facts: &Facts, said: &mut SaidOfMembers) {
+    pub(super) fn report_members(&self, facts: &Facts, logged: &mut SaidOfMembers) {
         for (id, member) in &facts.members {
             let (name, silence) = (&member.name, self.silence(*id));
-            if silence > SILENT && said.dead.insert(*id) {
+            if silence > SILENT && logged.dead.insert(*id) {
                 let kind = if facts.voters.contains(id) {
                     "voter"
                 } else {
@@ -46,31 +46,31 @@ impl Node {
                 );
                 let text = format!("{name} is unreachable");
                 self.0.options.metrics.mark(MarkKind::Member, text);
-            } else if silence <= SILENT && said.dead.remove(id) {
+            } else if silence <= SILENT && logged.dead.remove(id) {
                 tracing::info!(node.id = id, "`{name}` is reachable again");
             }
         }
-        said.dead.retain(|id| facts.members.contains_key(id));
+        logged.dead.retain(|id| facts.members.contains_key(id));
         let voters = facts.voters.iter();
-        let dead = voters.filter(|id| said.dead.contains(id)).count();
+        let dead = voters.filter(|id| logged.dead.contains(id)).count();
         self.0.options.metrics.dead_voters(dead);
-        self.advise(facts, said);
+        self.advise(facts, logged);
     }
 
-    fn advise(&self, facts: &Facts, said: &mut SaidOfMembers) {
+    fn advise(&self, facts: &Facts, logged: &mut SaidOfMembers) {
         let voters = facts.voters.len();
-        match &mut said.even {
-            _ if facts.joint || voters % 2 == 1 => said.even = None,
-            Some((count, since, is_said)) if *count == voters => {
-                if !*is_said && clock::since(*since) > EVEN_FOR {
-                    *is_said = true;
+        match &mut logged.even {
+            _ if facts.joint || voters % 2 == 1 => logged.even = None,
+            Some((count, since, is_logged)) if *count == voters => {
+                if !*is_logged && clock::since(*since) > EVEN_FOR {
+                    *is_logged = true;
                     tracing::warn!(
                         "{voters} voters tolerate no more failures than {}: add or remove a voter",
                         voters - 1
                     );
                 }
             }
-            _ => said.even = Some((voters, clock::now(), false)),
+            _ => logged.even = Some((voters, clock::now(), false)),
         }
     }
 
@@ -92,7 +92,7 @@ impl Node {
             finished
         } else {
             let due = self.next_promotion(&facts);
-            let Some(swap) = due.or_else(|| self.next_burial(&facts)) else {
+            let Some(swap) = due.or_else(|| self.next_dead_removal(&facts)) else {
                 return;
             };
             self.0.consensus.swap(&facts, swap).await
@@ -126,7 +126,7 @@ impl Node {
 
     /// Plans the removal of a member that has been dead for `-remove-dead-after`. An up-to-date learner replaces a
     /// dead voter.
-    fn next_burial(&self, facts: &Facts) -> Option<Swap> {
+    fn next_dead_removal(&self, facts: &Facts) -> Option<Swap> {
         let after = self.0.options.raft.remove_dead_after?;
         let is_dead = |id: &NodeId| self.dead_for(*id) > after;
         let dead_voter = facts.voters.iter().copied().find(is_dead);
@@ -139,7 +139,7 @@ impl Node {
             learners_gone: BTreeSet::new(),
         });
         // A dead voter that must stay does not block the removal of a dead learner.
-        let swap = match without_it.filter(|swap| swap.voters_after(facts).len() >= LEFT) {
+        let swap = match without_it.filter(|swap| swap.voters_after(facts).len() >= MIN_VOTERS) {
             Some(swap) => swap,
             None => Swap {
                 learners_gone: [facts.learners().map(|(id, _)| id).find(is_dead)?].into(),
@@ -153,10 +153,10 @@ impl Node {
         }
         for id in swap.voters_gone.iter().chain(&swap.learners_gone) {
             let (name, silence) = (facts.name_of(*id), self.silence(*id));
-            let heir = swap.promoted.map(|id| facts.name_of(id));
-            match heir {
-                Some(heir) => tracing::warn!(
-                    "removing `{name}`, which has not answered for {silence:.0?}; `{heir}` \
+            let successor = swap.promoted.map(|id| facts.name_of(id));
+            match successor {
+                Some(successor) => tracing::warn!(
+                    "removing `{name}`, which has not answered for {silence:.0?}; `{successor}` \
                      replaces it"
                 ),
                 None => {

@@ -17,7 +17,7 @@ pub(super) struct WithoutEntries(BTreeMap<NodeId, Place>);
 struct Place {
     match_index: u64,
     since: Instant,
-    is_told: bool,
+    is_reported: bool,
 }
 
 impl WithoutEntries {
@@ -31,25 +31,25 @@ impl WithoutEntries {
         now: Instant,
     ) -> bool {
         let match_index = follower.match_index;
-        let place = self.0.entry(follower.id).or_insert(Place {
+        let progress = self.0.entry(follower.id).or_insert(Place {
             match_index,
             since: now,
-            is_told: false,
+            is_reported: false,
         });
-        if !answers || match_index >= last || match_index != place.match_index {
-            *place = Place {
+        if !answers || match_index >= last || match_index != progress.match_index {
+            *progress = Place {
                 match_index,
                 since: now,
-                is_told: false,
+                is_reported: false,
             };
         }
-        let is_late = now.saturating_duration_since(place.since) >= LONGEST;
-        is_late && !std::mem::replace(&mut place.is_told, is_late)
+        let is_late = now.saturating_duration_since(progress.since) >= LONGEST;
+        is_late && !std::mem::replace(&mut progress.is_reported, is_late)
     }
 
     /// Returns whether a follower gets no entries.
     pub(super) fn has(&self, id: NodeId) -> bool {
-        self.0.get(&id).is_some_and(|place| place.is_told)
+        self.0.get(&id).is_some_and(|progress| progress.is_reported)
     }
 }
 

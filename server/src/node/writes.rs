@@ -137,7 +137,7 @@ impl Node {
         self.0
             .options
             .metrics
-            .proposed(fate(&result), clock::since(began));
+            .proposed(outcome_label(&result), clock::since(began));
         let applied = match result {
             Ok(applied) => applied,
             Err(ProposeError::NotLeader) => {
@@ -213,7 +213,7 @@ impl Node {
     }
 }
 
-fn fate<T>(result: &Result<T, ProposeError>) -> Proposed {
+fn outcome_label<T>(result: &Result<T, ProposeError>) -> Proposed {
     match result {
         Ok(_) => Proposed::Committed,
         Err(
