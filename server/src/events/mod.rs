@@ -176,7 +176,7 @@ impl Events {
         };
         if runtime::timeout(ARCHIVE_PATIENCE, room).await.is_err() {
             if let Some(archive) = self.0.archive.get() {
-                archive.give_up("it does not keep up with the writes");
+                archive.give_up("it cannot keep up with the writes");
             }
             self.make_room();
         }

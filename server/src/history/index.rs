@@ -81,7 +81,7 @@ pub(super) fn guarded<T>(function: impl FnOnce() -> io::Result<T>) -> io::Result
             .downcast_ref::<String>()
             .map(String::as_str)
             .or_else(|| panic.downcast_ref::<&str>().copied())
-            .unwrap_or("no text");
+            .unwrap_or("no message");
         let text = format!("sled panicked: {text}");
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
     })

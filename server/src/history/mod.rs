@@ -219,7 +219,7 @@ impl History {
         let close = move || within(PATIENCE, move || inner.close());
         match runtime::blocking(close).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) | Err(error) => tracing::warn!("closing history: {error}"),
+            Ok(Err(error)) | Err(error) => tracing::warn!("cannot close history: {error}"),
         }
     }
 
@@ -279,7 +279,7 @@ impl Inner {
     fn store(&self) -> io::Result<Arc<Store>> {
         let store = self.store.read().clone();
         let usable = store.filter(|_| !self.given_up.load(Ordering::Acquire));
-        usable.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "history is given up"))
+        usable.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "history is disabled"))
     }
 
     /// Uses the store; when that fails, history is over.
@@ -295,7 +295,7 @@ impl Inner {
 
     fn give_up(&self, reason: &str) {
         if !self.given_up.swap(true, Ordering::AcqRel) {
-            tracing::warn!("history is given up until this node starts again: {reason}");
+            tracing::warn!("history is disabled until this node restarts: {reason}");
         }
         self.progress.notify_waiters();
     }
@@ -328,7 +328,7 @@ fn within<T: Send + 'static>(
         .name("history".to_owned())
         .spawn(run)?;
     result.recv_timeout(limit).unwrap_or_else(|_late| {
-        let text = format!("sled did not answer within {limit:?}");
+        let text = format!("the history index (sled) timed out after {limit:?}");
         Err(io::Error::new(io::ErrorKind::TimedOut, text))
     })
 }

@@ -109,7 +109,7 @@ pub(super) fn number(bytes: &[u8], skip: usize) -> io::Result<u64> {
         .and_then(|part| part.try_into().ok());
     found
         .map(u64::from_be_bytes)
-        .ok_or_else(|| damaged("a number is cut off"))
+        .ok_or_else(|| damaged("an index record is truncated"))
 }
 
 /// Returns the keys that end in a change set.

@@ -20,13 +20,13 @@ pub(super) const PAGES: u32 = 128 << 10;
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// It reaches back before what is kept.
-    #[error("history is kept from revision {oldest} on")]
+    #[error("history starts at revision {oldest}")]
     Gone { oldest: u64 },
     /// The present record is newer than what was taken yet: see [`History::reached`].
-    #[error("history has come to revision {taken} only")]
+    #[error("history has only reached revision {taken}")]
     Behind { taken: u64 },
     /// One look reads no more pages than this.
-    #[error("that is more than {pages} pages of history back")]
+    #[error("the query would read more than {pages} pages of history")]
     TooFar { pages: u32 },
     /// History was given up, or is now.
     #[error("history cannot be read: {0}")]

@@ -35,8 +35,8 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
         }
         let aside = set_aside(path)?;
         tracing::warn!(
-            "history cannot be used and is set aside as `{}`: {reason}. It is kept anew, from what \
-             the log still has on",
+            "history cannot be used and is set aside as `{}`: {reason}. It is rebuilt from the \
+             entries still in the Raft log",
             aside.display()
         );
         try_open(path, owner, limits)
@@ -47,7 +47,7 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
             History::at(path, limits, Some(Arc::new(store)), recovered)
         }
         Err(error) => {
-            tracing::warn!("no history is kept until this node starts again: {error}");
+            tracing::warn!("history is disabled until this node restarts: {error}");
             History::at(None, limits, None, Recovered::default())
         }
     }
@@ -56,7 +56,7 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
 fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Recovered)> {
     fs::create_dir_all(path)?;
     if path.join(CONDEMNED).exists() {
-        return Err(damaged("it was found damaged before"));
+        return Err(damaged("an earlier run marked it as damaged"));
     }
     let mark = path.join(IN_USE);
     let is_new = !mark.exists();
@@ -71,7 +71,7 @@ fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Reco
     guarded(|| {
         let store = Store::open(path, limits.segment_bytes())?;
         if !is_new && store.index.get(page::META)?.is_none() {
-            return Err(damaged("what was in it is gone"));
+            return Err(damaged("its index has lost its contents"));
         }
         let recovered = recover(&store, owner)?;
         if is_new {
@@ -125,10 +125,10 @@ fn recover(store: &Store, owner: &str) -> io::Result<Recovered> {
     match index.get(page::META)? {
         Some(found) if found == meta => {}
         Some(found) if found.first() != Some(&page::FORMAT) => {
-            return Err(damaged("it has another format"));
+            return Err(damaged("its format is not supported"));
         }
         Some(_) => return Err(damaged("it is the history of another cluster")),
-        None if index.first(&[], &[0xff])?.is_some() => return Err(damaged("it has no format")),
+        None if index.first(&[], &[0xff])?.is_some() => return Err(damaged("its index has no format marker")),
         None => index.insert(page::META, &meta)?,
     }
     let gap = match index.get(page::META_FLOOR)? {

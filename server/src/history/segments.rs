@@ -70,7 +70,7 @@ impl Segments {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let number = u64::from_str_radix(&name, 16);
-            let number = number.map_err(|_no_number| damaged(format!("`{name}` is no segment")))?;
+            let number = number.map_err(|_no_number| damaged(format!("`{name}` is not a segment")))?;
             let file = OpenOptions::new()
                 .read(true)
                 .write(true)
@@ -179,7 +179,7 @@ impl Segments {
                 continue;
             }
             if segment.bytes() < end.offset {
-                return Err(damaged(format!("segment {newest} is cut off")));
+                return Err(damaged(format!("segment {newest} is truncated")));
             }
             if let Content::File(file) = &segment.content {
                 file.set_len(end.offset)?;

@@ -47,15 +47,15 @@ macro_rules! families {
 
 families! {
     HTTP_REQUESTS = Counter "conclave_http_requests", "",
-        "HTTP requests answered, by class of route, read or write, level of the answer and class of status.";
+        "HTTP requests served, by route class, method (read or write), read level and status class.";
     HTTP_DURATION = Histogram "conclave_http_request_duration", "seconds",
-        "Time from an HTTP request to the head of its answer.";
+        "Time from an HTTP request to its response headers.";
     LOG_LOST = Counter "conclave_log_lines_lost", "",
-        "Lines of the log that could not be written, because nobody read them or a disk was full.";
+        "Log lines dropped because the log output was blocked or a disk was full.";
     WATCHERS = Gauge "conclave_watchers", "",
         "Clients that watch for changes on this node.";
     PROPOSALS = Counter "conclave_proposals", "",
-        "Proposals made on this node, for its own clients and for other nodes, by what became of them.";
+        "Proposals made on this node, for its own clients and for other nodes, by outcome.";
     BATCH = Histogram "conclave_proposal_batch", "proposals",
         "Proposals handed to Raft as one batch.";
     COMMIT = Histogram "conclave_commit_duration", "seconds",
@@ -83,25 +83,25 @@ families! {
     SNAPSHOT = Gauge "conclave_raft_snapshot_index", "",
         "Last log index that the newest snapshot covers.";
     PURGED = Gauge "conclave_raft_purged_index", "",
-        "Last log index that is no longer in the log.";
+        "Last log index removed by compaction.";
     QUORUM_AGE = Gauge "conclave_raft_quorum_age", "seconds",
-        "On a leader: time since the start of the last round that a quorum answered.";
+        "On a leader: time since the start of the last heartbeat round that a quorum acknowledged.";
     CONTACT_AGE = Gauge "conclave_raft_leader_contact_age", "seconds",
-        "On a follower: time since the leader was heard.";
+        "On a follower: time since the last contact with the leader.";
     LAG = Gauge "conclave_raft_replication_lag", "entries",
         "On a leader: log entries that a follower does not have yet.";
     ACK_AGE = Gauge "conclave_raft_follower_ack_age", "seconds",
-        "On a leader: time since a follower's last answer.";
+        "On a leader: time since a follower's last response.";
     MEMBERS = Gauge "conclave_raft_members", "",
         "Members of the cluster.";
     DEAD_VOTERS = Gauge "conclave_dead_voters", "",
-        "On a leader: voters that have not answered it for 10 s.";
+        "On a leader: voters that have been unreachable for 10 s.";
     REVISION = Gauge "conclave_state_revision", "",
         "Revision of this node's state.";
     KEYS = Gauge "conclave_state_keys", "",
-        "Keys of this node's state.";
+        "Number of keys on this node.";
     BYTES = Gauge "conclave_state", "bytes",
-        "Keys and values of this node's state.";
+        "Total size of the keys and values on this node.";
     LOCKS = Gauge "conclave_locks", "",
         "Locks that are held, in the whole cluster.";
     MULTI_KEYS = Gauge "conclave_multi_keys", "",
@@ -109,25 +109,25 @@ families! {
     MULTI_CONFLICTS = Gauge "conclave_multi_conflicts", "",
         "Multi-master keys with several values.";
     MULTI_MISSING = Gauge "conclave_multi_missing_changes", "",
-        "Changes of multi-master keys that another member has and this node has not.";
+        "Multi-master changes on other members that this node has not received yet.";
     MULTI_UNSENT = Gauge "conclave_multi_unsent_changes", "",
-        "Changes of multi-master keys that no other member has.";
+        "Multi-master changes not yet replicated to any other member.";
     MULTI_COPIES = Counter "conclave_multi_copies", "",
-        "Copies of another member's multi-master keys that this node has taken.";
+        "Full copies of the multi-master keys received from other members.";
     DISK_STATE = Gauge "conclave_disk_state", "",
-        "1 for what the disk of the data directory has room for, 0 for the others: `ok` everything, `low` no changes of clients, `full` no log entries.";
+        "1 for the current state of the data disk, 0 for the others: `ok`, `low` (client writes refused), `full` (log entries refused).";
     DISK_FREE = Gauge "conclave_disk_free", "bytes",
         "Free space on the disk of the data directory.";
     DISK_RESERVE = Gauge "conclave_disk_reserve", "bytes",
-        "Free space that the node leaves on that disk.";
+        "Space that the node keeps free on the disk of the data directory.";
     BUILD = Info "conclave_build", "",
-        "The program.";
+        "Build information.";
     RESIDENT = Gauge "process_resident_memory", "bytes",
         "Resident memory of the process.";
     OPEN_FDS = Gauge "process_open_fds", "",
         "Open file descriptors of the process.";
     STARTED = Gauge "process_start_time", "seconds",
-        "Start of the process, since 1970.";
+        "Start time of the process since the Unix epoch.";
 }
 
 /// Writes all families.

@@ -273,7 +273,7 @@ fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
             }
             Ok(Decoded::CutOff) if is_last => {
                 tracing::warn!(
-                    "`{}` ends in a part of a record, which was never acknowledged and is cut off",
+                    "`{}` ends in an incomplete record, which was never acknowledged and is cut off",
                     path.display()
                 );
                 let file = File::options().write(true).open(path)?;
@@ -281,7 +281,7 @@ fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
                 file.sync_all()?;
                 break;
             }
-            Ok(Decoded::CutOff) => return Err(damaged(path, "it ends in a part of a record")),
+            Ok(Decoded::CutOff) => return Err(damaged(path, "its last record is incomplete")),
             Err(why) => return Err(damaged(path, &format!("at byte {at}, {why}"))),
         }
     }

@@ -59,21 +59,21 @@ const HANDING_ON: Duration = Duration::from_secs(2);
 /// Why there is no answer, or none that was wanted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("the multi-master keys are not complete yet: this node has just started")]
+    #[error("the multi-master keys are not ready yet: this node has just started")]
     Starting,
     /// The files are damaged or cannot be written. The text names the file and what to do.
     #[error("{0}")]
     Closed(Arc<str>),
     /// The disk failed while the write was made durable: the next start shows whether it is there.
-    #[error("the write may be stored or not: {0}")]
+    #[error("the outcome of the write is unknown: {0}")]
     Unknown(Arc<str>),
-    #[error("the disk has no room for further values")]
+    #[error("not enough free disk space for the write")]
     DiskFull,
     #[error("too many requests for multi-master keys are waiting on this node")]
     Overloaded,
     #[error("there is nothing to delete")]
     NotFound,
-    #[error("the key would have {0} values beside each other, above the limit of {limit}", limit = VALUES)]
+    #[error("the key would have {0} conflicting values, above the limit of {limit}", limit = VALUES)]
     TooManyValues(usize),
 }
 
@@ -141,11 +141,11 @@ impl Shown {
 
     fn close(&self, why: &std::io::Error) -> Arc<str> {
         let text: Arc<str> = format!(
-            "{why}. The other keys work. To use this node's multi-master keys again, stop it, move the folder `multi` \
+            "{why}. Other keys still work. To use this node's multi-master keys again, stop it, move the folder `multi` \
              out of its data directory, and start it"
         )
         .into();
-        tracing::error!("the multi-master keys are closed: {text}");
+        tracing::error!("the multi-master keys are unavailable: {text}");
         self.enter(Phase::Closed(text.clone()));
         text
     }
@@ -388,7 +388,7 @@ impl Multi {
         };
         if runtime::timeout(HANDING_ON, handed_on).await.is_err() {
             let unsent = self.standing().unsent;
-            tracing::warn!("{unsent} changes of multi-master keys are on this node only");
+            tracing::warn!("{unsent} multi-master changes are on this node only, not yet replicated");
         }
     }
 }

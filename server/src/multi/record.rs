@@ -60,9 +60,9 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, &'
         _ if crc32fast::hash(body) != sum => Err("a record's checksum is wrong"),
         Some((&FORMAT, body)) => match postcard::from_bytes(body) {
             Ok(value) => Ok(Decoded::Record(value, end)),
-            Err(_) => Err("a record has another content than expected"),
+            Err(_) => Err("a record cannot be decoded"),
         },
-        _ => Err("a later version of Conclave has written it"),
+        _ => Err("a record was written by a later version of Conclave"),
     }
 }
 

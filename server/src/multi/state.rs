@@ -96,7 +96,7 @@ pub enum Refused {
 
 /// A change whose predecessor in its run is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("change {} of run {:x} came before the one before it", .0.n, .0.run)]
+#[error("change {} of run {:x} arrived before its predecessor", .0.n, .0.run)]
 pub struct Gap(pub Name);
 
 /// A state, or what of another one a node may lack.

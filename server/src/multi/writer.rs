@@ -256,7 +256,7 @@ impl Writer {
                 Ok(true) => taken.push(change),
                 Ok(false) => {}
                 Err(gap) => {
-                    tracing::warn!("a member has sent what cannot be taken: {gap}");
+                    tracing::warn!("refused multi-master changes from a member: {gap}");
                     failed.cancel();
                     return;
                 }
@@ -341,8 +341,8 @@ impl Writer {
                 return true;
             }
             (Ok(Ok(_)), None) => return true,
-            (Ok(Err(error)), _) => tracing::warn!("state file of the multi-master keys: {error}"),
-            (Err(_panic), _) => tracing::error!("a state file of the multi-master keys failed"),
+            (Ok(Err(error)), _) => tracing::warn!("cannot write the multi-master state file: {error}"),
+            (Err(_panic), _) => tracing::error!("writing the multi-master state file panicked"),
         }
         false
     }

@@ -139,7 +139,7 @@ pub struct LockName(SmolStr);
 /// Why a text is no lock name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidLockName {
-    #[error("lock name is empty; it has 1 to {} bytes", limits::LOCK_NAME_BYTES)]
+    #[error("lock name is empty; use 1 to {} bytes", limits::LOCK_NAME_BYTES)]
     Empty,
     #[error("lock name of {0} bytes is above the limit of {limit} bytes", limit = limits::LOCK_NAME_BYTES)]
     TooLong(usize),

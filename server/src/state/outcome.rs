@@ -74,7 +74,7 @@ fn first_outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Outco
         static IN_REPLAY: Cell<bool> = const { Cell::new(false) };
     }
     if IN_REPLAY.replace(true) {
-        return Err(D::Error::custom("a repetition of a repeated outcome"));
+        return Err(D::Error::custom("nested replayed outcome"));
     }
     let outcome = Outcome::deserialize(deserializer);
     IN_REPLAY.set(false);

@@ -153,10 +153,10 @@ struct SeekingFile {
 pub enum DirectoryError {
     #[error("cannot use data directory `{}`: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
-    #[error("data directory `{}` is in use by another process: stop that node, or name another directory", .0.display())]
+    #[error("data directory `{}` is in use by another process: stop that node, or use another directory", .0.display())]
     Locked(PathBuf),
     #[error(
-        "`{}` is not a Conclave data directory: it holds `{entry}`; name an empty or a new one",
+        "`{}` is not a Conclave data directory: it contains `{entry}`; use an empty or new directory",
         path.display()
     )]
     Foreign { path: PathBuf, entry: String },
@@ -168,7 +168,7 @@ pub enum DirectoryError {
     IdentityLost(PathBuf),
     #[error(
         "data directory `{}` belongs to node `{name}`, which was removed from cluster {cluster}: it \
-         must not be used again; to come back as a new member, empty it or name another one, and \
+         must not be used again; to rejoin as a new member, empty it or use another directory, and \
          start with -join",
         path.display()
     )]
@@ -182,13 +182,13 @@ pub enum DirectoryError {
     #[error("{SEEKING_FILE} in `{}` is damaged: {reason}", path.display())]
     SeekingDamaged { path: PathBuf, reason: String },
     #[error(
-        "data directory `{}` is of another version: it has format {found}, and this one reads {FORMAT}",
+        "data directory `{}` was written by another version: it has format {found}, this version reads {FORMAT}",
         path.display()
     )]
     OtherFormat { path: PathBuf, found: u32 },
     #[error(
         "data directory `{}` belongs to node `{found}`, not `{asked}`; \
-         start it with -id {found} or name another directory",
+         start it with -id {found} or use another directory",
         path.display()
     )]
     OtherName {

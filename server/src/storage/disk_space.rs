@@ -187,7 +187,7 @@ impl Inner {
                 }
             }
             // The log will meet what is wrong there.
-            Err(error) => tracing::debug!(%error, "cannot ask for the free space"),
+            Err(error) => tracing::debug!(%error, "cannot read the free disk space"),
         }
         *seen
     }

@@ -184,7 +184,7 @@ impl Whole {
         let (meta, state, requests, tail) = machine.whole();
         if meta.last_log_id.is_none() {
             let text = format!(
-                "`{}` holds neither a snapshot nor an entry",
+                "`{}` contains no snapshot and no log entries",
                 directory.path().display()
             );
             return Err(codec::invalid(text));
@@ -282,7 +282,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
     let mut at = applied.map_or(0, |id| id.index() + 1);
     if at < first {
         let text = format!(
-            "`{}` begins with entry {first}, and no snapshot has what is before it",
+            "`{}` begins with entry {first}, and no snapshot covers the earlier entries",
             files.display()
         );
         return Err(codec::invalid(text));

@@ -171,7 +171,7 @@ fn take_record(input: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<()> {
     input.read_exact(&mut checksum)?;
     let length = u32::from_be_bytes(length);
     if length > RECORD_BYTES {
-        return Err(codec::invalid(format!("record of {length} bytes")));
+        return Err(codec::invalid(format!("invalid record length {length}")));
     }
     buffer.clear();
     input.take(u64::from(length)).read_to_end(buffer)?;
@@ -256,7 +256,7 @@ pub(super) fn verify(file: &File) -> io::Result<Header> {
 fn nothing_follows(input: &mut impl Read) -> io::Result<()> {
     match input.read(&mut [0])? {
         0 => Ok(()),
-        _ => Err(codec::invalid("bytes follow the last record".to_owned())),
+        _ => Err(codec::invalid("extra bytes follow the last record".to_owned())),
     }
 }
 

@@ -286,7 +286,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             match begun {
                 Ok(incoming) => builder.incoming = Some(incoming),
                 Err(error) => {
-                    tracing::warn!(%error, "no snapshot is built now: {error}");
+                    tracing::warn!(%error, "snapshot postponed: {error}");
                     return None;
                 }
             }

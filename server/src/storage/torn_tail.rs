@@ -45,7 +45,7 @@ pub(crate) fn find(directory: &Path) -> io::Result<Option<Hole>> {
     // Somebody else may have read it. What is not written back yet stays, and is data. Where the
     // advice is not taken a hole may be missed, and the log is refused as a damaged one.
     if let Err(error) = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed) {
-        tracing::debug!(%error, "the file system takes no advice");
+        tracing::debug!(%error, "cannot drop the log file from the page cache");
     }
     let hole = first_hole(&file).filter(|at| *at < length);
     Ok(hole.map(|at| Hole { path, at, length }))
@@ -60,7 +60,7 @@ impl Hole {
     pub(crate) fn cut_off(self) -> io::Result<()> {
         let Self { path, at, length } = self;
         tracing::warn!(
-            "`{}` has {length} bytes and a hole at {at}, as a power cut leaves it: what follows \
+            "`{}` ({length} bytes) has a hole at byte {at}, probably from a power cut: the rest \
              was never acknowledged and is cut off",
             path.display()
         );
