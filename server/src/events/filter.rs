@@ -51,7 +51,7 @@ impl Kind {
     }
 }
 
-/// Kinds, and which keys and locks by the start of their names.
+/// Selects changes by kind, and by the name of the key or lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filter {
     kinds: u8,
@@ -67,8 +67,8 @@ enum Names {
 }
 
 impl Filter {
-    /// Wants some kinds of changes of the keys and locks whose names start with any of `prefixes`;
-    /// without any prefix, of all. Changes of the membership have no name and always match.
+    /// Matches the given kinds for names that start with any of `prefixes`, or for all names if there is no prefix.
+    /// Membership changes match any prefix.
     #[must_use]
     pub fn prefixes(kinds: impl IntoIterator<Item = Kind>, prefixes: Vec<String>) -> Self {
         Self {
@@ -77,7 +77,7 @@ impl Filter {
         }
     }
 
-    /// Wants the changes of one key, and of what lies immediately below it if `children`.
+    /// Matches the changes of one key, and of its direct children if `children`.
     #[must_use]
     pub fn key(key: String, children: bool) -> Self {
         let kinds = [Kind::Put, Kind::Delete, Kind::Expire];

@@ -1,15 +1,14 @@
-//! The changes that were applied here, in revision order, and who reads them.
+//! The changes applied on this node, in revision order, for watchers.
 //!
 //! ```text
 //! storage/state_machine ─publish─► ring ─► readers that keep up
 //!                                   └─► archive (history) ─► readers that are behind
 //! ```
 //!
-//! Nothing is pushed to a reader. Each has a place of its own, and takes what comes after it when it
-//! can: from the ring, or from the archive once the ring has let it go. So a reader that does not
-//! read holds no memory but its place, and publishing never waits for one (invariant 17). The ring
-//! lets go only of what the archive has; only when neither has it any more is a place gone, and the
-//! reader is told so.
+//! Readers pull. Each keeps a resume point and reads the changes after it: from the ring, or from the archive once
+//! the ring has evicted them. A stalled reader therefore holds no buffer, and publishing never waits for it
+//! (invariant 17). The ring evicts only archived changes. If neither has a reader's resume point any more, the
+//! reader gets [`Taken::Gone`].
 
 mod filter;
 mod ring;
@@ -42,13 +41,12 @@ const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 /// Readers that are served from the archive at the same time; the others wait for their turn.
 const ARCHIVE_READS: usize = 4;
 
-/// Keeps the changes that the ring has let go of.
+/// Keeps the changes that the ring evicts.
 pub trait Archive: Send + Sync {
     /// Returns the revision after which every change is kept, here or in the ring.
     fn floor(&self) -> u64;
 
-    /// Returns the revision up to which every change has been taken from the ring; `None` when the
-    /// archive has failed and takes nothing any more.
+    /// Returns the revision up to which every change is archived; `None` if the archive is disabled.
     fn taken(&self) -> Option<u64>;
 
     /// Returns the changes after a revision, oldest first: as many as fit into `bytes`, and at least
@@ -59,25 +57,25 @@ pub trait Archive: Send + Sync {
     /// The disk fails, or what was there is damaged.
     fn read(&self, after: u64, bytes: usize) -> io::Result<Vec<ChangeSet>>;
 
-    /// Makes durable what was taken, as well as it can. Blocks.
+    /// Makes archived changes durable, as far as possible. Blocks.
     ///
     /// # Errors
     ///
     /// The disk fails.
     fn sync(&self) -> io::Result<()>;
 
-    /// Gives up keeping changes: the ring may let go of what was not taken.
+    /// Disables the archive, so that the ring may evict unarchived changes.
     fn give_up(&self, reason: &str);
 }
 
 /// What a reader gets.
 #[derive(Debug)]
 pub enum Taken<C = Vec<Arc<Entry>>> {
-    /// Changes after its place, oldest first; never empty.
+    /// Changes after the resume point, oldest first; never empty.
     Changes(C),
-    /// There are none yet. Everything up to this log index has been applied and was there to take.
+    /// There are no new changes up to this applied index.
     UpTo(u64),
-    /// Its place is no longer kept; changes are kept from revision `oldest` on.
+    /// The resume point is too old; the oldest kept revision is `oldest`.
     Gone { oldest: u64 },
 }
 
@@ -105,8 +103,7 @@ struct Inner {
     archived: Notify,
 }
 
-/// Turns to read from the archive: readers that are behind may be many, each on a thread with memory
-/// of its own.
+/// Limits concurrent archive reads, each of which needs a thread and a buffer.
 struct Reads(Arc<Semaphore>);
 
 impl Default for Reads {
@@ -126,7 +123,7 @@ impl std::fmt::Debug for Events {
 /// For the simulation.
 #[cfg(feature = "simulation")]
 impl Events {
-    /// Returns no changes yet, and keeps only so many: places are gone within a short run.
+    /// Returns an empty ring of `most` entries, so that resume points expire within a short run.
     #[must_use]
     pub fn keeping(most: usize) -> Self {
         Self(Arc::new(Inner {
@@ -163,7 +160,7 @@ impl Events {
         is_full
     }
 
-    /// Waits until the archive has made room in the ring, or gives the archive up.
+    /// Waits until the archive has made room in the ring. Disables the archive on timeout.
     pub async fn wait_for_archive(&self) {
         let room = async {
             loop {
@@ -182,8 +179,7 @@ impl Events {
         }
     }
 
-    /// Starts over at a snapshot: `tail` are the changes before it that came along with it, and all
-    /// of them after revision `floor`.
+    /// Resets the ring from a snapshot, whose `tail` has every change after revision `floor`.
     pub fn restore(&self, floor: u64, tail: Vec<ChangeSet>, applied: u64) {
         {
             let mut ring = self.0.ring.write();
@@ -198,12 +194,11 @@ impl Events {
         self.0.published.notify_waiters();
     }
 
-    /// Returns the newest changes that are in memory: `TAIL_BYTES` of them, and what the archive has not
-    /// taken yet. Changes of one revision that are more than `TAIL_BYTES` end it: a snapshot takes none so
-    /// long, and history may then have a gap, which it says, after a crash.
+    /// Returns the newest `TAIL_BYTES` of changes, and any older ones not yet archived. Stops at a single revision
+    /// larger than `TAIL_BYTES`, which a snapshot does not store; after a crash, history may then report a gap.
     #[must_use]
     pub fn tail(&self) -> Tail {
-        // Without an archive, or one that was given up, nothing is waited for.
+        // Without a working archive, only the size limit applies.
         let taken = self.taken().unwrap_or(u64::MAX);
         let ring = self.0.ring.read();
         let mut tail = Tail {
@@ -213,7 +208,7 @@ impl Events {
         let mut bytes = 0;
         for entry in ring.iter().rev() {
             bytes += entry.bytes();
-            // What the archive has not taken yet, nothing else would bring again.
+            // Unarchived changes could not be recovered from anywhere else.
             let is_elsewhere = entry.revision() <= taken;
             if entry.bytes() > TAIL_BYTES || (bytes > TAIL_BYTES && is_elsewhere) {
                 tail.floor = entry.revision();
@@ -225,7 +220,7 @@ impl Events {
         tail
     }
 
-    /// Makes the archive durable, as well as it can, before the log lets go of what it has. Blocks.
+    /// Syncs the archive before the log is purged. Disables the archive on failure. Blocks.
     pub fn sync_archive(&self) {
         if let Some(archive) = self.0.archive.get()
             && let Err(error) = archive.sync()
@@ -245,8 +240,8 @@ impl Events {
     /// Waits until there are changes after a revision, and returns what the ring has of them, within
     /// `bytes`. Cancel safe.
     ///
-    /// Where the ring started over at a snapshot, changes after the revision may be missing: the
-    /// returned floor says after which revision the ring has everything. Then there may be none yet.
+    /// Also returns the ring's floor. After a reset from a snapshot the floor may be above `revision`: then there
+    /// is a gap, and the list may be empty.
     pub async fn wait_after(&self, revision: u64, bytes: usize) -> (u64, Vec<Arc<Entry>>) {
         loop {
             let published = self.0.published.notified();
@@ -261,13 +256,13 @@ impl Events {
         }
     }
 
-    /// Notes that the archive has taken something, or has been given up.
+    /// Evicts entries after the archive has advanced or was disabled.
     pub fn make_room(&self) {
         self.0.ring.write().evict(self.taken());
         self.0.archived.notify_waiters();
     }
 
-    /// Returns the revision up to which the ring may let go; `None`: all.
+    /// Returns the revision up to which the ring may evict; `None`: no limit.
     fn taken(&self) -> Option<u64> {
         self.0.archive.get()?.taken()
     }
@@ -293,8 +288,8 @@ impl Events {
         self.0.ring.read().applied()
     }
 
-    /// Takes changes after a reader's place: at most `most`, or `bytes`, but at least one whole
-    /// revision. Reading far back waits for the disk.
+    /// Returns changes after a resume point, limited by `most` and `bytes`, but at least one whole revision. Older
+    /// changes are read from disk.
     ///
     /// # Errors
     ///
@@ -313,8 +308,8 @@ impl Events {
         self.take_archived(after, bytes).await
     }
 
-    /// Takes changes as [`Self::take`] does, of those that were published before a moment if one is
-    /// named, and chooses from them: once for all readers at this place with this filter.
+    /// As [`Self::take`], but filtered, and limited to changes published before `before` if given. Readers with the
+    /// same resume point and filter share the result.
     ///
     /// # Errors
     ///
@@ -374,13 +369,12 @@ impl Events {
         };
         let mut read = runtime::blocking(read).await??;
         if read.first().is_some_and(|set| set.revision > applied) {
-            // After a restart the archive may know what the log is yet to bring again; up to what is
-            // applied, there is nothing.
+            // After a restart the archive may be ahead of log replay. Unapplied changes must stay hidden.
             return Ok(Taken::UpTo(applied.max(after)));
         }
         read.retain(|set| set.revision <= applied);
         if read.is_empty() {
-            // It was taken out of the archive while we looked.
+            // The range was trimmed during the read.
             return Ok(Taken::Gone {
                 oldest: self.oldest(),
             });
@@ -389,7 +383,7 @@ impl Events {
         Ok(Taken::Changes(entries.collect()))
     }
 
-    /// Waits until a change after a reader's place may be there. Cancel safe.
+    /// Waits until there may be a change after the resume point. Cancel safe.
     pub async fn changed(&self, after: u64) {
         loop {
             let published = self.0.published.notified();

@@ -8,11 +8,11 @@ use bytes::Bytes;
 
 use crate::state::ChangeSet;
 
-/// What the ring keeps at most, bytes; the newest entry always stays.
+/// Size limit of the ring, bytes; the newest entry always stays.
 const BYTES: usize = 8 << 20;
 /// Entries that the ring keeps at most.
 const ENTRIES: usize = 16_384;
-/// What waits for the archive at most, bytes, before applying waits for it.
+/// Ring size above which applying waits for the archive, bytes.
 const OVERFULL_BYTES: usize = 64 << 20;
 
 /// The ways in which streams render an entry. Streams with the same rendering share its bytes.
@@ -30,7 +30,7 @@ pub(super) const FORMS: usize = Rendering::Tansu as usize + 1;
 pub struct Entry {
     set: ChangeSet,
     bytes: usize,
-    /// Made for the first reader of a form, shared by all the others.
+    /// Each rendering is made once and shared by all readers.
     forms: [OnceLock<Bytes>; FORMS],
 }
 
@@ -57,14 +57,14 @@ impl Entry {
         self.set.revision
     }
 
-    /// Returns the entry in a form, which `make` makes the first time.
+    /// Returns a rendering of the entry, calling `make` on first use.
     pub fn form(&self, form: Rendering, make: impl FnOnce(&ChangeSet) -> Bytes) -> Bytes {
         self.forms[form as usize]
             .get_or_init(|| make(&self.set))
             .clone()
     }
 
-    /// Returns its size without the forms, bytes.
+    /// Returns the size without renderings, bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes
@@ -100,7 +100,7 @@ impl Ring {
         }
     }
 
-    /// Forgets everything, and has all that comes after `floor`.
+    /// Empties the ring, which then continues after `floor`.
     pub(super) fn start_over(&mut self, floor: u64) {
         *self = Self {
             floor,
@@ -118,7 +118,7 @@ impl Ring {
         self.applied = self.applied.max(applied);
     }
 
-    /// Lets go of the oldest entries above the limits, as far as they were taken elsewhere.
+    /// Evicts the oldest entries above the limits, but only archived ones.
     pub(super) fn evict(&mut self, taken: Option<u64>) {
         while self.is_above_limits()
             && let Some((_, oldest)) = self.entries.front()
@@ -131,12 +131,12 @@ impl Ring {
     }
 
     fn is_above_limits(&self) -> bool {
-        // Forms come on top of it, each at most a few times as large as what it shows.
+        // Renderings are not counted; each is at most a few times the size of its entry.
         self.entries.len() > 1 && (self.bytes > BYTES || self.entries.len() > self.most)
     }
 
-    /// Returns true when so much waits for the archive that applying must wait too. What was taken and
-    /// stays, because it is the newest, holds up nobody.
+    /// Returns true when applying must wait for the archive. An archived entry that stays only because it is the
+    /// newest never blocks applying.
     pub(super) fn is_overfull(&self, taken: Option<u64>) -> bool {
         let oldest = self.entries.front().map(|(_, oldest)| oldest.revision());
         self.bytes > OVERFULL_BYTES && taken.is_some_and(|taken| oldest > Some(taken))

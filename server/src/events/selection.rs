@@ -1,7 +1,6 @@
-//! What readers at the same place with the same filter take together: chosen once, shown once.
+//! Filters and renders changes once for all readers with the same resume point and filter.
 //!
-//! Many readers of one key space stand at the same place. Choosing for each of them, and copying what
-//! each is shown, would cost more than sending it.
+//! Many watchers share a resume point. Filtering and copying for each one would cost more than sending.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -13,25 +12,24 @@ use super::ring::{Entry, FORMS, Rendering};
 
 /// Selections that are kept for further readers.
 const KEPT: usize = 16;
-/// A selection of more bytes is made for each reader anew.
+/// Larger selections are not cached.
 const KEPT_BYTES: usize = 64 << 10;
 
-/// The changes after a place that a filter lets through. A place is a revision.
+/// The changes after a resume point that match a filter.
 #[derive(Debug)]
 pub struct Selection {
-    /// Their place, and the revision of the newest change that was there.
+    /// The resume point, and the newest revision that was available.
     key: (u64, u64),
     filter: Filter,
     /// The revision of the last change that was looked at.
     upto: u64,
     entries: Vec<Arc<Entry>>,
-    /// Made for the first reader of a form, shared by all the others.
+    /// Each rendering is made once and shared by all readers.
     forms: [OnceLock<Arc<[Bytes]>>; FORMS],
 }
 
 impl Selection {
-    /// Chooses from `entries`, which follow `after` and are not empty; `newest` is the revision of the
-    /// newest change that was there, taken or not.
+    /// Filters `entries`, which follow `after` and are not empty. `newest` is the newest available revision.
     pub(super) fn new(
         after: u64,
         newest: u64,
@@ -52,8 +50,7 @@ impl Selection {
         }
     }
 
-    /// Returns the changes in revision order; at least one in each entry matches the filter, and there
-    /// may be none.
+    /// Returns the entries with at least one matching change, in revision order; may be empty.
     #[must_use]
     pub fn entries(&self) -> &[Arc<Entry>] {
         &self.entries
@@ -65,20 +62,19 @@ impl Selection {
         &self.filter
     }
 
-    /// Returns the revision of the last change that was looked at, wanted or not: the reader's next
-    /// place.
+    /// Returns the last revision examined, matching or not: the reader's next resume point.
     #[must_use]
     pub const fn upto(&self) -> u64 {
         self.upto
     }
 
-    /// Returns whether these were all there were, wanted or not.
+    /// Returns whether all available changes were examined.
     #[must_use]
     pub const fn is_all(&self) -> bool {
         self.upto >= self.key.1
     }
 
-    /// Returns what readers are sent for it in a form, which `make` makes the first time.
+    /// Returns a rendering of the selection, calling `make` on first use.
     pub fn form(&self, form: Rendering, make: impl FnOnce(&Self) -> Vec<Bytes>) -> Arc<[Bytes]> {
         self.forms[form as usize]
             .get_or_init(|| make(self).into())
@@ -91,8 +87,7 @@ impl Selection {
 pub(super) struct Selections(VecDeque<Arc<Selection>>);
 
 impl Selections {
-    /// Returns what readers at a place take, where `newest` is the newest change there, and has `take`
-    /// take it if no reader has.
+    /// Returns the cached selection for these arguments, or builds it from `take`.
     pub(super) fn get(
         &mut self,
         after: u64,

@@ -169,7 +169,7 @@ async fn what_the_archive_knows_ahead_of_the_log_is_not_told_yet() {
     events.attach(shelf);
     events.restore(20, Vec::new(), 20);
     assert_eq!(revisions(&events.take(0, 9, 1 << 20).await.unwrap()), [2]);
-    // The reader's place moves on to where the ring begins: it can sleep there.
+    // The resume point advances to the start of the ring, where the reader can wait.
     let nothing = events.take(2, 9, 1 << 20).await.unwrap();
     assert!(matches!(nothing, Taken::UpTo(20)), "{nothing:?}");
 }

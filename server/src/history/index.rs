@@ -1,4 +1,4 @@
-//! The index: small records by name, in sled, or in memory for a node that writes nothing.
+//! The history index: an ordered map in sled, or in memory with `-inmem`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -14,9 +14,9 @@ use parking_lot::RwLock;
 
 use crate::clock;
 
-/// What sled may keep of its leaves, bytes.
+/// Size of sled's cache, bytes.
 const CACHE_BYTES: u64 = 8 << 20;
-/// sled hands what it gathered to the disk after this time.
+/// sled's flush interval.
 const FLUSH_MS: u64 = 500;
 
 /// Names and values, sorted by name.
@@ -26,9 +26,9 @@ pub(super) enum Index {
     Memory(RwLock<BTreeMap<Vec<u8>, Vec<u8>>>),
 }
 
-/// Longest wait for sled to let go of a directory that was closed a moment ago.
+/// Longest wait for sled to unlock a directory that was just closed.
 const LOCKED_FOR: Duration = Duration::from_secs(5);
-/// What sled says of a directory that another one has open.
+/// Part of sled's error message for a locked directory.
 pub(super) const LOCKED: &str = "acquire lock";
 
 /// A name with its value.
@@ -53,7 +53,7 @@ thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Keeps a caught panic from being printed as well; whoever gets the error says it once.
+/// Suppresses the message of a caught panic, because the caller logs the resulting error.
 fn print_only_what_is_not_caught() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -66,7 +66,7 @@ fn print_only_what_is_not_caught() {
     });
 }
 
-/// Runs a function that uses sled, which panics where it finds what it does not expect.
+/// Runs a function that uses sled, which can panic on corrupt data.
 ///
 /// # Errors
 ///
@@ -101,7 +101,7 @@ impl Index {
         let deadline = clock::now() + LOCKED_FOR;
         let db = loop {
             match config.open() {
-                // A thread of sled that was still at work when the last handle went has the lock.
+                // A background thread of sled may hold the lock briefly after the last handle is dropped.
                 Err(error) if error.to_string().contains(LOCKED) => {
                     if clock::now() > deadline {
                         return Err(failed(error));
@@ -197,7 +197,7 @@ impl Index {
         Ok(())
     }
 
-    /// Returns what it takes on disk, or in memory, bytes.
+    /// Returns the size on disk or in memory, bytes.
     pub(super) fn size(&self) -> io::Result<u64> {
         match self {
             Self::Sled { db, .. } => db.size_on_disk().map_err(failed),

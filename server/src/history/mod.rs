@@ -1,19 +1,18 @@
-//! The changes of the past, on every node: for readers that are far behind, and for older versions
-//! of a key. Pages of change sets in flat files, found by an index in sled.
+//! The change history of a node, for watchers that are far behind and for earlier versions of keys. Change sets are
+//! stored as pages in flat files, with an index in sled.
 //!
 //! ```text
 //! events ring ─► task ─► writer ─► open page (memory) ─► pages (segments), index (sled) ─► trimmed
 //!                                      └──── query ───────────┘                          at the limits
 //! ```
 //!
-//! All of this is derived data, off the way of a write: what was applied is packed into pages
-//! (`page`) a moment later. A crash loses what came after the last [`Archive::sync`], and the log
-//! brings it again, because that is called before the log lets go of anything. What the log no
-//! longer brings is a gap: then history starts over after it. A store that cannot be read is set
-//! aside when it is opened, and given up while it is used (`recovery`); either way the node goes on.
+//! History is derived data, off the write path: applied changes are packed into pages (`page`) in the background. A
+//! crash loses the changes after the last [`Archive::sync`]. Log replay restores them, because that sync precedes
+//! every purge of the log. If the log no longer has them, history restarts after the gap. An unreadable store is
+//! set aside at startup (`recovery`), or disabled at run time; the node keeps serving in both cases.
 //!
-//! A key's versions are found backwards, from its present record to the revision that wrote it, and
-//! from there to the record before. Only where a key has ended there is a record of that.
+//! A key's versions form a backward chain: each record names the revision that wrote it, which holds the previous
+//! record. Only deletions and expiries, called *ends*, have index entries per key.
 
 mod index;
 mod page;
@@ -44,33 +43,31 @@ use index::guarded;
 use store::Store;
 use writer::{Left, Writer};
 
-/// What is taken from the ring at once, bytes.
+/// Bytes read from the ring at once.
 const PULL_BYTES: usize = 1 << 20;
-/// Time in which changes gather before they are taken, so that a busy node packs many at once.
+/// Pause between reads of the ring, so that a busy node packs changes in batches.
 const GATHER: Duration = Duration::from_millis(20);
 /// The open page is stored when nothing has come for this long.
 const IDLE: Duration = Duration::from_secs(5);
-/// Time between two looks for room on the disk, while there is none: changes wait in the ring.
+/// Interval between free-space checks while the disk is full. Changes wait in the ring meanwhile.
 const ROOM: Duration = Duration::from_millis(100);
-/// sled is left alone when it does not end what it does in this time.
+/// Timeout for syncing or closing sled.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// What history in memory keeps at most, bytes.
+/// Size limit of an in-memory history, bytes.
 const MEMORY_BYTES: u64 = 64 << 20;
-/// Size of a segment, bytes: less where little is kept, more where so much is that there would be too
-/// many open files.
+/// Usual segment size, bytes. It shrinks for a small history, and grows for a large one to bound the open files.
 const SEGMENT_BYTES: u64 = 16 << 20;
 const LEAST_SEGMENT_BYTES: u64 = 64 << 10;
 const SEGMENTS: u64 = 64;
 
-/// How much is kept. What is above any of these goes, a page at a time.
+/// Retention limits. The oldest pages are trimmed while any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Newest revisions that are kept.
     pub revisions: u64,
-    /// Size of the change sets, bytes. On disk it is up to a segment more (16 MiB, or a 64th of
-    /// this), which goes at once, and the index.
+    /// Size of the change sets, bytes. Disk usage adds the index and up to one segment (16 MiB, or 1/64 of this).
     pub bytes: u64,
-    /// Age by the leader's and this node's wall clock, whichever says less.
+    /// Maximum age, by the leader's or this node's wall clock, whichever is earlier.
     pub age: Duration,
 }
 
@@ -91,14 +88,14 @@ impl Limits {
     }
 }
 
-/// What history says of itself.
+/// The range and size of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stats {
     /// First revision that is kept, or will be the first one.
     pub oldest: u64,
     /// Change sets that are kept.
     pub revisions: u64,
-    /// What it takes on disk, or in memory for a node that writes nothing.
+    /// Size on disk, or in memory with `-inmem`.
     pub bytes: u64,
 }
 
@@ -112,7 +109,7 @@ struct Inner {
     limits: Limits,
     /// `None` once it was closed.
     store: RwLock<Option<Arc<Store>>>,
-    /// Whoever changes the store.
+    /// Held while changing the store.
     writer: Mutex<Writer>,
     /// The page that is not full yet, for readers.
     open: RwLock<Vec<Arc<Entry>>>,
@@ -120,7 +117,7 @@ struct Inner {
     floor: AtomicU64,
     taken: AtomicU64,
     given_up: AtomicBool,
-    /// Wakes who waits for a revision to be taken.
+    /// Wakes tasks that wait for a revision to be archived.
     progress: Notify,
 }
 
@@ -135,9 +132,8 @@ impl std::fmt::Debug for History {
 
 /// Life cycle.
 impl History {
-    /// Opens the history of the cluster `owner` below `path`. What cannot be read, or belongs to
-    /// another cluster, is set aside, and an empty one takes its place; where not even that is
-    /// possible, history is given up. Blocks.
+    /// Opens the history of cluster `owner` below `path`. A store that is unreadable or from another cluster is set
+    /// aside and replaced by an empty one. If that fails too, history is disabled. Blocks.
     #[must_use]
     pub fn open(path: &Path, owner: &str, limits: Limits) -> Self {
         recovery::open(path, owner, limits)
@@ -171,8 +167,8 @@ impl History {
         }))
     }
 
-    /// Puts history behind the ring of `events` and starts to take what comes, while `has_room` says
-    /// that the disk has room. Before Raft starts: replaying the log waits for it.
+    /// Attaches history to `events`, and archives changes while `has_room` returns true. Call this before Raft
+    /// starts, because log replay waits for the archive.
     #[must_use]
     pub fn start(
         &self,
@@ -212,8 +208,7 @@ impl History {
         })
     }
 
-    /// Stores what was taken, and lets go of sled. Everything afterwards fails. Raft, and the task
-    /// that [`Self::start`] returned, must have stopped.
+    /// Syncs and closes the store; later calls fail. Raft and the task from [`Self::start`] must have stopped.
     pub async fn close(&self) {
         let inner = self.0.clone();
         let close = move || within(PATIENCE, move || inner.close());
@@ -223,16 +218,16 @@ impl History {
         }
     }
 
-    /// Says what is kept. Blocks.
+    /// Returns the range and size of the history. Blocks.
     ///
     /// # Errors
     ///
-    /// History was given up, or the disk fails.
+    /// History was disabled, or the disk fails.
     pub fn stats(&self) -> io::Result<Stats> {
         self.0.stats()
     }
 
-    /// Waits until everything up to a revision has been taken, or history was given up. Cancel safe.
+    /// Waits until a revision is archived, or history is disabled. Cancel safe.
     pub async fn reached(&self, revision: u64) {
         loop {
             let progress = self.0.progress.notified();
@@ -282,12 +277,12 @@ impl Inner {
         usable.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "history is disabled"))
     }
 
-    /// Uses the store; when that fails, history is over.
+    /// Runs `function` on the store. Any error disables history.
     fn using<T>(&self, function: impl FnOnce(&Store) -> io::Result<T>) -> io::Result<T> {
         let store = self.store()?;
         guarded(|| function(&store)).inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
-                self.condemn();
+                self.mark_damaged();
             }
             self.give_up(&error.to_string());
         })
@@ -300,11 +295,11 @@ impl Inner {
         self.progress.notify_waiters();
     }
 
-    /// Has the store set aside when it is opened the next time.
-    fn condemn(&self) {
+    /// Marks the store to be set aside at the next start.
+    fn mark_damaged(&self) {
         if let Some(path) = &self.path {
-            // Without it, what is damaged is found again.
-            drop(std::fs::write(path.join(recovery::CONDEMNED), []));
+            // If this fails, the damage is detected again later.
+            drop(std::fs::write(path.join(recovery::DAMAGED_MARKER), []));
         }
     }
 
@@ -312,12 +307,12 @@ impl Inner {
         let stored = self.sync();
         let given_up = self.given_up.swap(true, Ordering::AcqRel);
         drop(self.store.write().take());
-        // A disk that is full or broken was reported when history was given up.
+        // A disk that is full or broken was reported when history was disabled.
         if given_up { Ok(()) } else { stored }
     }
 }
 
-/// Runs what sled may never return from.
+/// Runs `function` on its own thread with a timeout, because sled may hang.
 fn within<T: Send + 'static>(
     limit: Duration,
     function: impl FnOnce() -> io::Result<T> + Send + 'static,

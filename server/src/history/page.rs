@@ -1,18 +1,17 @@
-//! The page: change sets packed into one piece of about 16 KiB, and the names of what the index holds.
+//! Pages, each about 16 KiB of change sets, and the key layout of the index.
 //!
 //! ```text
-//! m                              format of all this, and whose changes they are
+//! m                              format and cluster id
 //! mf                             revision after which a store with a gap starts
 //! ms                             revision up to which everything is durable, and where its pages end
 //! p [first u64]                  a page by its first revision: where it is, and its header
-//! e [length u16][key][rev u64]   where a key ended: was deleted, or its time was over
+//! e [length u16][key][rev u64]   where a key was deleted or expired
 //! t [second u64] -> revision     newest revision up to the end of that second of the wall clock, of
 //!                                the last one its first; the revisions rise with the seconds
 //! ```
 //!
-//! All numbers are big-endian, so names sort as what they mean does. A page never changes. Its
-//! header tells how many revisions and bytes were kept before it since the store began, so what is
-//! kept now is the difference of two headers.
+//! Numbers are big-endian, so index keys sort numerically. Pages are immutable. Each header has the running totals
+//! of revisions and bytes before its page, so the retained size is the difference of two headers.
 
 use std::io;
 
@@ -22,7 +21,7 @@ use super::store::Store;
 use crate::encoding;
 use crate::state::{Change, ChangeSet};
 
-/// Format of everything that is stored here. Another one is set aside.
+/// The store's format. A store of any other format is set aside.
 pub(super) const FORMAT: u8 = 2;
 /// Size above which a page is stored. Reading one change reads and decodes its page.
 pub(super) const BODY_BYTES: usize = 16 << 10;
@@ -44,18 +43,18 @@ pub(super) struct Totals {
     pub(super) bytes: u64,
 }
 
-/// What a page says of itself.
+/// A page's metadata.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Header {
     /// Revision after which the page has every change, up to `last`.
     pub(super) after: u64,
     pub(super) last: u64,
     pub(super) sets: u32,
-    /// Keys that end in it.
+    /// Number of deletions and expiries.
     pub(super) ends: u32,
-    /// Kept before it.
+    /// Running totals before this page.
     pub(super) before: Totals,
-    /// What it counts for, bytes.
+    /// Bytes counted against the size limit.
     pub(super) bytes: u64,
     /// Newest wall clock time in it.
     pub(super) wall_ms: u64,
@@ -112,7 +111,7 @@ pub(super) fn number(bytes: &[u8], skip: usize) -> io::Result<u64> {
         .ok_or_else(|| damaged("an index record is truncated"))
 }
 
-/// Returns the keys that end in a change set.
+/// Returns the keys that a change set deletes or expires.
 pub(super) fn ends(set: &ChangeSet) -> impl Iterator<Item = &str> {
     set.changes.iter().filter_map(|change| match change {
         Change::Delete { key, .. } | Change::Expire { key, .. } => Some(&**key),
@@ -130,7 +129,7 @@ pub(super) fn append(set: &ChangeSet, body: &mut Vec<u8>) -> io::Result<()> {
 }
 
 impl Header {
-    /// Returns what was kept up to and with the page.
+    /// Returns the running totals including this page.
     pub(super) fn through(&self) -> Totals {
         Totals {
             revisions: self.before.revisions + u64::from(self.sets),
@@ -213,7 +212,7 @@ impl Stored {
     fn checksum(&self, body: &[u8]) -> u32 {
         let mut crc = crc32fast::Hasher::new();
         crc.update(&self.first.to_be_bytes());
-        // Not the place: it is right when what is there is right.
+        // The segment offset is left out: a wrong one yields a wrong body.
         crc.update(&self.encode()[16..RECORD_BYTES - 4]);
         crc.update(body);
         crc.finalize()
@@ -251,7 +250,7 @@ impl Stored {
     }
 }
 
-/// Stores a page, first itself, then what points at it.
+/// Writes a page, then its index entry.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Looking back: what was changed after a revision, the versions of a key, a moment's revision.
+//! History queries: changes after a revision, the versions of a key, and the revision at a given time.
 
 use std::io;
 use std::sync::Arc;
@@ -10,25 +10,24 @@ use super::{History, Inner};
 use crate::events::{Entry, Kind};
 use crate::state::{Change, ChangeSet, Record};
 
-/// What one answer holds at most, bytes of values; one version always fits.
+/// Maximum value bytes in one response; one version always fits.
 const ANSWER_BYTES: usize = 8 << 20;
-/// Pages that one look back reads at most. Every page has a revision at least, and each is read once:
-/// with the usual limits, which keep fewer revisions, this is never met.
+/// Maximum pages read by one query. The default limits keep fewer revisions than this, so they never reach it.
 pub(super) const PAGES: u32 = 128 << 10;
 
-/// Why history does not answer.
+/// Why a history query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// It reaches back before what is kept.
+    /// The requested revision is no longer kept.
     #[error("history starts at revision {oldest}")]
     Gone { oldest: u64 },
-    /// The present record is newer than what was taken yet: see [`History::reached`].
+    /// The current record is not archived yet: see [`History::reached`].
     #[error("history has only reached revision {taken}")]
     Behind { taken: u64 },
-    /// One look reads no more pages than this.
+    /// The query reached its page limit.
     #[error("the query would read more than {pages} pages of history")]
     TooFar { pages: u32 },
-    /// History was given up, or is now.
+    /// History is disabled, possibly by this error.
     #[error("history cannot be read: {0}")]
     Failed(#[from] io::Error),
 }
@@ -45,7 +44,7 @@ pub struct Version {
     pub client: Option<Arc<str>>,
     /// Put, delete or expire.
     pub kind: Kind,
-    /// What was there after it; `None` when the key was gone.
+    /// The record after the change; `None` after a deletion or expiry.
     pub record: Option<Arc<Record>>,
 }
 
@@ -53,18 +52,16 @@ pub struct Version {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Versions {
     pub versions: Vec<Version>,
-    /// Older ones are there: ask again with the last revision as `before`.
+    /// Older versions remain: query again with the last revision as `before`.
     pub more: bool,
-    /// There have certainly never been older ones than these and the `more`; without it older ones
-    /// may have been trimmed.
+    /// History reaches back to the first revision. If false, older versions may have been trimmed.
     pub complete: bool,
 }
 
 /// For the service.
 impl History {
-    /// Returns the changes of a key, newest first: at most `most` of them, at most 8 MiB of values,
-    /// and those that are found in as many pages as one look reads. `current` is the key's record at a revision that history has reached; with `before`
-    /// only older changes than that are wanted. Blocks.
+    /// Returns a key's changes, newest first, limited to `most` versions, 8 MiB of values and the page limit.
+    /// `current` is the key's record at an archived revision. `before` selects only older changes. Blocks.
     ///
     /// # Errors
     ///
@@ -80,8 +77,8 @@ impl History {
         self.0.walk((key, PAGES), ask)
     }
 
-    /// Returns a key's record as it was after a revision. `current` is its record at a revision that
-    /// history has reached, and that is not older. Blocks.
+    /// Returns a key's record as of `revision`. `current` is its record at that or a later archived revision.
+    /// Blocks.
     ///
     /// # Errors
     ///
@@ -119,7 +116,7 @@ impl Inner {
 
     /// Returns change sets after a revision; see [`crate::events::Archive::read`].
     pub(super) fn read(&self, after: u64, bytes: usize) -> io::Result<Vec<ChangeSet>> {
-        // Before the pages: what is stored meanwhile is in both, and never in neither.
+        // Read the open page first, so that a page stored concurrently cannot be missed.
         let open = self.open.read().clone();
         let mut found = Vec::new();
         let mut size = 0;
@@ -170,14 +167,14 @@ impl Inner {
             }
             Ok(true)
         });
-        // Trimmed meanwhile, or always: the caller sees that there is nothing.
+        // The range is trimmed; the empty result signals that to the caller.
         if self.floor() > after {
             return Ok(Vec::new());
         }
         whole.map(|_whole| found)
     }
 
-    /// Looks back along a key's changes, in that many pages at most.
+    /// Runs a backward query over a key's changes, reading at most `pages` pages.
     pub(super) fn walk<T>(
         &self,
         (key, pages): (&str, u32),
@@ -208,7 +205,7 @@ impl Inner {
     }
 }
 
-/// One look back, along the changes of a key.
+/// One backward query over a key's changes.
 pub(super) struct Walk<'a> {
     inner: &'a Inner,
     store: &'a Store,
@@ -227,7 +224,7 @@ pub(super) struct Walk<'a> {
 enum Place {
     /// At this revision.
     At(u64),
-    /// It is the newest end before this revision, if there is any.
+    /// The newest deletion or expiry before this revision, if any.
     EndBefore(u64),
 }
 
@@ -256,7 +253,7 @@ impl Walk<'_> {
     ) -> Result<Versions, HistoryError> {
         let before = before.unwrap_or(u64::MAX);
         let mut place = match self.step_at(before)? {
-            // A page goes on where the one before ended.
+            // Continue from the page cursor.
             Some(step) => step.older(),
             None => newest(current),
         };
@@ -264,7 +261,7 @@ impl Walk<'_> {
         let mut bytes = 0;
         loop {
             let step = match self.step(place) {
-                // The last one found is the place to go on from.
+                // The client can continue from the last version found.
                 Err(HistoryError::TooFar { .. }) if !found.versions.is_empty() => {
                     found.more = true;
                     found.complete = self.inner.floor() == 0;
@@ -273,7 +270,7 @@ impl Walk<'_> {
                 step => step?,
             };
             let Some(step) = step else {
-                // Whether something was before the floor, nobody knows.
+                // Versions before the floor may have been trimmed.
                 found.complete = self.inner.floor() == 0;
                 return Ok(found);
             };
@@ -345,7 +342,7 @@ impl Walk<'_> {
             .first(&page::time_name(second + 1), &page::time_name(u64::MAX))?
             .is_none();
         let mut at = match self.store.index.get(&page::time_name(second))? {
-            // The last second has newer ones than the table says.
+            // For the newest second, the time index does not have the last revision yet.
             _ if is_last => self.inner.taken(),
             Some(revision) => page::number(&revision, 0)?,
             None => 0,
@@ -369,7 +366,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns the change at a place; `None` when there is none, or it is not kept.
+    /// Returns the change that `place` refers to; `None` if there is none or it was trimmed.
     fn step(&mut self, place: Place) -> Result<Option<Step>, HistoryError> {
         let at = match place {
             Place::At(at) => at,
@@ -434,7 +431,7 @@ impl Walk<'_> {
         if let Some(entry) = self.open.iter().rev().find(ends) {
             return Ok(Some(entry.revision()));
         }
-        // What a crash has cut off may have left its ends.
+        // Pages lost in a crash may have left end entries in the index.
         let newest = bound.saturating_sub(1).min(self.inner.taken());
         let (from, to) = (self.inner.floor() + 1, newest);
         let (from, to) = (page::end_name(self.key, from), page::end_name(self.key, to));

@@ -1,4 +1,4 @@
-//! Opening: what is there is checked, and set aside when it cannot be used.
+//! Checks the store at startup, and sets it aside if it is unusable.
 
 use std::fs;
 use std::io;
@@ -11,12 +11,11 @@ use super::store::Store;
 use super::writer::Writer;
 use super::{History, Limits};
 
-/// Lies in a directory that was found damaged while it was used.
-pub(super) const CONDEMNED: &str = "damaged";
-/// Lies in a directory whose store has a format: sled takes a damaged log for an empty one.
+/// Marker file: damage was detected at run time.
+pub(super) const DAMAGED_MARKER: &str = "damaged";
+/// Marker file: the store was initialised. Needed because sled opens a damaged log as an empty one.
 const IN_USE: &str = "in-use";
-/// Newest pages whose checksums and order are checked before anything is built on them; what is
-/// wrong further back is found when it is read.
+/// Number of newest pages verified at startup. Damage in older pages is detected when they are read.
 const CHECKED: usize = 256;
 
 /// What was found in a store.
@@ -27,10 +26,10 @@ pub(super) struct Recovered {
     pub(super) writer: Writer,
 }
 
-/// Opens a directory, or an empty one in its place.
+/// Opens a directory, or replaces it with an empty one.
 pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
     let opened = try_open(path, owner, limits).or_else(|reason| {
-        if is_passing(&reason) {
+        if is_transient(&reason) {
             return Err(reason);
         }
         let aside = set_aside(path)?;
@@ -55,7 +54,7 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
 
 fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Recovered)> {
     fs::create_dir_all(path)?;
-    if path.join(CONDEMNED).exists() {
+    if path.join(DAMAGED_MARKER).exists() {
         return Err(damaged("an earlier run marked it as damaged"));
     }
     let mark = path.join(IN_USE);
@@ -63,7 +62,7 @@ fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Reco
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        // Left by a crash; sled does not open beside them.
+        // Left by a crash; sled fails to open while they exist.
         if name.starts_with("snap.") && name.ends_with(".generating") {
             fs::remove_file(entry.path())?;
         }
@@ -82,8 +81,8 @@ fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Reco
     })
 }
 
-/// Returns whether an error says nothing about what is stored: it may open the next time.
-fn is_passing(error: &io::Error) -> bool {
+/// Returns whether an error is transient, and so no sign of damage.
+fn is_transient(error: &io::Error) -> bool {
     use io::ErrorKind::{PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
     let too_many_files = [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE];
     matches!(
@@ -95,7 +94,7 @@ fn is_passing(error: &io::Error) -> bool {
         || error.to_string().contains(LOCKED)
 }
 
-/// Renames a directory to `NAME.broken-N`, and deletes those of that name from before.
+/// Renames a directory to `NAME.broken-N`, and deletes earlier such directories.
 fn set_aside(path: &Path) -> io::Result<PathBuf> {
     let invalid = || io::Error::from(io::ErrorKind::InvalidInput);
     let parent = path.parent().ok_or_else(invalid)?;
@@ -128,7 +127,9 @@ fn recover(store: &Store, owner: &str) -> io::Result<Recovered> {
             return Err(damaged("its format is not supported"));
         }
         Some(_) => return Err(damaged("it is the history of another cluster")),
-        None if index.first(&[], &[0xff])?.is_some() => return Err(damaged("its index has no format marker")),
+        None if index.first(&[], &[0xff])?.is_some() => {
+            return Err(damaged("its index has no format marker"));
+        }
         None => index.insert(page::META, &meta)?,
     }
     let gap = match index.get(page::META_FLOOR)? {
@@ -163,8 +164,7 @@ fn recover(store: &Store, owner: &str) -> io::Result<Recovered> {
     })
 }
 
-/// Brings the index and the pages to what both certainly have: up to the revision that was made
-/// durable last, which is returned. What came later, the log brings again.
+/// Truncates the index and the pages to the last synced revision, and returns it. Log replay restores the rest.
 fn cut(store: &Store) -> io::Result<u64> {
     let index = &store.index;
     let (synced, end) = page::synced(index)?;
@@ -172,7 +172,7 @@ fn cut(store: &Store) -> io::Result<u64> {
     {
         index.remove(&page::page_name(last.first))?;
     }
-    // A segment goes when its pages were trimmed, whether or not the index had come to the disk.
+    // Trimming may have deleted a segment before the index change was durable.
     while let Some(front) = page::next(index, 0)?.filter(|it| !store.segments.has(it.place.segment))
     {
         index.remove(&page::page_name(front.first))?;

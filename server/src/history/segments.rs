@@ -1,12 +1,12 @@
-//! Segments: flat files that pages are appended to, named by rising numbers. sled would write a value
-//! of this size three times, as it splits and consolidates its leaves; a segment takes it once.
+//! Segments: numbered flat files that pages are appended to. Pages stay out of sled, which rewrites values of this
+//! size several times as it splits and consolidates leaves.
 //!
 //! ```text
 //! pages/0000000000000007    page │ page │ page
 //! pages/0000000000000008    page │ page │ … the one that is written
 //! ```
 //!
-//! Nothing in a segment changes. One goes as a whole once none of its pages is wanted any more.
+//! Segments are append-only. A segment is deleted once all its pages are trimmed.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -27,7 +27,7 @@ pub(super) struct Place {
     pub(super) offset: u64,
 }
 
-/// The place after the last page.
+/// The segment offset after the last page.
 pub(super) type End = Place;
 
 /// Segments of one history. One writer at a time, any number of readers.
@@ -38,10 +38,9 @@ pub(super) struct Segments {
     /// Size from which on the next page begins another segment, bytes.
     segment_bytes: u64,
     all: RwLock<BTreeMap<u64, Arc<Segment>>>,
-    /// The first one that may have what is not durable.
+    /// The first segment that may have unsynced data.
     unsynced: AtomicU64,
-    /// The number of the next one. None is used twice: a crash may bring back what points at an old
-    /// one.
+    /// The next segment number. Numbers are never reused, because a crash may bring back old index entries.
     next: AtomicU64,
 }
 
@@ -58,11 +57,11 @@ enum Content {
 }
 
 impl Segments {
-    /// Opens the segments of a folder, which is made where it is not.
+    /// Opens the segments in a folder, creating the folder if needed.
     ///
     /// # Errors
     ///
-    /// The disk fails, or a file has another name than segments have.
+    /// The disk fails, or the folder has a file that is not a segment.
     pub(super) fn open(folder: &Path, segment_bytes: u64) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let mut all = BTreeMap::new();
@@ -70,7 +69,8 @@ impl Segments {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let number = u64::from_str_radix(&name, 16);
-            let number = number.map_err(|_no_number| damaged(format!("`{name}` is not a segment")))?;
+            let number =
+                number.map_err(|_no_number| damaged(format!("`{name}` is not a segment")))?;
             let file = OpenOptions::new()
                 .read(true)
                 .write(true)
@@ -166,11 +166,11 @@ impl Segments {
         older.into_iter().try_for_each(|older| self.remove(older))
     }
 
-    /// Removes what is after an end: it was never made durable. A segment that is gone was trimmed.
+    /// Removes the unsynced data after `end`. A missing segment counts as trimmed.
     ///
     /// # Errors
     ///
-    /// The disk fails, or there is less than that.
+    /// The disk fails, or the segment is shorter than `end`.
     pub(super) fn cut(&self, end: End) -> io::Result<()> {
         self.next.fetch_max(end.segment + 1, Ordering::AcqRel);
         while let Some((newest, segment)) = self.newest().filter(|(it, _)| *it >= end.segment) {
@@ -220,7 +220,7 @@ impl Segments {
         Ok(end)
     }
 
-    /// Returns what all of them take, bytes.
+    /// Returns the total size, bytes.
     pub(super) fn size(&self) -> u64 {
         self.all.read().values().map(|it| it.bytes()).sum()
     }
@@ -248,7 +248,7 @@ impl Segments {
     }
 
     fn remove(&self, number: u64) -> io::Result<()> {
-        // Who reads from it has a handle.
+        // Current readers keep their own handle.
         self.all.write().remove(&number);
         match &self.folder {
             Some(folder) => fs::remove_file(folder.join(name(number))),

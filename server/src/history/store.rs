@@ -1,4 +1,4 @@
-//! Where history is: an index, and the pages it points at.
+//! The history store: an index and the pages it points to.
 
 use std::io;
 use std::path::Path;
@@ -35,8 +35,7 @@ impl Store {
         }
     }
 
-    /// Makes everything durable: first the pages, then what points at them, and `note` as the mark
-    /// of how far both reach.
+    /// Syncs the pages, then the index. In between, `note` records how far both are durable.
     ///
     /// # Errors
     ///
@@ -47,7 +46,7 @@ impl Store {
         self.index.sync()
     }
 
-    /// Returns what it takes on disk, or in memory, bytes.
+    /// Returns the size on disk or in memory, bytes.
     pub(super) fn size(&self) -> io::Result<u64> {
         Ok(self.index.size()? + self.segments.size())
     }

@@ -1,4 +1,4 @@
-//! Taking changes from the ring: packing, storing, and trimming what is above the limits.
+//! Packs changes from the ring into pages, stores them, and trims history to its limits.
 
 use std::io;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use crate::clock;
 use crate::events::Entry;
 use crate::state::ChangeSet;
 
-/// Pages that are trimmed after one write: more than one adds, and few enough not to hold up the next.
+/// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next write.
 const TRIMMED_AT_ONCE: usize = 512;
-/// What a record of an ended key counts for beside the key, bytes.
+/// Overhead of the index entry for a deleted or expired key, bytes.
 const END_BYTES: usize = 32;
 
 /// Whether there is more to be trimmed.
@@ -24,7 +24,7 @@ pub(super) enum Left {
     Some,
 }
 
-/// What only the one who writes needs.
+/// State that only the writing task uses.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     /// The open page: its encoded change sets.
@@ -35,7 +35,7 @@ pub(super) struct Writer {
     pub(super) first: Option<u64>,
     /// The oldest page that is stored.
     pub(super) front: Option<Stored>,
-    /// The last second in the table of times, and its newest revision, which is not there yet.
+    /// The last second in the time index, and its newest revision, which is not indexed yet.
     pub(super) second: u64,
     pub(super) newest_in_second: u64,
     /// Wall clock time of the newest change that has one.
@@ -77,8 +77,7 @@ impl Writer {
         }
     }
 
-    /// Notes where keys have ended, and what the newest revision was when. Again for a page for
-    /// which that was done before changes nothing.
+    /// Indexes deletions, expiries and the newest revision of each second. Idempotent.
     ///
     /// # Errors
     ///
@@ -93,7 +92,7 @@ impl Writer {
             for key in page::ends(set) {
                 index.insert(&page::end_name(key, set.revision), &[])?;
             }
-            // Without a command there was no clock.
+            // Changes before the first command have no time.
             if set.wall_time_ms == 0 {
                 continue;
             }
@@ -141,14 +140,14 @@ fn empty_page(after: u64, before: Totals) -> Header {
     }
 }
 
-/// Removes the records of ends up to a revision, also those whose pages a crash has cut off.
+/// Removes end entries up to `floor`, including those of pages lost in a crash.
 fn sweep_ends(index: &Index, floor: u64) -> io::Result<()> {
     let mut from = b"e".to_vec();
     while let Some((name, _)) = index.first(&from, b"f")? {
         if page::number(&name, name.len().saturating_sub(8))? <= floor {
             index.remove(&name)?;
         }
-        // What follows it immediately.
+        // The smallest key after `name`.
         from = name;
         from.push(0);
     }
@@ -156,7 +155,7 @@ fn sweep_ends(index: &Index, floor: u64) -> io::Result<()> {
 }
 
 impl Inner {
-    /// Takes what the ring has; all of it after revision `floor`.
+    /// Archives entries from the ring, which has every change after `floor`.
     pub(super) fn take(&self, floor: u64, entries: &[Arc<Entry>]) -> Left {
         let mut writer = self.writer.lock();
         let done = self.using(|store| {
@@ -170,7 +169,7 @@ impl Inner {
             }
             self.trim(store, &mut writer)
         });
-        // It was given up with a reason when this failed.
+        // A failure has already been logged and has disabled history.
         done.unwrap_or(Left::Nothing)
     }
 
@@ -191,7 +190,7 @@ impl Inner {
         done.unwrap_or(Left::Nothing)
     }
 
-    /// Says what is kept.
+    /// Returns the range and size of the history.
     pub(super) fn stats(&self) -> io::Result<Stats> {
         let revisions = self.writer.lock().kept().revisions;
         Ok(Stats {
@@ -201,7 +200,7 @@ impl Inner {
         })
     }
 
-    /// Makes durable what was taken.
+    /// Makes all archived changes durable.
     pub(super) fn sync(&self) -> io::Result<()> {
         let mut writer = self.writer.lock();
         self.using(|store| {
@@ -211,7 +210,7 @@ impl Inner {
         })
     }
 
-    /// Goes on after a gap. What is older is trimmed later, and counts no more from now on.
+    /// Continues after a gap. Older pages are ignored from now on and trimmed later.
     fn start_over(&self, store: &Store, writer: &mut Writer, floor: u64) -> io::Result<()> {
         let taken = self.taken.load(Ordering::Acquire);
         self.close_page(store, writer)?;
@@ -264,7 +263,7 @@ impl Inner {
         // Nobody else writes to it.
         let sets = self.open.read().clone();
         writer.index(&store.index, sets.iter().map(|entry| entry.set()))?;
-        // Readers look into the open page first: there is no moment in which they find neither.
+        // Clear only after storing: readers check the open page first, so they never miss a change.
         self.open.write().clear();
         writer.front.get_or_insert(stored);
         writer.header = empty_page(header.last, header.through());
@@ -275,7 +274,7 @@ impl Inner {
 
     /// Removes pages from the front that are above a limit or before a gap.
     fn trim(&self, store: &Store, writer: &mut Writer) -> io::Result<Left> {
-        // One clock that is wrong must not end what is kept.
+        // Use the earlier clock, so that one wrong clock cannot expire the history.
         let now = clock::wall_ms().min(writer.wall_ms);
         let too_old = now.saturating_sub(clock::millis(self.limits.age));
         let mut trimmed = 0;
@@ -311,7 +310,8 @@ impl Inner {
             0 => None,
             _ => stored.read(store)?,
         };
-        // First: after a crash between the two, a key must not seem never to have been.
+        // Remove the page first: a crash must not leave a page without its end entries, which would hide deleted
+        // keys.
         store.index.remove(&page::page_name(stored.first))?;
         for set in page.iter().flat_map(|page| &page.sets) {
             for key in page::ends(set) {

@@ -19,7 +19,7 @@ use super::histogram::{Latencies, Shown};
 use super::requests::{Method, Route};
 use super::{Metrics, Proposed, process};
 
-/// What [`Metrics::exposition`] is.
+/// Content type of [`Metrics::exposition`].
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// One family. The unit, when there is one, follows the name.
@@ -263,9 +263,9 @@ impl Scrape {
     fn writes(&self, page: &mut Page<'_>) -> fmt::Result {
         let inner = &*self.metrics.0;
         page.family(&PROPOSALS, |mut encoder| {
-            for fate in Proposed::ALL {
-                let labels = [("outcome", fate.as_str())];
-                let value = inner.proposals[fate as usize].load(Ordering::Relaxed);
+            for outcome in Proposed::ALL {
+                let labels = [("outcome", outcome.as_str())];
+                let value = inner.proposals[outcome as usize].load(Ordering::Relaxed);
                 count(&mut encoder.encode_family(&labels)?, value)?;
             }
             Ok(())

@@ -48,7 +48,7 @@ impl Latencies {
         self.sum_ns.fetch_add(ns, Ordering::Relaxed);
     }
 
-    /// Returns what was recorded until now. Records that come meanwhile may be in it or not.
+    /// Returns the current counts. Concurrent observations may or may not be included.
     pub(super) fn counts(&self) -> Counts {
         Counts(std::array::from_fn(|at| {
             self.buckets[at].load(Ordering::Relaxed)
@@ -88,7 +88,7 @@ impl Default for Counts {
 }
 
 impl Counts {
-    /// Returns what was recorded since an earlier look.
+    /// Returns the counts added since `earlier`.
     pub(super) fn since(&self, earlier: &Self) -> Self {
         Self(std::array::from_fn(|at| {
             self.0[at].saturating_sub(earlier.0[at])

@@ -1,9 +1,8 @@
 //! What a node counts and measures, for `/metrics` (Prometheus) and `/api/metrics/series` (charts).
 //!
-//! Recording is a handful of relaxed atomic additions: no lock, no allocation, no text, and labels are
-//! places in arrays. Every shown family is declared once, with unit and help, in `exposition`. Figures
-//! that somebody else keeps (log positions, keys, bytes) are not kept again: they come with the
-//! [`NodeStatus`] of the moment they are shown. Nothing here decides anything.
+//! Recording is a few relaxed atomic additions, without locks or allocation: labels are array indexes. Every family
+//! is declared once, with unit and help, in `exposition`. Values that other modules keep (log indexes, keys, bytes)
+//! are read from the [`NodeStatus`] at scrape time. Metrics never affect behaviour.
 //!
 //! The series (`series`) are a ring of 900 samples, about 300 bytes each, that one task appends to
 //! each second.
@@ -30,14 +29,14 @@ use series::{Cumulative, Moment, Ring, Window};
 pub use exposition::CONTENT_TYPE;
 pub use requests::{Level, Method, RequestLabels, Route, Status};
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proposed {
     /// Committed and applied, refusals of the state machine included.
     Committed,
     /// Certainly not appended.
     Refused,
-    /// Nobody can say (invariant 9).
+    /// It may or may not be committed (invariant 9).
     Unknown,
 }
 
@@ -73,11 +72,11 @@ struct Inner {
     watchers: AtomicU64,
     /// Of the multi-master keys: number of keys, conflicts, missing changes, unsent changes, and copies received.
     multi: [AtomicU64; 5],
-    /// As this node saw it last while it led.
+    /// The last count made while this node was the leader.
     dead_voters: AtomicU64,
     /// Counts the lines that are missing in the log.
     lost_lines: OnceLock<fn() -> u64>,
-    /// Taken once a second, by who asks for the series, and by changes of leader and members.
+    /// Locked by the sampler, by series requests, and on leader and membership changes.
     series: Mutex<Ring>,
 }
 
@@ -105,15 +104,15 @@ impl Default for Metrics {
 
 /// Recording.
 impl Metrics {
-    /// Counts an answered HTTP request. `duration` ends with the head of the answer.
+    /// Counts a served HTTP request. `duration` ends with the response headers.
     pub fn request(&self, labels: RequestLabels, duration: Duration) {
         self.0.requests.record(labels, duration);
     }
 
     /// Counts a proposal, and the time until its outcome when it was committed.
-    pub fn proposed(&self, fate: Proposed, duration: Duration) {
-        self.0.proposals[fate as usize].fetch_add(1, Ordering::Relaxed);
-        if fate == Proposed::Committed {
+    pub fn proposed(&self, outcome: Proposed, duration: Duration) {
+        self.0.proposals[outcome as usize].fetch_add(1, Ordering::Relaxed);
+        if outcome == Proposed::Committed {
             self.0.commit.record(duration);
         }
     }
@@ -160,13 +159,13 @@ impl Metrics {
         copies.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Notes how many voters do not answer this node, which leads.
+    /// Records how many voters this leader cannot reach.
     pub fn dead_voters(&self, count: usize) {
         let count = count as u64;
         self.0.dead_voters.store(count, Ordering::Relaxed);
     }
 
-    /// Names the function that counts the lines that are missing in the log.
+    /// Sets the function that counts dropped log lines.
     pub fn count_lost_lines(&self, count: fn() -> u64) {
         self.0.lost_lines.get_or_init(|| count);
     }
@@ -220,8 +219,7 @@ impl Metrics {
         self.0.series.lock().append(moment, status, resident);
     }
 
-    /// Returns the last `range_s` seconds in steps of `step_s`, both at least 1. `status` says whose
-    /// they are.
+    /// Returns the last `range_s` seconds in steps of `step_s`, both at least 1. `status` supplies the node names.
     #[must_use]
     pub fn series(&self, status: &NodeStatus, range_s: u64, step_s: u64) -> MetricsSeries {
         let ring = self.0.series.lock();
@@ -232,8 +230,8 @@ impl Metrics {
         ring.show(&window, status, origin_ms, now_ms)
     }
 
-    /// Returns everything in the text format of `OpenMetrics` 1.0. Without a status, what it would say
-    /// is missing.
+    /// Returns all metrics in the `OpenMetrics` 1.0 text format. Without a status, the gauges based on it are
+    /// empty.
     ///
     /// # Errors
     ///
@@ -258,8 +256,7 @@ impl Metrics {
     }
 }
 
-/// Returns how many entries a follower lacks of a log that ends at `last`. A new leader has not heard the others yet,
-/// and does not know what they have.
+/// Returns how many entries a follower is behind `last`; `None` until the leader knows the follower's match index.
 fn lag(follower: &FollowerProgress, last: u64) -> Option<u64> {
     (follower.match_index > 0).then(|| last.saturating_sub(follower.match_index))
 }

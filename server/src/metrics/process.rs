@@ -1,4 +1,4 @@
-//! What the kernel says of this process. `None` where it says nothing.
+//! Process statistics from `/proc`; `None` where they are unavailable.
 
 use std::fs;
 

@@ -67,9 +67,9 @@ labels! {
 }
 
 labels! {
-    /// The read level that an answer says it was given at.
+    /// The read level that a response reports.
     Level {
-        /// The answer shows no state.
+        /// The response has no read level.
         None = "none",
         Stale = "stale",
         Default = "default",

@@ -1,7 +1,6 @@
-//! The series: one sample per second in a ring, and how they are shown.
+//! Time series for charts: a ring with one sample per second.
 //!
-//! A sample has the number of its second on the steady clock since the start. A second that nobody
-//! sampled is simply not there, and is shown as null.
+//! Samples are numbered by seconds since the start, on the monotonic clock. A missed second is returned as null.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -64,7 +63,7 @@ pub(super) struct Moment {
     pub(super) sums: Cumulative,
 }
 
-/// One second. Absent values are not numbers.
+/// One second. Missing values are NaN.
 #[derive(Debug, Clone)]
 struct Sample {
     second: u64,
@@ -91,13 +90,13 @@ impl Window {
         }
     }
 
-    /// Returns a second's place among the points.
+    /// Returns the index of the point that contains a second.
     fn place(&self, second: u64) -> Option<usize> {
         let back = self.last.checked_sub(second / self.step_s)?;
         (self.steps - 1).checked_sub(usize::try_from(back).ok()?)
     }
 
-    /// Returns the begin of each step, in milliseconds after `origin_ms`, which may be before it.
+    /// Returns the start time of each step in milliseconds. Early steps may start before `origin_ms`.
     fn times(&self, origin_ms: u64) -> Vec<u64> {
         let step_ms = self.step_s * 1_000;
         let last_ms = origin_ms + self.last * step_ms;
@@ -126,7 +125,7 @@ impl Ring {
         }
         let mut values = [f64::NAN; SERIES];
         gauges(&mut values, status, resident);
-        // After a gap nobody knows when in it things happened.
+        // After a gap, the counts cannot be attributed to one second.
         if newest.unwrap_or(0) + 1 == second {
             rates(&mut values, &self.before, &now);
         }

@@ -1,5 +1,5 @@
-//! The names of values as clients carry them: `RUN-N` in hexadecimal and decimal, joined by `.`, and the CRC-32 of key
-//! and names at the end. `none` names no value.
+//! The causal context that clients send back: value names `RUN-N` (hexadecimal and decimal), joined by `.`, then a
+//! CRC-32 of the key and the names. `none` is the empty context.
 
 use std::fmt::Write as _;
 
@@ -49,7 +49,7 @@ pub fn parse(key: &str, text: &str) -> Option<Vec<Name>> {
 fn checksum(key: &str, names: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(key.as_bytes());
-    // No key and no name has this byte at this place.
+    // Separates the key from the names, which never contain this byte.
     hasher.update(b"\0");
     hasher.update(names.as_bytes());
     hasher.finalize()

@@ -1,9 +1,9 @@
-//! What members tell each other about multi-master keys. Pure: `network::multi` has the connections.
+//! The replication protocol of multi-master keys. Pure: `network::multi` has the connections.
 //!
-//! Each node dials every other member. Who dialled sends changes, who was dialled reports what it has. A node sends its
-//! own run at once, and another one only when the receiver has stood still there for a while: so in health nothing
-//! travels twice, and everything finds a way round a broken link. Who lacks a change that is not kept any more gets a
-//! copy of the state.
+//! Each node dials every other member and sends changes; the receiver reports its progress. A node sends its own
+//! run at once, and relays another run only when the receiver's progress in it stalls. So a healthy cluster sends
+//! nothing twice, and changes still get around a broken link. A receiver that needs a change that is no longer kept
+//! gets a full copy of the state.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,15 +16,15 @@ use super::recent::View;
 use super::state::{Change, Copy, Name, State, Value};
 use crate::state::Key;
 
-/// Most bytes of a frame, unless it has one change.
+/// Frame size limit, bytes; a single change may exceed it.
 const FRAME_BYTES: usize = 256 << 10;
-/// Time for which a receiver must stand still in the run of another node before it gets that from here.
+/// How long a receiver must make no progress in another node's run before this node relays that run.
 const STILL: Duration = Duration::from_secs(1);
 
 /// From the receiver of changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Report {
-    /// The last change of each run that it has: all of them first, then those that are new.
+    /// The receiver's last change in each run. The first report has all runs, later reports only updates.
     Seen(Vec<(u64, u64)>),
     /// The sender may send a copy.
     Copy,
@@ -34,7 +34,7 @@ pub enum Report {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sent {
     Changes(Vec<Arc<Change>>),
-    /// The receiver lacks this change, and only a copy can bring it.
+    /// The receiver lacks this change, which is no longer kept, so it needs a full copy.
     Behind(Name),
     /// A copy begins.
     Start {
@@ -58,17 +58,17 @@ pub enum Next {
     Nothing,
 }
 
-/// What the sender of one connection knows of its receiver, and has sent to it.
+/// The sender's state for one connection: the reported and the sent progress of each run.
 #[derive(Debug, Default)]
 pub struct Outbox {
     known: BTreeMap<u64, u64>,
     sent: BTreeMap<u64, u64>,
-    /// Last reports in runs that have more here, and since when they are the same.
+    /// For each run in which the receiver is behind: its reported progress, and when that last changed.
     still: BTreeMap<u64, (u64, Instant)>,
-    /// The receiver has reported, without which nobody knows what it lacks.
-    is_heard: bool,
-    /// A report has come since the receiver was last told that it is behind.
-    is_reported: bool,
+    /// Nothing is sent before the receiver's first report.
+    has_first_report: bool,
+    /// A report has arrived since the last `Behind` was sent.
+    has_new_report: bool,
 }
 
 fn last(of: &BTreeMap<u64, u64>, run: u64) -> u64 {
@@ -79,7 +79,7 @@ impl Outbox {
     /// Takes a report of the receiver.
     pub fn heard(&mut self, seen: &[(u64, u64)]) {
         self.known.extend(seen.iter().copied());
-        (self.is_heard, self.is_reported) = (true, true);
+        (self.has_first_report, self.has_new_report) = (true, true);
     }
 
     /// Returns what the receiver has, by its reports.
@@ -106,7 +106,7 @@ impl Outbox {
         now: Instant,
     ) -> Next {
         let (mut changes, mut bytes, mut behind) = (Vec::new(), 0, None);
-        if !self.is_heard {
+        if !self.has_first_report {
             return Next::Nothing;
         }
         for (run, top) in runs {
@@ -116,7 +116,7 @@ impl Outbox {
                 self.still.remove(&run);
                 continue;
             }
-            if view.run != Some(run) && !self.stands_still(run, known, now) {
+            if view.run != Some(run) && !self.is_stalled(run, known, now) {
                 continue;
             }
             if !view.recent.contains_key(&Name { run, n: at + 1 }) {
@@ -137,12 +137,12 @@ impl Outbox {
         }
         match behind {
             _ if !changes.is_empty() => Next::Changes(changes),
-            Some(name) if std::mem::take(&mut self.is_reported) => Next::Behind(name),
+            Some(name) if std::mem::take(&mut self.has_new_report) => Next::Behind(name),
             _ => Next::Nothing,
         }
     }
 
-    fn stands_still(&mut self, run: u64, known: u64, now: Instant) -> bool {
+    fn is_stalled(&mut self, run: u64, known: u64, now: Instant) -> bool {
         let (reported, since) = self.still.entry(run).or_insert((known, now));
         if *reported != known {
             (*reported, *since) = (known, now);

@@ -5,7 +5,7 @@
 //! N.wal     changes since then, one record for each group that was synced together
 //! ```
 //!
-//! A state file gets its name when it is complete. What it makes superfluous is deleted after that.
+//! A state file is renamed once it is complete. Only then are older files deleted.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -40,7 +40,7 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// Reads what there is into an empty keeper; without the directory there are no files yet.
+    /// Loads the files into an empty keeper; `None` if the directory does not exist.
     ///
     /// # Errors
     ///
@@ -123,7 +123,7 @@ impl Files {
         self.log_bytes > LOG_BYTES && self.log_bytes > self.state_bytes
     }
 
-    /// Goes on in the next log; everything before it belongs into the state file that this returns.
+    /// Starts the next log, and returns the state file that must cover all earlier logs.
     pub(super) fn next_log(&mut self) -> io::Result<StateFile> {
         let number = self.number + 1;
         self.log = begin_log(&self.directory, number)?;
@@ -256,8 +256,8 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
     synced.map_err(|error| named(directory, &error))
 }
 
-/// Takes the changes of a log; returns its length. The last one may end in a part of a record, which was never
-/// acknowledged and is cut off.
+/// Replays a log and returns its length. An incomplete record at the end of the last log was never acknowledged,
+/// and is truncated.
 fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
     let bytes = fs::read(path).map_err(|error| named(path, &error))?;
     let mut at = 0;

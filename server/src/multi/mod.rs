@@ -1,8 +1,8 @@
-//! Keys that every node reads and writes alone, without a leader and in a minority.
+//! Multi-master keys: every node reads and writes them locally, without a leader or a quorum.
 //!
-//! [`state`] has the rules, [`exchange`] what members tell each other, `files` the disk. One thread takes what waits,
-//! makes it durable as one group, shows the new state, and answers: what is seen is on the disk. Nothing here ends the
-//! node: when its files fail, this key space closes.
+//! [`state`] has the merge rules, [`exchange`] the replication protocol, and `files` the storage. One thread syncs
+//! queued writes as a group, then publishes the new state and responds, so a write is durable before it is visible.
+//! A file error closes this key space but never stops the node.
 
 mod context;
 pub mod exchange;
@@ -43,20 +43,20 @@ use reports::Reports;
 use state::{Change, Copy, Refused};
 use writer::{ChangesJob, Job, WriteJob, Writer};
 
-/// KiB of writes that wait; further ones are refused.
+/// Limit of queued writes, KiB; further writes are refused.
 const WAITING_KIB: usize = 64 << 10;
-/// KiB of changes of members that wait; further ones stay in their connections.
+/// Limit of queued changes from members, KiB; above it, their connections are not read.
 const RECEIVED_KIB: usize = 1 << 10;
 /// Concurrent backups. Each one keeps an old state in memory.
 const BACKUPS: usize = 4;
-/// Longest time for which a request waits until this node answers.
+/// Longest time that a request waits for the key space to open.
 const OPENING: Duration = Duration::from_secs(3);
-/// Pause before it is looked again whether the disk has room.
+/// Interval between free-space checks while the disk is full.
 const NO_ROOM: Duration = Duration::from_millis(500);
-/// Longest wait before a clean stop for the others to have everything.
+/// Longest wait at shutdown for unsent changes to be replicated.
 const HANDING_ON: Duration = Duration::from_secs(2);
 
-/// Why there is no answer, or none that was wanted.
+/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("the multi-master keys are not ready yet: this node has just started")]
@@ -86,10 +86,10 @@ impl From<Refused> for Error {
     }
 }
 
-/// What became of a write.
+/// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Written {
-    /// The name of what it wrote.
+    /// The name of the new change.
     pub name: Name,
     /// This node had a value of the key before.
     pub had_value: bool,
@@ -97,7 +97,7 @@ pub struct Written {
     pub values: usize,
 }
 
-/// What is known of the files.
+/// The life cycle of the key space.
 #[derive(Debug, Clone)]
 enum Phase {
     Starting,
@@ -122,11 +122,11 @@ struct Inner {
     standing: ArcSwap<Standing>,
 }
 
-/// What everybody sees, who reads or waits.
+/// State shared by the writer thread and readers.
 #[derive(Debug)]
 struct Shown {
     phase: ArcSwap<Phase>,
-    /// Told when the phase is another one, and when this node begins to answer.
+    /// Notified when the phase or view changes, and when this node starts serving clients.
     changed: Notify,
     disk: DiskSpace,
     metrics: Metrics,
@@ -166,7 +166,7 @@ impl Shown {
 
 /// For clients.
 impl Multi {
-    /// Begins to read what is in a directory, which need not exist; `None` writes nothing.
+    /// Starts loading a directory, which need not exist. With `None`, the keys are kept in memory only.
     #[must_use]
     pub fn open(directory: Option<PathBuf>, disk: DiskSpace, metrics: Metrics) -> Self {
         let shown = Arc::new(Shown {
@@ -226,12 +226,12 @@ impl Multi {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. Only after `Unknown` it may be written.
+    /// See [`Error`]. Only with `Unknown` may the write have been applied.
     pub async fn write(&self, write: Write) -> Result<Written, Error> {
         self.state().await?;
         let bytes = write.key.len() + write.content.as_ref().map_or(0, |it| it.bytes.len());
-        let place = self.0.waiting.clone().try_acquire_many_owned(kib(bytes));
-        let place = place.map_err(|_full| Error::Overloaded)?;
+        let permit = self.0.waiting.clone().try_acquire_many_owned(kib(bytes));
+        let permit = permit.map_err(|_full| Error::Overloaded)?;
         let admitted = self.0.shown.disk.admit(1, bytes, DiskWriter::Leader);
         let Some(admitted) = admitted else {
             // No group follows that would refresh the free space.
@@ -242,7 +242,7 @@ impl Multi {
         let job = WriteJob {
             write,
             reply,
-            held: (place, admitted),
+            held: (permit, admitted),
         };
         let stopped = || Error::Unknown("the node is stopping".into());
         let sent = self.0.jobs.send(Job::Write(job));
@@ -261,7 +261,7 @@ impl Multi {
         Ok((self.state().await?, permit))
     }
 
-    /// Returns how this node stands to the others.
+    /// Returns this node's replication status.
     #[must_use]
     pub fn standing(&self) -> Standing {
         **self.0.standing.load()
@@ -276,7 +276,7 @@ impl Multi {
 
 /// For members.
 impl Multi {
-    /// Returns all that this node has, also while it does not answer clients yet.
+    /// Returns the current view, even before this node serves clients.
     ///
     /// # Errors
     ///
@@ -290,19 +290,19 @@ impl Multi {
         self.0.shown.changed.notified()
     }
 
-    /// Takes changes of a member. Waits while there are many, and while the disk has no room. `failed` is cancelled
-    /// when one of them cannot be taken.
+    /// Queues a member's changes, waiting while the queue or the disk is full. Cancels `failed` if a change cannot
+    /// be applied.
     pub async fn take(&self, changes: Vec<Arc<Change>>, failed: &CancellationToken) {
         let bytes = changes.iter().map(|change| change.bytes()).sum();
         let kib = kib(bytes).min(RECEIVED_KIB as u32);
-        let Ok(place) = self.0.received.clone().acquire_many_owned(kib).await else {
+        let Ok(permit) = self.0.received.clone().acquire_many_owned(kib).await else {
             return;
         };
         let admitted = self.admit(changes.len(), bytes).await;
         let job = ChangesJob {
             changes,
             failed: failed.clone(),
-            held: (place, admitted),
+            held: (permit, admitted),
         };
         if self.0.jobs.send(Job::Changes(job)).is_err() {
             failed.cancel();
@@ -323,7 +323,7 @@ impl Multi {
         }
     }
 
-    /// Returns the right to receive a copy, if nobody else has it.
+    /// Returns the permit to receive a full copy, unless another copy is in progress.
     #[must_use]
     pub fn begin_copy(&self) -> Option<OwnedSemaphorePermit> {
         self.0.copying.clone().try_acquire_owned().ok()
@@ -333,12 +333,12 @@ impl Multi {
     pub async fn merge(&self, copy: Copy) {
         let (done, is_done) = oneshot::channel();
         if self.0.jobs.send(Job::Merge(copy, done)).is_ok() {
-            // An error means that the space is closed, which everybody sees.
+            // An error means that the key space has closed, which is reported elsewhere.
             let (Ok(()) | Err(_)) = is_done.await;
         }
     }
 
-    /// Takes the other members, by id and name.
+    /// Sets the other members, by id and name.
     pub fn set_members(&self, members: BTreeMap<u64, String>) {
         if let Ok(view) = self.view() {
             let now = clock::now();
@@ -346,7 +346,7 @@ impl Multi {
         }
     }
 
-    /// Takes a report of a member; `is_first`: all that it has, and not only news.
+    /// Records a member's report. The first report on a connection is complete; later ones are updates.
     pub fn heard(&self, member: u64, seen: &[(u64, u64)], is_first: bool) {
         let now = clock::now();
         self.0.reports.lock().heard(member, seen, is_first, now);
@@ -357,7 +357,7 @@ impl Multi {
         self.0.reports.lock().ended(member);
     }
 
-    /// Compares what this node has with the reports. To be called often.
+    /// Updates the replication status from the members' reports. Call it often.
     pub fn look(&self) {
         let Ok(view) = self.view() else { return };
         let (standing, is_new) = {
@@ -374,13 +374,13 @@ impl Multi {
         }
     }
 
-    /// Waits for a while until another member has all that this node has, if any is heard.
+    /// Waits briefly until every change is on another member too, unless no member is reachable.
     pub async fn hand_on(&self) {
         let handed_on = async {
             loop {
                 self.look();
-                let hears_any = self.0.reports.lock().hears_any(clock::now());
-                if self.standing().unsent == 0 || !hears_any {
+                let has_recent_contact = self.0.reports.lock().has_recent_contact(clock::now());
+                if self.standing().unsent == 0 || !has_recent_contact {
                     return;
                 }
                 runtime::sleep(Duration::from_millis(20)).await;
@@ -388,7 +388,9 @@ impl Multi {
         };
         if runtime::timeout(HANDING_ON, handed_on).await.is_err() {
             let unsent = self.standing().unsent;
-            tracing::warn!("{unsent} multi-master changes are on this node only, not yet replicated");
+            tracing::warn!(
+                "{unsent} multi-master changes are on this node only, not yet replicated"
+            );
         }
     }
 }

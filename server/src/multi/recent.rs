@@ -1,4 +1,4 @@
-//! The newest changes, kept for members that lack only these, and what everybody reads.
+//! The view that readers get, with a buffer of recent changes for members that are slightly behind.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use super::state::{Change, Gap, Name, State};
 
 /// Bytes of changes that are kept.
 const KEPT_BYTES: usize = 16 << 20;
-/// What a change takes beside its key and value, about.
+/// Approximate overhead of a change, bytes.
 const CHANGE_BYTES: usize = 64;
 
-/// All that this node has at one moment.
+/// The state and the recent changes at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct View {
     pub state: State,
@@ -21,7 +21,7 @@ pub struct View {
     pub run: Option<u64>,
 }
 
-/// A view that takes changes.
+/// Applies changes to a view, and bounds its buffer of recent changes.
 #[derive(Debug, Clone)]
 pub(super) struct Keeper {
     pub(super) view: View,

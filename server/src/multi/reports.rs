@@ -1,15 +1,15 @@
-//! What the other members have, by their last reports; and from when on a node that has started answers.
+//! Tracks the progress that other members report, and decides when a starting node may serve clients.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::state::State;
 
-/// A node that has started does not wait longer for a member's first report.
+/// Longest wait at startup for a member's first report.
 const FIRST_REPORT: Duration = Duration::from_secs(1);
-/// And a node that had keys answers after this time whatever it lacks.
+/// A node that started with keys serves clients after this time, even if it is behind.
 const OPENING: Duration = Duration::from_secs(10);
-/// Age up to which it counts that this node had all that a member had.
+/// How long a report, or being up to date with it, counts as recent.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
 
 /// Another member, by its Raft id.
@@ -18,16 +18,16 @@ struct Member {
     name: String,
     /// The last change of each run that it has.
     seen: BTreeMap<u64, u64>,
-    heard: Option<Instant>,
-    /// What it had when it first reported.
+    last_contact: Option<Instant>,
+    /// The member's first report.
     first: Option<BTreeMap<u64, u64>>,
-    /// The connection to it has ended since then.
+    /// A connection to the member has ended since this node started.
     has_ended: bool,
-    /// When this node last had all that it had.
+    /// When this node was last up to date with the member.
     covered: Option<Instant>,
 }
 
-/// What is known of the others.
+/// The progress of all other members.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     members: BTreeMap<u64, Member>,
@@ -37,10 +37,10 @@ pub(super) struct Reports {
     pub(super) is_open: bool,
 }
 
-/// How this node stands to the others.
+/// This node's replication status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Standing {
-    /// Members of which this node had everything lately.
+    /// Members with which this node was recently up to date.
     pub covered: usize,
     /// Other members.
     pub members: usize,
@@ -50,7 +50,7 @@ pub struct Standing {
     pub unsent: u64,
 }
 
-/// A member as it is shown.
+/// The last contact with a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contact {
     pub node: String,
@@ -59,7 +59,7 @@ pub struct Contact {
 }
 
 impl Reports {
-    /// Takes the other members, by id and name.
+    /// Sets the other members, by id and name.
     pub(super) fn set(&mut self, members: BTreeMap<u64, String>, state: &State, now: Instant) {
         if self.began.is_none() {
             (self.began, self.had_keys) = (Some(now), state.keys() > 0);
@@ -70,12 +70,12 @@ impl Reports {
         }
     }
 
-    /// Takes a report: all that a member has where it `is_first` on its connection, else what is new.
+    /// Records a report. The first report on a connection is complete; later ones are updates.
     pub(super) fn heard(&mut self, id: u64, seen: &[(u64, u64)], is_first: bool, now: Instant) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
         };
-        member.heard = Some(now);
+        member.last_contact = Some(now);
         if is_first {
             // It may have lost its disk.
             member.seen.clear();
@@ -102,8 +102,8 @@ impl Reports {
             ..Standing::default()
         };
         for member in self.members.values_mut() {
-            let is_heard = member.heard.is_some_and(|at| since(at) <= RECENT);
-            if is_heard && state.covers(&member.seen) {
+            let is_reachable = member.last_contact.is_some_and(|at| since(at) <= RECENT);
+            if is_reachable && state.covers(&member.seen) {
                 member.covered = Some(now);
             }
             standing.covered += usize::from(member.covered.is_some_and(|at| since(at) <= RECENT));
@@ -123,7 +123,7 @@ impl Reports {
         standing
     }
 
-    /// Returns whether this node has all that each member had when it first reported, as far as it waits for that.
+    /// Returns whether this node has caught up with each member's first report, or has stopped waiting for it.
     fn may_open(&self, state: &State, now: Instant) -> bool {
         let Some(time) = self.began.map(|at| now.saturating_duration_since(at)) else {
             return false;
@@ -137,15 +137,20 @@ impl Reports {
     }
 
     /// Returns whether any member has reported lately.
-    pub(super) fn hears_any(&self, now: Instant) -> bool {
-        let mut heard = self.members.values().filter_map(|member| member.heard);
-        heard.any(|at| now.saturating_duration_since(at) <= RECENT)
+    pub(super) fn has_recent_contact(&self, now: Instant) -> bool {
+        let mut last_contact = self
+            .members
+            .values()
+            .filter_map(|member| member.last_contact);
+        last_contact.any(|at| now.saturating_duration_since(at) <= RECENT)
     }
 
     pub(super) fn contacts(&self, now: Instant) -> Vec<Contact> {
         let contact = |member: &Member| Contact {
             node: member.name.clone(),
-            age: member.heard.map(|at| now.saturating_duration_since(at)),
+            age: member
+                .last_contact
+                .map(|at| now.saturating_duration_since(at)),
         };
         self.members.values().map(contact).collect()
     }

@@ -1,5 +1,4 @@
-//! The keys that every node writes alone, as a function of the changes that a node has: pure, like
-//! [`crate::state`].
+//! The multi-master keys as a function of the changes that a node has received. Pure, like [`crate::state`].
 //!
 //! ```text
 //! seen    run → n      changes run-1 … run-n are in the state
@@ -7,7 +6,7 @@
 //! early   names that were replaced before their changes came
 //! ```
 //!
-//! Two nodes with equal `seen` are equal, whatever the order, the repetitions and the way in which the changes came.
+//! Two nodes with equal `seen` have equal state, regardless of the order, duplication or route of the changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -22,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::mutants::{self, Mutant};
 use crate::state::{ContentType, Key, decode_shared};
 
-/// Values of one key that clients can leave beside each other. What comes from members has no limit.
+/// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
 pub const VALUES: usize = 16;
 
 /// The name of a change, which is never given twice. A run begins with a node's first write after its start.
@@ -56,7 +55,7 @@ pub struct Value {
 pub struct Change {
     pub name: Name,
     pub key: Key,
-    /// Values that this one takes the place of.
+    /// The values that this change replaces.
     pub replaces: Vec<Name>,
     /// `None`: a delete.
     pub content: Option<Content>,
@@ -75,7 +74,7 @@ impl Change {
     }
 }
 
-/// What a client wants.
+/// A client's write request.
 #[derive(Debug, Clone)]
 pub struct Write {
     pub key: Key,
@@ -85,7 +84,7 @@ pub struct Write {
     pub content: Option<Content>,
 }
 
-/// Why a write is no change.
+/// Why a write was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused {
     /// There is nothing to delete.
@@ -99,7 +98,7 @@ pub enum Refused {
 #[error("change {} of run {:x} arrived before its predecessor", .0.n, .0.run)]
 pub struct Gap(pub Name);
 
-/// A state, or what of another one a node may lack.
+/// A full copy of a state, possibly without the values that the receiver already has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Copy {
     pub seen: Vec<(u64, u64)>,
@@ -113,7 +112,7 @@ pub struct Copy {
 #[derive(Debug, Clone, Default)]
 pub struct State {
     seen: OrdMap<u64, u64>,
-    /// Of each key the value that is shown first, then the older ones.
+    /// Each key's values, newest first.
     live: OrdMap<Key, Arc<[Value]>>,
     early: OrdSet<Name>,
     bytes: u64,
@@ -121,8 +120,8 @@ pub struct State {
     hash: u64,
 }
 
-/// Returns the run of a node that has just started. A run is never read from a disk: after a loss its names would be
-/// given twice.
+/// Returns the run id for a node that has just started. It is never read from disk, because lost data would then
+/// lead to reused change names.
 #[must_use]
 pub fn new_run(state: &State, random: u64) -> u64 {
     match mutants::is(Mutant::RunFromDisk) {
@@ -142,7 +141,7 @@ impl State {
         self.live.get(key).map_or(&[], |values| values)
     }
 
-    /// Returns the keys above `after` in byte order, or from `from` on.
+    /// Returns the keys in byte order, starting at the bound `from`.
     pub fn range(&self, from: Bound<&str>) -> impl Iterator<Item = (&Key, &[Value])> {
         let keys = self.live.range::<_, str>((from, Bound::Unbounded));
         keys.map(|(key, values)| (key, &**values))
@@ -153,7 +152,7 @@ impl State {
         self.seen.iter().map(|(run, n)| (*run, *n))
     }
 
-    /// Returns what [`Self::seen`] has that an earlier state had not.
+    /// Returns the entries of [`Self::seen`] that changed since `earlier`.
     #[must_use]
     pub fn news_since(&self, earlier: &Self) -> Vec<(u64, u64)> {
         let news = earlier.seen.diff(&self.seen);
@@ -199,7 +198,7 @@ impl State {
         self.hash
     }
 
-    /// Makes a change of what a client wants; `wall_ms` is this node's clock.
+    /// Builds the change for a client's write; `wall_ms` is this node's clock.
     ///
     /// # Errors
     ///
@@ -237,11 +236,11 @@ impl State {
         })
     }
 
-    /// Takes a change of this node or of a member. Returns whether it was a new one.
+    /// Applies a local or replicated change. Returns whether it was new.
     ///
     /// # Errors
     ///
-    /// The one before it in its run is missing.
+    /// The previous change of the same run is missing.
     pub fn take(&mut self, change: &Change) -> Result<bool, Gap> {
         let Name { run, n } = change.name;
         let last = self.last(run);
@@ -318,7 +317,7 @@ impl State {
             .collect();
     }
 
-    /// Returns all of the state but its values: these are [`Self::range`].
+    /// Returns a copy without values; [`Self::range`] supplies those.
     #[must_use]
     pub fn frame(&self) -> Copy {
         Copy {
@@ -362,7 +361,7 @@ fn figures(key: &Key, values: &[Value]) -> (u64, bool, u64) {
     )
 }
 
-/// Returns the values that are shown: of those with equal content the first one.
+/// Returns the values, skipping later ones with equal content.
 pub fn distinct(values: &[Value]) -> impl Iterator<Item = &Value> {
     let is_first = |at: usize| {
         !values[..at]

@@ -1,5 +1,5 @@
-//! Random schedules of several nodes against an oracle that knows the journal of all changes and what a node has
-//! seen, and no rule; after every step, in memory and replayed from disk.
+//! Random schedules of several nodes, checked after every step, in memory and replayed from disk. The oracle uses
+//! only the journal of all changes and each node's `seen`, not the merge rules.
 //!
 //! Half of the schedules lose disks, put old ones back, and let disks lie.
 

@@ -1,5 +1,5 @@
-//! The thread that makes changes durable: a group with one sync, then the new state is shown, then everybody is
-//! answered. Changes of members go the same way.
+//! The writer thread: syncs a group of changes, publishes the new state, then responds. Replicated changes take the
+//! same path.
 
 use std::collections::VecDeque;
 use std::io;
@@ -23,9 +23,9 @@ use crate::storage::Admitted;
 
 /// Jobs in one group.
 const GROUP: usize = 4_096;
-/// Pause between two looks at a state file that is being written.
+/// Polling interval while a state file is being written.
 const LOOK: Duration = Duration::from_millis(5);
-/// Pause before a state file is tried again that could not be written.
+/// Delay before retrying a failed state file.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// Something that waits for this thread.
@@ -33,7 +33,7 @@ const AGAIN: Duration = Duration::from_secs(1);
 pub(super) enum Job {
     Write(WriteJob),
     Changes(ChangesJob),
-    /// The state of a member, and who waits until it is on the disk.
+    /// A member's state, and the channel to signal once it is durable.
     Merge(Copy, oneshot::Sender<()>),
 }
 
@@ -41,7 +41,7 @@ pub(super) enum Job {
 pub(super) struct WriteJob {
     pub(super) write: Write,
     pub(super) reply: oneshot::Sender<Result<Written, Error>>,
-    /// Given back when it is answered.
+    /// Released after the response.
     pub(super) held: (OwnedSemaphorePermit, Admitted),
 }
 
@@ -80,8 +80,7 @@ pub(super) struct Writer {
     keeper: Keeper,
     shown: Arc<Shown>,
     saving: Option<JoinHandle<io::Result<u64>>>,
-    /// A copy is on the disk only with the state file that is being written: until then the changes of members, which
-    /// may rest on it, wait here.
+    /// Set until a merged copy is durable in a state file. Members' changes may depend on the copy, so they wait.
     merging: Option<oneshot::Sender<()>>,
     waiting: VecDeque<Job>,
     /// When a state file could not be written.
@@ -89,9 +88,9 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread. It ends when nobody has the other end of `jobs`.
+    /// Starts the thread. It ends when all senders of `jobs` are dropped.
     pub(super) fn start(directory: Option<PathBuf>, shown: Arc<Shown>, jobs: Receiver<Job>) {
-        let told = shown.clone();
+        let shared = shown.clone();
         let run = move || {
             let mut keeper = Keeper::default();
             let loaded = match &directory {
@@ -120,7 +119,7 @@ impl Writer {
             .name("multi-master".to_owned())
             .spawn(run);
         if let Err(error) = started {
-            told.close(&error);
+            shared.close(&error);
         }
     }
 
@@ -138,7 +137,7 @@ impl Writer {
         }
     }
 
-    /// Returns what is done together next. Waits for the first job.
+    /// Returns the next group, waiting for its first job.
     fn next_group(&mut self, jobs: &Receiver<Job>) -> Result<Vec<Job>, RecvTimeoutError> {
         let first = match self.waiting.pop_front_if(|_| self.merging.is_none()) {
             Some(job) => job,
@@ -178,7 +177,7 @@ impl Writer {
                     });
                     answers.push((job, answer));
                 }
-                // Its changes may rest on the copy.
+                // The job's changes may depend on the copy.
                 job if self.merging.is_some() || copy.is_some() => self.waiting.push_back(job),
                 Job::Changes(job) => {
                     self.take(job.changes, &job.failed, &mut changes);
@@ -244,7 +243,7 @@ impl Writer {
         Ok((change, written))
     }
 
-    /// Takes changes of a member, up to the first that it should not have sent.
+    /// Applies a member's changes, stopping at the first gap.
     fn take(
         &mut self,
         theirs: Vec<Arc<Change>>,
@@ -279,7 +278,7 @@ impl Writer {
         Ok(self.files.as_mut())
     }
 
-    /// Merges a copy, and has it written: it is in no log.
+    /// Merges a copy and starts a state file, because copies are not written to the log.
     fn merge(&mut self, copy: Copy, done: oneshot::Sender<()>) -> io::Result<()> {
         if let Some(saving) = self.saving.take() {
             self.saved(saving.join());
@@ -333,7 +332,8 @@ impl Writer {
         }
     }
 
-    /// Notes what came of a state file. Without it the logs have everything but a copy.
+    /// Records the result of writing a state file. After a failure the logs still have everything except merged
+    /// copies.
     fn saved(&mut self, result: thread::Result<io::Result<u64>>) -> bool {
         match (result, &mut self.files) {
             (Ok(Ok(bytes)), Some(files)) => {
@@ -341,7 +341,9 @@ impl Writer {
                 return true;
             }
             (Ok(Ok(_)), None) => return true,
-            (Ok(Err(error)), _) => tracing::warn!("cannot write the multi-master state file: {error}"),
+            (Ok(Err(error)), _) => {
+                tracing::warn!("cannot write the multi-master state file: {error}")
+            }
             (Err(_panic), _) => tracing::error!("writing the multi-master state file panicked"),
         }
         false
@@ -350,7 +352,7 @@ impl Writer {
 
 fn answer(answers: Vec<Answer>) {
     for (job, answer) in answers {
-        // A client that is gone needs none.
+        // The client may have disconnected.
         drop(job.reply.send(answer));
         drop(job.held);
     }

@@ -22,20 +22,20 @@ pub enum Change {
         key: Key,
         previous: Arc<Record>,
     },
-    /// The key's time was over.
+    /// The key's TTL expired.
     Expire {
         key: Key,
         previous: Arc<Record>,
     },
     Lock(LockChange),
-    /// The cluster has other members, or their names, addresses or votes are others.
+    /// Members were added or removed, or changed their name, address or voter status.
     Members {
         before: Vec<MemberAddress>,
         after: Vec<MemberAddress>,
     },
 }
 
-/// What became of one claim on a lock.
+/// A change to one claim on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockChange {
     pub lock: LockName,
@@ -57,11 +57,11 @@ pub enum LockChangeKind {
     Granted,
     /// It waits in the queue now.
     Queued,
-    /// Its holder gave the lock back.
+    /// Its holder released the lock.
     Released,
     /// Its holder did not renew it in time.
     Expired,
-    /// Somebody else broke it.
+    /// The lock was released by force.
     Broken,
     /// It waited and has left the queue, by itself or because it was not renewed.
     Left,
@@ -104,7 +104,7 @@ pub struct ChangeSet {
 }
 
 impl ChangeSet {
-    /// Estimates what it takes in memory and on disk, bytes.
+    /// Estimates the size in memory and on disk, bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let record = |record: &Record| 64 + record.value.len() + record.content_type.len();

@@ -17,11 +17,11 @@ use super::{Transaction, texts};
 
 /// A key: UTF-8, 1 to 1,024 bytes, no leading `/`.
 ///
-/// Up to 23 bytes stand in the key itself: the map compares and copies keys all the time.
+/// Up to 23 bytes are stored inline, because the map compares and copies keys constantly.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(SmolStr);
 
-/// Why a text is no key.
+/// Why a key is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     #[error("key is empty; a key has 1 to {} bytes", limits::KEY_BYTES)]
@@ -71,7 +71,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// The id under which one write is known, whoever re-sends it: 1 to 64 visible ASCII characters.
+/// Identifies one write across retries: 1 to 64 visible ASCII characters.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(SmolStr);
 
@@ -83,8 +83,7 @@ impl RequestId {
         (fits && text.bytes().all(|b| b.is_ascii_graphic())).then(|| Self(text.into()))
     }
 
-    /// Returns the id that has two numbers in it, in base 36. Up to a second number of 36^9 it needs
-    /// no memory of its own.
+    /// Builds an id from two numbers in base 36. The id is stored inline while `second` is below 36^9.
     #[must_use]
     pub fn of(first: u64, second: u64) -> Self {
         let mut text = [0; 2 * DIGITS + 1];
@@ -136,7 +135,7 @@ impl fmt::Display for RequestId {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LockName(SmolStr);
 
-/// Why a text is no lock name.
+/// Why a lock name is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidLockName {
     #[error("lock name is empty; use 1 to {} bytes", limits::LOCK_NAME_BYTES)]
@@ -216,7 +215,7 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// Returns true when nothing is asked.
+    /// Returns true when no condition is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -263,15 +262,15 @@ pub enum Op {
     AllocateNode { name: Arc<str> },
     /// Settles a request id: answers its outcome, or withdraws it so that it can never be applied.
     SettleRequest { id: RequestId },
-    /// Does one of two lists of operations, whole, as its conditions say.
+    /// Runs one of two lists of operations atomically, depending on the conditions.
     Transaction(Transaction),
-    /// Claims a lock, or asks again for the claim of `session`.
+    /// Claims a lock, or renews the existing claim of `session`.
     AcquireLock {
         lock: LockName,
         owner: Arc<str>,
         ttl_ms: u64,
         session: Option<SessionId>,
-        /// Takes a place in the queue when the lock is held.
+        /// Joins the queue if the lock is held.
         queue: bool,
     },
     /// Starts the TTL of a claim again.
@@ -280,7 +279,7 @@ pub enum Op {
     KeepClaims { claims: Vec<(LockName, SessionId)> },
     /// Gives a lock back, leaves its queue, or breaks it.
     ReleaseLock { lock: LockName, by: Release },
-    /// Lets log time pass, and ends what is due: the leader's own command.
+    /// Advances log time and expires keys and claims. Only the leader proposes it.
     Tick,
 }
 
@@ -332,7 +331,7 @@ pub struct Command {
     pub origin: Arc<str>,
     /// The client's own label, at most 64 bytes.
     pub client: Option<Arc<str>>,
-    /// What must be held for the command to be applied.
+    /// The lock that must be held for the command to be applied.
     pub guard: Option<Guard>,
     pub op: Op,
 }

@@ -1,4 +1,4 @@
-//! The keys and their records, with what is kept of each beside it: sizes, digest, deadlines.
+//! Keys and their records, with incrementally maintained size, digest and deadlines.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl Record {
     }
 }
 
-/// A record with its digest, so that the record need not be read again to forget it.
+/// A record with its cached digest, so that removal need not hash the record again.
 #[derive(Debug, Clone)]
 struct Slot {
     record: Arc<Record>,
@@ -82,7 +82,7 @@ pub(super) struct KeySpace {
     hash: u64,
 }
 
-/// The stamps that a write gives to what it writes.
+/// The revision, time and origin that a write stores in its records.
 pub(super) struct Pen<'a> {
     pub(super) index: u64,
     pub(super) now_ms: u64,
@@ -90,18 +90,22 @@ pub(super) struct Pen<'a> {
 }
 
 impl KeySpace {
-    /// Writes a key; answers the new record and the one before.
-    pub(super) fn put(&mut self, pen: &Pen<'_>, put: &Put) -> (Arc<Record>, Option<Arc<Record>>) {
-        // One way down the tree for a key that exists, which is what most writes find.
+    /// Writes a key; returns the new and the previous record.
+    pub(super) fn put(
+        &mut self,
+        context: &Pen<'_>,
+        put: &Put,
+    ) -> (Arc<Record>, Option<Arc<Record>>) {
+        // Most writes overwrite a key, so that case takes a single tree lookup.
         let Some(slot) = self.keys.get_mut(&put.key) else {
-            let record = Arc::new(next_record(pen, put, None));
+            let record = Arc::new(next_record(context, put, None));
             self.insert(&put.key, record.clone());
             return (record, None);
         };
-        let record = Arc::new(next_record(pen, put, Some(&slot.record)));
+        let record = Arc::new(next_record(context, put, Some(&slot.record)));
         let new = Slot::new(&put.key, record.clone());
         let previous = std::mem::replace(slot, new.clone());
-        // In this order: both may have the same deadline, which would be forgotten else.
+        // Remove first: both records may have the same deadline entry, which must survive.
         self.forget(&put.key, &previous);
         self.count(&put.key, &new);
         (record, Some(previous.record))
@@ -119,7 +123,7 @@ impl KeySpace {
         Some(old.record)
     }
 
-    /// Returns the first key whose time is over at a log time.
+    /// Returns the first key that has expired at a log time.
     pub(super) fn due(&self, now_ms: u64) -> Option<Key> {
         let (at, key) = self.deadlines.get_min()?;
         (*at <= now_ms).then(|| key.clone())
@@ -185,15 +189,15 @@ pub(super) fn holds(condition: &Condition, current: Option<&Record>) -> bool {
             .is_none_or(|wanted| current.is_some_and(|record| record.value == *wanted))
 }
 
-fn next_record(pen: &Pen<'_>, put: &Put, current: Option<&Arc<Record>>) -> Record {
+fn next_record(context: &Pen<'_>, put: &Put, current: Option<&Arc<Record>>) -> Record {
     Record {
         value: put.value.clone(),
         content_type: put.content_type.clone(),
-        create_revision: current.map_or(pen.index, |old| old.create_revision),
-        mod_revision: pen.index,
+        create_revision: current.map_or(context.index, |old| old.create_revision),
+        mod_revision: context.index,
         version: current.map_or(1, |old| old.version + 1),
-        origin: pen.origin.clone(),
-        deadline_ms: put.ttl_ms.map(|ttl| pen.now_ms.saturating_add(ttl)),
+        origin: context.origin.clone(),
+        deadline_ms: put.ttl_ms.map(|ttl| context.now_ms.saturating_add(ttl)),
     }
 }
 

@@ -32,7 +32,7 @@ pub use texts::shared;
 pub use transaction::{Transaction, TxnCondition, TxnOp, TxnResult};
 pub use view::{Position, View};
 
-/// What applying a command came to.
+/// The result of applying a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
     pub outcome: Outcome,

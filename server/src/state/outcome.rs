@@ -31,15 +31,15 @@ pub enum Outcome {
     NodeAllocated { id: u64 },
     /// Nothing was changed.
     Rejected(Rejection),
-    /// What became of a request id, for good.
+    /// The final outcome of a request id.
     Settlement(SettledRequest),
     /// The id was settled before: this is its first outcome again, without records.
     Replayed(#[serde(deserialize_with = "first_outcome")] Box<Self>),
-    /// A transaction was done; `results` are those of the list that was done, in its order.
+    /// A transaction ran; `results` are those of the chosen branch, in order.
     Transaction {
         /// All conditions held, so it was `then`.
         succeeded: bool,
-        /// Revision of its change; where nothing changed, the state's.
+        /// Revision of the change, or the current revision if nothing changed.
         revision: u64,
         results: Vec<TxnResult>,
     },
@@ -54,21 +54,20 @@ pub enum Outcome {
     /// The session waits for the lock.
     LockQueued {
         session: SessionId,
-        /// Place in the queue, from 1.
+        /// Queue position, from 1.
         position: u64,
         /// Who holds it; `None` in a replayed outcome.
         holder: Option<HeldBy>,
     },
     /// A claim has ended.
     LockReleased { revision: u64 },
-    /// Claims were renewed, but for those that are gone.
+    /// Claims were renewed, except the `lost` ones.
     ClaimsKept { lost: Vec<(LockName, SessionId)> },
-    /// Log time has passed. `more`: more is due than one command may end.
+    /// Log time advanced. `more`: further expiries are due beyond the limit per tick.
     Ticked { more: bool },
 }
 
-/// Reads the outcome that is repeated, which never is a repetition itself: a reply in which they are
-/// nested without end would use up the stack of its reader.
+/// Decodes a replayed outcome. Nesting is refused, because it could overflow the stack.
 fn first_outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Outcome>, D::Error> {
     thread_local! {
         static IN_REPLAY: Cell<bool> = const { Cell::new(false) };
@@ -94,8 +93,8 @@ pub enum Rejection {
     KeyReused,
     /// The request id was withdrawn.
     Withdrawn,
-    /// Its origin took the request before log index `wanted`, up to which outcomes are forgotten:
-    /// nobody can tell whether the same id was settled meanwhile.
+    /// The request was received before log index `wanted`, up to which outcomes were evicted. Its id may already
+    /// have been settled.
     Forgotten { wanted: u64 },
     /// Condition `at` of the transaction, from 0, does not hold, and it has no `else`.
     ConditionFailed { at: u64 },
@@ -103,10 +102,10 @@ pub enum Rejection {
     /// outcome.
     LockHeld {
         holder: Option<HeldBy>,
-        /// The place that the caller would have in the queue.
+        /// The queue position that the caller would have.
         position: u64,
     },
-    /// As many wait for the lock as may.
+    /// The lock has the maximum number of waiters.
     LockQueueFull,
     /// The claim is gone; `token` is the newer one, while somebody else holds the lock.
     LockLost { token: Option<u64> },

@@ -1,12 +1,11 @@
-//! What became of each request id: the table that makes a repeated write count once.
+//! The outcome of each request id: the table that deduplicates retried writes.
 //!
 //! Part of the replicated state: every replica keeps and forgets the same ids at the same log
 //! index (Raft dissertation §6.3). The last [`KEPT`] ids are always there, and more of them up to
 //! [`LONGEST_MS`] of log time while the table is below [`BYTES`].
 //!
-//! Forgetting is safe for writes that are under way (invariant 13): a command says at which applied
-//! index its origin took it from the client. If the table has forgotten anything after that index,
-//! it can no longer tell whether the same id was settled meanwhile, and refuses the command.
+//! Eviction is safe for in-flight writes (invariant 13). Each command carries the applied index at which its origin
+//! received it. If a later outcome was evicted, the command might be a duplicate, and is refused.
 
 use std::collections::VecDeque;
 
@@ -19,13 +18,13 @@ use crate::mutants::{self, Mutant};
 
 /// Ids that are kept whatever their age.
 const KEPT: usize = 100_000;
-/// Log time for which more than that are kept, milliseconds.
+/// Maximum age of ids beyond [`KEPT`], milliseconds of log time.
 const LONGEST_MS: u64 = 10 * 60 * 1_000;
 /// Size of the table from which on no more than [`KEPT`] ids are kept.
 const BYTES: u64 = 16 << 20;
 /// Three numbers, and an outcome of one variant and at most four more, ten bytes each.
 const HASHED_BYTES: usize = 3 * 8 + 5 * 10;
-/// What one id takes beside its own text.
+/// Overhead of one entry, bytes.
 const ENTRY_BYTES: u64 = 96;
 
 /// The first outcome of a request: status and revision, never a record.
@@ -229,7 +228,7 @@ pub struct SettledRequest {
     /// Log index of the entry that settled it.
     pub index: u64,
     log_time_ms: u64,
-    /// Digest of what was asked, to tell a repetition from another request under the same id.
+    /// Digest of the request, to distinguish a retry from a different request with the same id.
     fingerprint: u64,
     pub settled: Settled,
 }
@@ -256,7 +255,7 @@ pub struct Requests {
 }
 
 impl Requests {
-    /// Decides about a command before it is applied: `Some` when it must not be.
+    /// Returns the outcome for a command that must not be applied, such as a retry.
     pub(super) fn refuse(&self, command: &Command) -> Option<Outcome> {
         if mutants::is(Mutant::DedupeOff) {
             return None;
@@ -280,7 +279,7 @@ impl Requests {
 
     /// Keeps the outcome of a command that was applied under an id of its own.
     pub(super) fn keep(&mut self, index: u64, log_time_ms: u64, command: &Command, new: &Outcome) {
-        // What does the same however often it comes needs no memory.
+        // These commands are safe to repeat and need no entry.
         let is_repeatable = matches!(
             command.op,
             Op::RenewLock { .. } | Op::KeepClaims { .. } | Op::Tick
@@ -355,7 +354,7 @@ impl Requests {
 
 /// Reading.
 impl Requests {
-    /// Returns what became of an id; `None` when nothing is known of it, or no longer.
+    /// Returns an id's outcome; `None` if the id is unknown or was evicted.
     #[must_use]
     pub fn get(&self, id: &RequestId) -> Option<&SettledRequest> {
         let entry = |number: u32| &self.entries[offset(self.first, number)];
@@ -430,7 +429,7 @@ fn size(entry: &SettledRequest) -> u64 {
     ENTRY_BYTES + entry.id.as_str().len() as u64
 }
 
-/// Digest of what is asked, by its stored encoding, which never changes for a given operation.
+/// Digest of a request's stored encoding, which never changes for a given operation.
 fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
     // An operation always has an encoding: its entry had one.
     xxh3_64(&postcard::to_allocvec(&(op, guard)).unwrap_or_default())

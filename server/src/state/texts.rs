@@ -1,7 +1,6 @@
-//! Texts that many commands and records have in common: content types, and names of nodes.
+//! Interns strings that many commands and records share: content types and node names.
 //!
-//! Who decodes a command or a record gets the text that was decoded before it, when it is the same,
-//! instead of another copy. That changes nothing that can be observed.
+//! Decoding reuses an equal string from a per-thread cache. This saves memory and has no other effect.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -20,7 +19,7 @@ thread_local! {
     static TEXTS: RefCell<[Option<Arc<str>>; REMEMBERED]> = const { RefCell::new([const { None }; REMEMBERED]) };
 }
 
-/// Returns a text, shared with those before it where it can be.
+/// Returns the string, from the cache if possible.
 #[must_use]
 pub fn shared(text: &str) -> Arc<str> {
     if text.len() > LONGEST {
@@ -65,7 +64,7 @@ mod tests {
         assert!(Arc::ptr_eq(&shared("text/plain"), &shared("text/plain")));
         let long = "x".repeat(LONGEST + 1);
         assert!(!Arc::ptr_eq(&shared(&long), &shared(&long)));
-        // More texts than places.
+        // More strings than cache slots.
         for number in 0..4 * REMEMBERED {
             let text = number.to_string();
             assert_eq!(*shared(&text), *text);

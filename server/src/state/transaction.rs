@@ -1,4 +1,4 @@
-//! Transactions: conditions, and two lists of operations of which one is done whole.
+//! Transactions: conditions, and two lists of operations, one of which runs atomically.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub enum TxnOp {
         put: Put,
         return_previous: bool,
     },
-    /// An absent key is no failure: nothing is deleted then.
+    /// Deleting an absent key is not an error.
     Delete {
         key: Key,
         return_previous: bool,
@@ -50,7 +50,7 @@ pub enum TxnOp {
     },
 }
 
-/// What one operation came to, in the order of the operations.
+/// The result of one operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnResult {
     Got(Option<Arc<Record>>),
@@ -65,7 +65,7 @@ pub enum TxnResult {
 }
 
 impl Transaction {
-    /// Returns the most operations it may come to.
+    /// Returns an upper bound on the number of key operations.
     #[must_use]
     pub fn work(&self) -> usize {
         let of = |ops: &[TxnOp]| {

@@ -14,7 +14,7 @@ use crate::encoding;
 
 /// Format of all records written by this version.
 pub(super) const FORMAT: u8 = 3;
-/// What most records need, so that their buffer does not grow.
+/// Initial buffer size, enough for most records.
 const USUAL_BYTES: usize = 512;
 
 /// Encodes a record.

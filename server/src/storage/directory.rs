@@ -1,4 +1,4 @@
-//! The data directory: whose it is, which format it has, and that only one process uses it.
+//! The data directory: its node identity, its format, and the lock that keeps other processes out.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -11,11 +11,11 @@ use super::moving::MOVING_FILE;
 use crate::formation::{DirectoryId, Founder, Founding, Pledge, Seeking};
 use crate::raft::{ClusterId, Member, NodeId};
 
-/// Format of the directory, which is that of its records. Another one is refused, and nothing touched.
+/// The directory's format, equal to the record format. A directory of any other format is refused unchanged.
 const FORMAT: u32 = super::codec::FORMAT as u32;
 pub const IDENTITY_FILE: &str = "node.json";
 pub(super) const LOCK_FILE: &str = "LOCK";
-/// What an empty directory remembers until it has an [`IDENTITY_FILE`].
+/// Cluster formation state, kept until the directory has an [`IDENTITY_FILE`].
 const SEEKING_FILE: &str = "formation.json";
 const OWN_ENTRIES: [&str; 12] = [
     IDENTITY_FILE,
@@ -31,7 +31,7 @@ const OWN_ENTRIES: [&str; 12] = [
     "multi",
     "lost+found", // where the directory is the root of a file system
 ];
-/// What begins the names of history that was broken, and of all that an earlier identity left.
+/// Name prefixes of damaged history folders, and of folders left by earlier identities.
 const SET_ASIDE: [&str; 2] = ["history.broken-", "left-"];
 
 /// How a node came to its cluster.
@@ -42,20 +42,20 @@ pub enum Formation {
     Formed,
     /// A leader added it.
     Joined,
-    /// It was removed since: its id is no member's any more.
+    /// It was removed from the cluster.
     Removed,
 }
 
-/// Who this data directory is. Losing the directory is losing the identity (invariant 10).
+/// The node that a data directory belongs to. Losing the directory loses the identity (invariant 10).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: ClusterId,
     pub id: NodeId,
     pub name: String,
     pub formation: Formation,
-    /// What the directory was called before it had a cluster, where others know it by that.
+    /// The id that other nodes used for this directory during cluster formation.
     pub directory: Option<DirectoryId>,
-    /// With whom the cluster was formed, where that was by several.
+    /// The founding members, if several nodes formed the cluster.
     pub founding: Option<Founding>,
     /// It was invited, and has not yet seen a committed membership with itself in it.
     pub unconfirmed: bool,
@@ -81,7 +81,7 @@ struct IdentityFile {
 }
 
 impl IdentityFile {
-    /// Returns the CRC-32 of the other fields as compact JSON: no damage may make another id.
+    /// Returns the CRC-32 of the other fields as compact JSON, so that corruption cannot yield a different id.
     fn sum(&mut self) -> Result<u32, String> {
         let given = self.checksum.take();
         let fields = serde_json::to_vec(self).map_err(|error| error.to_string())?;
@@ -187,14 +187,14 @@ pub enum DirectoryError {
     )]
     OtherFormat { path: PathBuf, found: u32 },
     #[error(
-        "data directory `{}` belongs to node `{found}`, not `{asked}`; \
+        "data directory `{}` belongs to node `{found}`, not `{requested}`; \
          start it with -id {found} or use another directory",
         path.display()
     )]
     OtherName {
         path: PathBuf,
         found: String,
-        asked: String,
+        requested: String,
     },
 }
 
@@ -202,8 +202,7 @@ pub enum DirectoryError {
 #[derive(Debug)]
 pub struct DataDirectory {
     path: PathBuf,
-    /// Unlocked by the kernel when the file is closed, also after a SIGKILL. `None` for a directory
-    /// without the file, which is only looked at.
+    /// The kernel unlocks it when the file is closed, even after SIGKILL. `None` for read-only use without a lock.
     _lock: Option<File>,
 }
 
@@ -229,8 +228,8 @@ impl DataDirectory {
         Self::locked(path, Some(lock))
     }
 
-    /// Locks a directory without changing anything in it, to read what a stopped node left. Whoever
-    /// made it has also made its lock file: where there is none, nobody runs on it.
+    /// Locks a stopped node's directory for reading, without changing it. A missing lock file means no node uses
+    /// it.
     ///
     /// # Errors
     ///
@@ -249,7 +248,7 @@ impl DataDirectory {
         Self::locked(path, lock)
     }
 
-    /// Looks at a directory that a node may be running on. Nothing may be read of it but its identity.
+    /// Opens a directory without locking it. A node may be running on it, so only the identity may be read.
     ///
     /// # Errors
     ///
@@ -281,7 +280,7 @@ impl DataDirectory {
         &self.path
     }
 
-    /// Reads who the directory belongs to; `None` when it belongs to nobody yet.
+    /// Reads the identity; `None` if there is none yet.
     ///
     /// # Errors
     ///
@@ -314,12 +313,12 @@ impl DataDirectory {
         {
             return Err(damaged("its checksum does not match".to_owned()));
         }
-        if let Some(asked) = name.filter(|asked| *asked != file.name) {
-            let asked = asked.to_owned();
+        if let Some(requested) = name.filter(|requested| *requested != file.name) {
+            let requested = requested.to_owned();
             return Err(DirectoryError::OtherName {
                 path,
                 found: file.name,
-                asked,
+                requested,
             });
         }
         let cluster = file.cluster_id.parse().map_err(&damaged)?;
@@ -336,7 +335,7 @@ impl DataDirectory {
         }))
     }
 
-    /// Notes durably that the node is no member of its cluster any more.
+    /// Records durably that the node was removed from its cluster.
     ///
     /// # Errors
     ///
@@ -385,14 +384,14 @@ impl DataDirectory {
         };
         file.checksum = Some(file.sum().map_err(io::Error::other)?);
         write_durably(&self.path, IDENTITY_FILE, &file)?;
-        // It means nothing any more; a crash before this leaves it, and it is not read.
+        // The formation file is obsolete now. If a crash leaves it behind, it is ignored.
         match fs::remove_file(self.path.join(SEEKING_FILE)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// Reads what the directory remembers of its search for a cluster.
+    /// Reads the cluster formation state.
     ///
     /// # Errors
     ///
@@ -426,11 +425,11 @@ impl DataDirectory {
     }
 }
 
-/// Replaces what a directory remembers, durably.
+/// Replaces the cluster formation state durably.
 ///
 /// # Errors
 ///
-/// The disk fails; then nobody must be told.
+/// The disk fails; then the new state must not be sent to other nodes.
 pub fn write_seeking(directory: &Path, seeking: &Seeking) -> io::Result<()> {
     let file = SeekingFile {
         format: FORMAT,
@@ -463,7 +462,7 @@ pub(super) fn write_durably(
     File::open(directory)?.sync_all()
 }
 
-/// Makes a directory and those above it; a power cut does not take them away again.
+/// Creates a directory and its parents durably.
 fn make_durably(path: &Path) -> io::Result<()> {
     let missing = path
         .ancestors()
@@ -477,7 +476,7 @@ fn make_durably(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Refuses a directory that holds files of somebody else.
+/// Refuses a directory that contains files that are not Conclave's.
 fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     let io_error = |source| DirectoryError::Io {
         path: path.to_owned(),

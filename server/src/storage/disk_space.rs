@@ -1,16 +1,16 @@
-//! The free space of the data directory's file system, and what there is room for.
+//! Tracks the free space of the data directory's file system, and admits or refuses writes.
 //!
-//! A log that meets a full disk is over, and with it the node (invariant 2). So a node stops to fill its
-//! disk before it is full: a *reserve* stays for what must be written whatever happens, such as votes.
+//! A failed log write stops the node (invariant 2), so the node refuses writes before the disk is full. A *reserve*
+//! stays free for essential writes such as votes.
 //!
 //! ```text
 //! free space ≥ reserve            ok     everything
-//!            ≥ half the reserve   low    nothing of clients; what the leader replicates
-//!            below                full   what was under way; votes and an elected leader's first entry
+//!            ≥ half the reserve   low    replicated entries, but no client writes
+//!            below                full   in-flight entries, votes and an elected leader's first entry
 //! ```
 //!
-//! What was admitted and may not be on the disk yet counts as taken. A state gets better again with a
-//! quarter more than its limit. Looking is one `statvfs`, about a microsecond on a local disk.
+//! Admitted bytes count as used even before they are written. To return to a better state, free space must exceed
+//! the threshold by a quarter. A check is one `statvfs` call.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,29 +21,29 @@ use conclave_shared::api::cluster::{DiskState, DiskStatus};
 use parking_lot::Mutex;
 use rustix::fs::statvfs;
 
-/// Part of the file system that is the reserve when no other is set, and its bounds in bytes.
+/// The default reserve is the file system's size divided by this, within the byte limits below.
 const PART: u64 = 16;
 const LEAST: u64 = 8 << 20;
 const MOST: u64 = 128 << 20;
-/// With less than this many reserves free, every admission looks for itself: whoever else writes can
-/// take the rest between two looks of the node's task.
+/// Below this many reserves, every admission checks the free space: another process could fill the disk between two
+/// periodic checks.
 const NEAR: u64 = 16;
-/// What a follower takes nevertheless each time that its disk gets full, bytes: its leader proposed it
-/// before it knew. The log keeps more than that allocated (`Wal::secure`).
+/// Bytes that a follower still accepts each time its disk becomes full, for entries already in flight. The log
+/// preallocates more than this (`Wal::secure`).
 pub(super) const UNDER_WAY_BYTES: u64 = 2 << 20;
-/// What an entry takes beside its payload, bytes.
+/// Overhead of an entry, bytes.
 const ENTRY_BYTES: u64 = 64;
 
-/// Who wants to write.
+/// The role in which a node writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
     /// A leader, for clients or for itself.
     Leader,
-    /// A follower, what its leader has already written.
+    /// A follower, appending replicated entries.
     Follower,
 }
 
-/// Handle to what is known of one file system; clones share it.
+/// Handle to the free-space state of one file system; clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct DiskSpace(Option<Arc<Inner>>);
 
@@ -52,7 +52,7 @@ struct Inner {
     reserve: u64,
     /// Admitted and maybe not on the disk yet, bytes.
     admitted: AtomicU64,
-    /// What was taken as under way since the disk got full, bytes.
+    /// In-flight bytes accepted since the disk became full.
     under_way: AtomicU64,
     seen: Mutex<Seen>,
 }
@@ -66,7 +66,7 @@ impl fmt::Debug for Inner {
     }
 }
 
-/// What the last look has shown.
+/// The result of the last check.
 #[derive(Debug, Clone, Copy)]
 struct Seen {
     free: u64,
@@ -86,12 +86,12 @@ impl Drop for Admitted {
 }
 
 impl DiskSpace {
-    /// Watches the file system of a directory; `reserve` is in bytes, and by itself a 16th of the file
-    /// system, at least 8 and at most 128 MiB.
+    /// Watches the file system of a directory. `reserve` is in bytes; the default is 1/16 of the file system, at
+    /// least 8 and at most 128 MiB.
     ///
     /// # Errors
     ///
-    /// The file system cannot be asked.
+    /// `statvfs` fails.
     pub fn of(directory: &Path, reserve: Option<u64>) -> io::Result<Self> {
         let found = statvfs(directory)?;
         let total = found.f_blocks.saturating_mul(found.f_frsize);
@@ -107,14 +107,14 @@ impl DiskSpace {
         }))))
     }
 
-    /// Looks, and returns what there is room for. A node that writes nothing always has room.
+    /// Checks the free space now. Always `Ok` for an in-memory node.
     pub fn look(&self) -> DiskState {
         self.0
             .as_ref()
             .map_or(DiskState::Ok, |inner| inner.look().state)
     }
 
-    /// Returns whether so little is left that one must look often.
+    /// Returns whether space is low enough to need frequent checks.
     #[must_use]
     pub fn is_near(&self) -> bool {
         self.0
@@ -122,7 +122,7 @@ impl DiskSpace {
             .is_some_and(|inner| inner.is_near(*inner.seen.lock()))
     }
 
-    /// Returns what there is room for: as the last look has shown where much is free, else now.
+    /// Returns the disk state: cached while much is free, otherwise checked now.
     #[must_use]
     pub fn state(&self) -> DiskState {
         self.0
@@ -130,7 +130,7 @@ impl DiskSpace {
             .map_or(DiskState::Ok, |inner| inner.now().state)
     }
 
-    /// Returns what is shown to people; `None` for a node that writes nothing.
+    /// Returns the status for the API; `None` for an in-memory node.
     #[must_use]
     pub fn status(&self) -> Option<DiskStatus> {
         let inner = self.0.as_ref()?;
@@ -163,7 +163,7 @@ impl DiskSpace {
         is_admitted.then_some(admission)
     }
 
-    /// Returns whether a file of that many bytes leaves half of the reserve. Looks.
+    /// Checks now whether a file of this size would leave half of the reserve free.
     #[must_use]
     pub fn fits(&self, bytes: u64) -> bool {
         self.0.as_ref().is_none_or(|inner| {
@@ -186,7 +186,7 @@ impl Inner {
                     self.under_way.store(0, Ordering::Release);
                 }
             }
-            // The log will meet what is wrong there.
+            // If the disk is broken, the next log write reports it.
             Err(error) => tracing::debug!(%error, "cannot read the free disk space"),
         }
         *seen
@@ -210,7 +210,7 @@ impl Inner {
     }
 }
 
-/// Returns the state that follows from the free space, and from the state before where a limit is near.
+/// Returns the state for the given free space, with hysteresis near the thresholds.
 const fn next(before: DiskState, free: u64, reserve: u64) -> DiskState {
     let half = reserve / 2;
     let (low_until, full_until) = match before {

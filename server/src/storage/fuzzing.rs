@@ -1,5 +1,4 @@
-//! Reads of bytes that a disk may hold: whatever they are, there is a value or an error. For
-//! [`crate::fuzzing`].
+//! Fuzz targets for stored data: any input must give a value or an error. Used by [`crate::fuzzing`].
 
 use std::fmt::Debug;
 use std::fs::{self, File};
@@ -73,7 +72,7 @@ fn write_log(folder: &Path, bytes: &[u8]) -> io::Result<()> {
     file.set_len(bytes.len() as u64)
 }
 
-/// Makes a folder in memory where there is one: what is fuzzed is no disk.
+/// Creates a folder, in memory if possible: the disk is not under test.
 fn scratch() -> TempDir {
     let memory = Path::new("/dev/shm");
     let made = match memory.is_dir() {
@@ -97,7 +96,7 @@ pub fn snapshot(bytes: &[u8]) {
     }
 }
 
-/// Returns whether a snapshot is accepted. One that is takes its place and can be written again.
+/// Returns whether a snapshot is accepted. An accepted snapshot must install and be writable again.
 fn loads(bytes: &[u8]) -> bool {
     let snapshots = Snapshots::in_memory();
     let file = received(&snapshots, bytes).expect("a file in memory");
@@ -138,7 +137,7 @@ fn received(snapshots: &Snapshots, bytes: &[u8]) -> io::Result<SnapshotFile> {
     incoming.finish(bytes.len() as u64)
 }
 
-/// Gives every record the checksum of its bytes: otherwise nearly nothing behind that is reached.
+/// Fixes every record's checksum, so that the fuzzer reaches the code behind the check.
 fn correct_checksums(bytes: &mut [u8]) {
     let mut rest = bytes;
     while let Some((head, records)) = rest.split_first_chunk_mut::<8>() {

@@ -1,9 +1,8 @@
-//! Group commit: who waits until what was written to the log is durable.
+//! Group commit: concurrent log writes share one `fdatasync`.
 //!
-//! The appending task only encodes into raft-log's buffer, and begins a sync unless one is under way;
-//! everything buffered while it runs is the next group, so that concurrent writers share one
-//! `fdatasync` and nobody waits for a timer or for a thread between. (raft-log's own grouping syncs
-//! once per request, or adds its wait to each group.)
+//! The appending task encodes into raft-log's buffer and starts a sync unless one is running. Everything buffered
+//! during a sync forms the next group, so no timer is needed. raft-log's own grouping would either sync once per
+//! request or delay every group.
 
 use std::io;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use crate::clock;
 use crate::metrics::Metrics;
 use crate::raft::TypeConfig;
 
-/// Somebody who waits until a group is durable.
+/// The caller to notify when a group is durable.
 pub(super) enum Notify {
     Append {
         done: IOFlushed<TypeConfig>,
@@ -29,7 +28,7 @@ pub(super) enum Notify {
     },
     /// A vote, a truncation or a purge.
     State(oneshot::Sender<io::Result<()>>),
-    /// Whoever opens the log, and blocks.
+    /// The blocked thread that opens the log.
     Opening(mpsc::Sender<io::Result<()>>),
 }
 
@@ -41,7 +40,7 @@ impl Waiter {
     fn answer(&mut self, result: io::Result<()>) {
         match self.0.take() {
             Some(Notify::Append { done, .. }) => done.io_completed(result),
-            // The task that changed it may be gone; then nobody is left to be told.
+            // The waiting task may have ended.
             Some(Notify::State(done)) => drop(done.send(result)),
             Some(Notify::Opening(done)) => drop(done.send(result)),
             None => {}
@@ -55,10 +54,10 @@ impl Drop for Waiter {
     }
 }
 
-/// Who waits for the next sync, and whether one is under way. At most one is.
+/// The waiters for the next sync. At most one sync runs at a time.
 pub(super) struct Syncs {
     state: Mutex<SyncState>,
-    /// Wakes the flusher: a sync has ended for which more waited.
+    /// Wakes the flusher when a sync ends with more waiters queued.
     more: mpsc::Sender<Arc<Self>>,
     metrics: Metrics,
 }
@@ -67,7 +66,7 @@ pub(super) struct Syncs {
 struct SyncState {
     waiting: Vec<Waiter>,
     is_under_way: bool,
-    /// A sync has failed: there will be no other.
+    /// After a failed sync, no further sync starts.
     has_failed: bool,
 }
 
@@ -81,8 +80,7 @@ impl Syncs {
         })
     }
 
-    /// Adds a waiter whose records are in the log's buffer; the log is locked. Syncs at once unless
-    /// a sync is under way, which the next one then follows.
+    /// Adds a waiter whose records are buffered, with the log locked. Syncs at once, or after the running sync.
     pub(super) fn wait(
         self: &Arc<Self>,
         log: &mut RaftLog<WalTypes>,
@@ -102,7 +100,7 @@ impl Syncs {
         log.flush(true, Some(group))
     }
 
-    /// Returns all who wait, as the group of the sync that is now under way.
+    /// Moves all waiters into a group and marks its sync as running.
     fn group(self: &Arc<Self>, state: &mut SyncState) -> Group {
         state.is_under_way = true;
         Group {
@@ -112,8 +110,8 @@ impl Syncs {
         }
     }
 
-    /// Has the next sync begun if anybody waits for it. Not here: this is raft-log's thread, for which
-    /// whoever holds the log may wait.
+    /// Hands the next sync to the flusher if there are waiters. Starting it here could deadlock: this is raft-log's
+    /// thread, and the holder of the log's lock may be waiting for it.
     fn go_on(self: Arc<Self>) {
         let has_more = {
             let mut state = self.state.lock();
@@ -126,8 +124,8 @@ impl Syncs {
         }
     }
 
-    /// After a failed write or sync the page cache cannot be trusted: everybody who waits gets an
-    /// error, Raft stops, and the process exits. Said once, of the first failure.
+    /// After a failed write or sync the page cache cannot be trusted: all waiters get an error, Raft stops, and the
+    /// process exits. Only the first failure is logged.
     pub(super) fn fail(&self, error: &io::Error) {
         let (is_first, waiting) = {
             let mut state = self.state.lock();
@@ -152,7 +150,7 @@ impl raft_log::Callback for Group {
     fn send(mut self, result: io::Result<()>) {
         if let Some(syncs) = self.syncs.take() {
             syncs.metrics.synced(clock::since(self.began));
-            // First, so that the next sync is under way while these are told of theirs.
+            // Start the next sync first, so that it overlaps with notifying these waiters.
             match &result {
                 Ok(()) => syncs.go_on(),
                 Err(error) => syncs.fail(error),
@@ -183,12 +181,12 @@ pub(super) fn stopped() -> io::Error {
     io::Error::other("the log writer has stopped")
 }
 
-/// Begins the syncs that follow another one. Ends when nobody has the log any more.
+/// Starts each sync that was queued behind another. Ends when the last log handle is dropped.
 pub(super) fn flusher(log: &RwLock<RaftLog<WalTypes>>, more: &mpsc::Receiver<Arc<Syncs>>) {
     while let Ok(syncs) = more.recv() {
         let mut log = log.write();
         let group = syncs.group(&mut syncs.state.lock());
-        // When this fails, the group that it drops says so to all who wait.
+        // On failure the group is dropped, which fails all its waiters.
         drop(log.flush(true, Some(group)));
     }
 }

@@ -1,9 +1,9 @@
 //! Heartbeats that are answered while the disk is busy.
 //!
-//! openraft answers a heartbeat once all entries that it took before are on disk. With syncs of half a second a
-//! leader would lose its quorum again and again. A heartbeat promises only that this node elects nobody else for the
-//! time of a lease. That promise holds as soon as openraft has prolonged the lease, if the vote for this leader is on
-//! disk: a restarted node keeps to a lease that it may have granted ([`super::may_be_bound`]).
+//! openraft answers a heartbeat only once all earlier entries are on disk, so slow syncs would cost the leader its
+//! quorum. But the response promises only that this node votes for no other candidate during the lease. That holds
+//! as soon as openraft has extended the lease and the vote for this leader is on disk. A restarted node honours any
+//! lease that it may have granted ([`super::may_be_bound`]).
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -12,8 +12,8 @@ use openraft::type_config::TypeConfigExt;
 use super::Raft;
 use crate::raft::TypeConfig;
 
-/// Hands a heartbeat to openraft, and returns its answer or, if that waits for the disk only, the one it will be.
-/// Not for replication, whose answers say what is on disk.
+/// Passes a heartbeat to openraft, and returns success early if the response only waits for the disk. Not for
+/// replication, where a response confirms that entries are durable.
 ///
 /// # Errors
 ///
@@ -36,7 +36,7 @@ pub async fn take_heartbeat(
         answer = answer.as_mut() => return answer,
         true = is_promised => {}
     }
-    // A refusal waits for no disk. openraft gave it before it said that the lease is prolonged.
+    // A refusal does not wait for the disk, so openraft would have sent it by now.
     let refusal = futures::FutureExt::now_or_never(answer);
     refusal.unwrap_or(Ok(AppendEntriesResponse::Success))
 }

@@ -57,8 +57,8 @@ impl LogStore {
         self.vote().is_none() && self.bounds().last.is_none()
     }
 
-    /// Returns whether this log certainly is that of an id that never voted: it has everything since
-    /// the entry that gave the id, no membership with it as a voter, and no vote for itself.
+    /// Returns whether the log proves that `id` was never a voter. The log must reach back to the id's allocation,
+    /// and hold no membership with `id` as a voter and no vote for `id`.
     ///
     /// # Errors
     ///
@@ -88,12 +88,11 @@ impl LogStore {
         }
     }
 
-    /// Takes room on the disk for what is appended next, votes among it, before others take it. To be
-    /// called often. Blocks.
+    /// Preallocates disk space for the next entries and votes. Call it often. Blocks.
     ///
     /// # Errors
     ///
-    /// There is no such room any more, or the file system cannot do it.
+    /// The disk is full, or the file system does not support preallocation.
     pub fn secure(&self) -> io::Result<()> {
         match self {
             Self::Durable(wal) => wal.secure(),

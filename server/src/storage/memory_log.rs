@@ -29,7 +29,7 @@ impl MemoryLog {
         self.0.lock().bounds
     }
 
-    /// Reads `[start, end)`, cut after `max_bytes` but never to nothing.
+    /// Reads `[start, end)`, stopping after the entry that reaches `max_bytes`.
     pub(super) fn read(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Entry> {
         let inner = self.0.lock();
         let first = inner

@@ -4,11 +4,11 @@
 //! ```text
 //! DIR/LOCK                  held while a process uses the directory
 //! DIR/node.json             format, cluster id, Raft id, node name (invariant 10), a checksum
-//! DIR/formation.json        before that: to whom the directory is pledged (see `formation`)
+//! DIR/formation.json        cluster formation state, until node.json exists (see `formation`)
 //! DIR/raft/                 log files of the `raft-log` crate: entries, vote, committed index
 //! DIR/snapshots/N.snap      one complete snapshot; N is the log index after its last entry
 //! DIR/snapshots/*.tmp       unfinished ones, deleted at start
-//! DIR/left-N/               what an identity left that the node has given up
+//! DIR/left-N/               the files of an earlier identity
 //! DIR/moving.json           while a move to another cluster may still be undone
 //! DIR/history*              see `history`; nothing here reads it
 //! DIR/multi                 see `multi`; it stays over a move to another cluster
@@ -64,7 +64,7 @@ use wal::Wal;
 /// openraft's handle over our state machine.
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// A complete snapshot with its place in the log.
+/// A complete snapshot with its log position.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// The opened storage of one node.

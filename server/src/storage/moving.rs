@@ -1,7 +1,7 @@
-//! Leaving an identity for another one, and going back: `POST /cluster/join`.
+//! Switches the data directory to a new identity, or rolls that back: `POST /cluster/join`.
 //!
-//! A mark is durable from before the first file moves until the new identity is. While it is there the
-//! move may be cut off anywhere, and going back is always right: nothing of the new identity was used.
+//! A marker file exists from before the first file moves until the new identity is durable. While the marker exists
+//! the new identity is unused, so an interrupted move can always be rolled back.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::{DataDirectory, IDENTITY_FILE, rename_if_there, write_durably};
 
 pub(super) const MOVING_FILE: &str = "moving.json";
-/// All that an identity has. The identity itself comes last in either direction.
+/// The files of an identity. The identity file moves last in both directions.
 const OWN: [&str; 4] = ["history", "snapshots", "raft", IDENTITY_FILE];
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,11 +43,11 @@ impl DataDirectory {
         Ok(folder)
     }
 
-    /// Notes that the new identity counts from now on. It must be durable.
+    /// Completes the move. The new identity must already be durable.
     ///
     /// # Errors
     ///
-    /// The disk fails; then it must not be used.
+    /// The disk fails; then the new identity must not be used.
     pub fn end_move(&self) -> io::Result<()> {
         match fs::remove_file(self.path().join(MOVING_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -56,18 +56,18 @@ impl DataDirectory {
         }
     }
 
-    /// Goes back to the identity in a folder; what the new one has is removed.
+    /// Restores the identity in `folder`, and deletes the new identity's files.
     ///
     /// # Errors
     ///
-    /// The disk fails. Again, it goes on where it was.
+    /// The disk fails. Another call resumes the rollback.
     pub fn bring_back(&self, folder: &Path) -> io::Result<()> {
         let name = folder.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         let left = PathBuf::from(name);
         write_durably(self.path(), MOVING_FILE, &Mark { left })?;
         for name in OWN {
             let (here, there) = (self.path().join(name), folder.join(name));
-            // Else it never left, or is back already.
+            // A missing file was never moved, or is already restored.
             if there.exists() {
                 remove(&here)?;
                 fs::rename(&there, &here)?;
@@ -78,7 +78,7 @@ impl DataDirectory {
         self.end_move()
     }
 
-    /// Goes back where a move was cut off. Returns whether one was.
+    /// Rolls back an interrupted move. Returns whether there was one.
     ///
     /// # Errors
     ///
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn a_move_that_is_cut_off_anywhere_goes_back() {
         let old = vec![Some("old".to_owned()); 4];
-        // So many of the four have moved, and so many came back before another end.
+        // Interrupt the move after each file, and then the rollback too.
         for moved in 0..=OWN.len() {
             for back in 0..=moved {
                 for has_new in [false, true] {

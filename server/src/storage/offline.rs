@@ -1,10 +1,8 @@
-//! Storage without a node: everything that a stopped one has, read without touching it, and a new
-//! directory for a cluster of one made out of it.
+//! Offline access: reads a stopped node's data without changing it, and creates a single-node cluster from it.
 //!
-//! The new member is a cluster of its own: its cluster id is new, so that members of the old one are
-//! refused and refuse it. Its identity is an entry of the log that is taken as committed and applied,
-//! the one after the last: the entry's index is the member's id, as it is for every id that the log
-//! allocates (invariant 10), and its term is above every term that the old log knows of.
+//! The new cluster has a new id, so it and the old members refuse each other. Its membership counts as a committed
+//! entry just after the old log's end. That entry's index is the new member's id (invariant 10), and its term is
+//! above every term of the old log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -27,7 +25,7 @@ use crate::metrics::Metrics;
 use crate::raft::{ClusterId, LogId, Member, Membership, NodeId, SnapshotMeta, Vote};
 use crate::state::{Requests, State};
 
-/// The whole replicated state, and its place in the log.
+/// The whole replicated state, and its log position.
 #[derive(Debug)]
 pub struct Whole {
     meta: SnapshotMeta,
@@ -36,13 +34,13 @@ pub struct Whole {
     tail: Tail,
 }
 
-/// What a person is told of a state.
+/// A summary of a state, for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Figures {
     pub revision: u64,
     pub keys: u64,
     pub locks: u64,
-    /// The last entry that it comes from.
+    /// The last applied entry.
     pub last: Place,
     /// Members by id, and whether each has a vote.
     pub members: BTreeMap<NodeId, (Member, bool)>,
@@ -64,12 +62,12 @@ impl Place {
     }
 }
 
-/// What a directory says of its log.
+/// The log positions found in a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogEnd {
     /// Last entry of the snapshot that the state begins with; 0 without one.
     pub snapshot: u64,
-    /// The newest entry that the node noted as committed. It notes that late.
+    /// The stored commit index, which may lag behind the real one.
     pub committed: u64,
     /// Highest term that it has voted in.
     pub voted: u64,
@@ -107,7 +105,7 @@ pub fn last_known_members(directory: &Path) -> io::Result<Vec<Member>> {
 }
 
 impl SnapshotFile {
-    /// Checks all checksums and says what is in it. Blocks; memory is bounded by one record.
+    /// Verifies all checksums and returns a summary. Blocks; memory is bounded by one record.
     ///
     /// # Errors
     ///
@@ -150,9 +148,8 @@ impl Whole {
         })
     }
 
-    /// Reads what a stopped node has: its snapshot and every entry of its log, also those that it
-    /// does not know to be committed. Log files are copied to `scratch`, an empty directory, because
-    /// opening a log ends what a killed process left unfinished.
+    /// Reads a stopped node's snapshot and all its log entries, committed or not. Log files are copied to the empty
+    /// directory `scratch`, because opening a log truncates an incomplete last record.
     ///
     /// # Errors
     ///
@@ -175,7 +172,7 @@ impl Whole {
         let end = replay(&mut machine, &files, scratch)
             .await
             .map_err(|error| {
-                // It is the copy that was opened.
+                // The error names the copy; report the original path.
                 let (copy, original) = (scratch.display(), files.display());
                 let text = error.to_string();
                 let text = text.replace(&copy.to_string(), &original.to_string());
@@ -198,7 +195,7 @@ impl Whole {
         Ok((whole, LogEnd { snapshot, ..end }))
     }
 
-    /// Says what is in it.
+    /// Returns a summary of the state.
     #[must_use]
     pub fn figures(&self) -> Figures {
         let (keys, locks) = (self.state.len() as u64, self.state.locks().len() as u64);
@@ -245,7 +242,7 @@ impl Whole {
         let incoming = snapshots.begin()?;
         snapshots.build(incoming, &meta, &self.state, &self.requests, &self.tail)?;
         storage.log.purge(entry).await?;
-        // Its sync takes the mark of the purge along.
+        // Syncing the vote also makes the purge durable.
         storage.log.save_vote(&Vote::new(term, id)).await?;
         for folder in ["raft", "snapshots"] {
             File::open(path.join(folder))?.sync_all()?;
@@ -306,7 +303,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
 
 /// Copies log files with their holes: where a power cut left one the log ends (`torn_tail`).
 fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
-    // Before anything is read, which would make a hole look like data.
+    // This must come first: after a read, a hole looks like data.
     torn_tail::find(from)?;
     for entry in fs::read_dir(from)? {
         let path = entry?.path();
@@ -331,7 +328,7 @@ pub(crate) fn copy_with_holes(from: &Path, to: &Path) -> io::Result<()> {
             Ok(start) => start,
             // The rest is a hole.
             Err(rustix::io::Errno::NXIO) => break,
-            // A file system that does not know what one is.
+            // The file system does not report holes.
             Err(_unknown) => at,
         };
         let end = seek(&input, Whence::Hole(start)).unwrap_or(length);

@@ -13,7 +13,7 @@ use crate::state::{
     self, ChangeSet, Command, Position, RequestId, Requests, SettledRequest, State, View,
 };
 
-/// What a record has in a snapshot at most, beside key and value; for an estimate.
+/// Estimated maximum overhead of a snapshot record, bytes.
 const RECORD_BYTES: u64 = 256;
 
 #[derive(Debug, Default)]
@@ -33,8 +33,7 @@ pub struct Published {
     pub(super) events: Events,
     /// Voters of the newest applied membership.
     voters: ArcSwap<Vec<NodeId>>,
-    /// Log bytes applied since the start, and how many it were when the last snapshot was built or
-    /// installed.
+    /// Log bytes applied since the start, and that count when the last snapshot was built or installed.
     pub(super) applied_bytes: AtomicU64,
     bytes_at_snapshot: AtomicU64,
     /// Size of the last snapshot.
@@ -71,7 +70,7 @@ impl Published {
         &self.events
     }
 
-    /// Returns what became of a request; `None` when nothing is known of it, or no longer.
+    /// Returns a request's outcome; `None` if the id is unknown or was evicted.
     #[must_use]
     pub fn settled(&self, id: &RequestId) -> Option<SettledRequest> {
         self.live.read().requests.get(id).cloned()

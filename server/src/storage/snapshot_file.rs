@@ -19,8 +19,7 @@ use crate::mutants::{self, Mutant};
 use crate::raft::SnapshotMeta;
 use crate::state::{ChangeSet, Key, Lock, LockName, Record, Requests, SettledRequest, State};
 
-/// Longest record; a request is at most 8 MiB, and so are all changes together. A longer length is
-/// damage.
+/// Maximum record length; anything longer is corrupt. A request and a stored change set are each at most 8 MiB.
 const RECORD_BYTES: u32 = 16 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -31,12 +30,11 @@ pub struct SnapshotFile {
     pub(super) path: Option<PathBuf>,
     pub(super) file: Arc<File>,
     pub bytes: u64,
-    /// Where it was written, which is deleted with the last copy of this unless it was renamed.
+    /// Deletes the temporary file when the last clone is dropped, unless it was renamed.
     pub(super) _unfinished: Option<Arc<Unfinished>>,
 }
 
-/// A file that is deleted when this is dropped, if it still has that name. Never a complete snapshot:
-/// only those with names of unfinished ones are.
+/// Deletes a `.tmp` file on drop, unless it was renamed. Never deletes a complete snapshot.
 #[derive(Debug)]
 pub(super) struct Unfinished(pub(super) PathBuf);
 
@@ -54,7 +52,7 @@ impl Drop for Unfinished {
 }
 
 impl SnapshotFile {
-    /// Opens a file, whatever is in it.
+    /// Opens a file without verifying it.
     ///
     /// # Errors
     ///
@@ -89,7 +87,7 @@ impl SnapshotFile {
         self.file.read_at(buffer, position)
     }
 
-    /// Checks all checksums and returns the snapshot's place in the log. Blocks.
+    /// Verifies all checksums and returns the snapshot's log position. Blocks.
     ///
     /// # Errors
     ///
@@ -127,16 +125,15 @@ pub(super) struct Header {
     forgotten: u64,
     /// Locks, which follow the requests.
     pub(super) locks: u64,
-    /// Newest changes, oldest first, which follow the locks: a new node can show them to whoever
-    /// resumes there.
+    /// Recent change sets, which follow the locks, oldest first. They let watchers resume on a new node.
     changes: u64,
-    /// Revision after which these are all changes.
+    /// Every change after this revision is included.
     floor: u64,
     /// Digest of keys, locks and requests.
     hash: u64,
 }
 
-/// What a snapshot holds beside its place in the log.
+/// A snapshot's contents, without its log position.
 #[derive(Debug)]
 pub(super) struct Contents {
     pub(super) state: State,
@@ -150,7 +147,7 @@ fn put<T: Serialize>(out: &mut impl Write, value: &T) -> io::Result<()> {
     let record = codec::encode(value)?;
     let length = u32::try_from(record.len()).map_err(io::Error::other)?;
     if length > RECORD_BYTES {
-        // Nobody could read it, and it would take the place of one that can be read.
+        // Otherwise an unreadable snapshot would replace a readable one.
         let message = format!("a record of {length} bytes is too long for a snapshot");
         return Err(io::Error::other(message));
     }
@@ -186,7 +183,7 @@ fn take_record(input: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a state with its place in the log, and syncs the file.
+/// Writes a state with its log position, and syncs the file.
 pub(super) fn write(
     file: &File,
     meta: &SnapshotMeta,
@@ -233,7 +230,7 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Reads only the place in the log.
+/// Reads only the log position and membership.
 pub(super) fn read_meta(file: &File) -> io::Result<SnapshotMeta> {
     let mut input = BufReader::new(FromStart { file, position: 0 });
     Ok(take::<Header>(&mut input, &mut Vec::new())?.meta)
@@ -256,7 +253,9 @@ pub(super) fn verify(file: &File) -> io::Result<Header> {
 fn nothing_follows(input: &mut impl Read) -> io::Result<()> {
     match input.read(&mut [0])? {
         0 => Ok(()),
-        _ => Err(codec::invalid("extra bytes follow the last record".to_owned())),
+        _ => Err(codec::invalid(
+            "extra bytes follow the last record".to_owned(),
+        )),
     }
 }
 

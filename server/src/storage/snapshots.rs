@@ -52,7 +52,7 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    /// Ends it. It is verified and takes the place of the current one when it is installed.
+    /// Syncs the finished file. It is verified and replaces the current snapshot only when it is installed.
     ///
     /// # Errors
     ///
@@ -62,7 +62,7 @@ impl IncomingSnapshot {
             let message = format!("snapshot of {announced} bytes ended after {}", self.bytes);
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, message));
         }
-        // The room that was taken and not used goes back.
+        // Release unused preallocated space.
         self.file.set_len(self.bytes)?;
         sync(&self.file)?;
         let file = Arc::new(self.file.try_clone()?);
@@ -93,7 +93,7 @@ impl Snapshots {
         Ok(Self::at(Place::Directory(directory.to_owned())))
     }
 
-    /// Returns what is in a directory, which is not touched: only for reading.
+    /// Opens a directory for reading, without changing it.
     #[cfg(not(feature = "simulation"))]
     pub(super) fn read_only(directory: &Path) -> Self {
         Self::at(Place::Directory(directory.to_owned()))
@@ -110,7 +110,7 @@ impl Snapshots {
         }
     }
 
-    /// Starts an unfinished snapshot of so many bytes at most, and takes the room for it. Blocks.
+    /// Starts a snapshot and preallocates `bytes` for it. Blocks.
     ///
     /// # Errors
     ///
@@ -119,7 +119,7 @@ impl Snapshots {
         let incoming = self.begin()?;
         if incoming.unfinished.is_some() && bytes > 0 {
             match fallocate(&incoming.file, FallocateFlags::KEEP_SIZE, 0, bytes) {
-                // Not every file system can.
+                // Not every file system supports preallocation.
                 Ok(()) | Err(Errno::OPNOTSUPP) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -194,7 +194,7 @@ impl Snapshots {
                 };
                 match SnapshotFile::open(&path) {
                     Ok(file) => break Some(file),
-                    // A newer one has taken its place since.
+                    // A newer snapshot has just replaced it.
                     Err(error)
                         if error.kind() == io::ErrorKind::NotFound
                             && newest(directory)? != Some(path) => {}
@@ -244,7 +244,7 @@ impl Snapshots {
         }
         for older in complete(directory)?.into_iter().filter(|path| *path < to) {
             match fs::remove_file(older) {
-                // Another one that was published has done it.
+                // A concurrent call has already deleted it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed?,
             }

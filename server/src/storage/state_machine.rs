@@ -1,9 +1,8 @@
 //! openraft's adapter over [`crate::state`]: applies a batch, lets readers see it, then answers.
 //!
-//! Readers see the state between two batches, under a lock that a batch holds for as long as it
-//! takes ([`BATCH_WORK`]); a write is answered only after that. Who needs a revision for longer
-//! freezes it. A view frozen for every batch would make every write copy the way to its key: with
-//! 64 writers on two cores that was 8 points of a profile, idle time included.
+//! A batch holds the write lock for a bounded time ([`BATCH_WORK`]), so readers see the state only between batches.
+//! Writes are answered after the lock is released. A reader that needs a revision for longer clones the view.
+//! Cloning it for every batch would make each write copy the tree path to its key.
 
 use std::io;
 use std::sync::Arc;
@@ -25,11 +24,10 @@ use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeCo
 use crate::runtime;
 use crate::state::{self, Change, ChangeSet, Op, Outcome, Requests, State};
 
-/// Work of one batch, in units of about a microsecond: readers wait for it, and the writers in it
-/// for each other. A single command may be more, a recursive delete some milliseconds.
+/// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers wait. A single
+/// command, such as a recursive delete, may exceed it.
 const BATCH_WORK: usize = 512;
-/// What an entry has in the log beside its payload: the record's frame, ids, stamps and names. A start
-/// replays all of it, which for small writes is most of the work.
+/// Overhead of a log entry: framing, ids, times and names. For small writes it dominates the replay at startup.
 const ENTRY_BYTES: usize = 96;
 
 /// The state machine of one node.
@@ -41,7 +39,7 @@ pub struct StateMachine {
     snapshots: Snapshots,
     disk: DiskSpace,
     metrics: Metrics,
-    /// Wrong on purpose: what the view says to have applied, beyond what it has.
+    /// Injected defect: added to the applied index that the view reports.
     #[cfg(feature = "simulation")]
     ahead: u64,
 }
@@ -120,7 +118,7 @@ impl StateMachine {
         (meta, state, requests, self.published.events.tail())
     }
 
-    /// Applies entries in their order, and answers whoever waits for them once readers see it.
+    /// Applies entries in order, and responds once readers can see them.
     async fn apply_batch(&mut self, batch: &mut Vec<EntryResponder<TypeConfig>>) {
         let bytes: usize = batch
             .iter()
@@ -144,7 +142,7 @@ impl StateMachine {
         };
         self.metrics.applied(entries, clock::since(began));
         published.applied.notify_waiters();
-        // Whoever is told of a change finds it in the state.
+        // Publish after applying, so that a watcher can read every change that it receives.
         let must_wait = published.events.publish(changes, applied);
         for (responder, outcome) in answers {
             responder.send(outcome);
@@ -189,7 +187,7 @@ impl StateMachine {
         outcome
     }
 
-    /// Brings what a view says beside its state up to what is applied.
+    /// Updates the view's metadata to the last applied entry.
     fn stamp(&self, live: &mut Live) {
         let applied_index = self.applied.map_or(0, |id| id.index());
         #[cfg(feature = "simulation")]
@@ -201,8 +199,7 @@ impl StateMachine {
     }
 }
 
-/// A change of the membership carries no times, and no client asked for it: those of the last command
-/// stand in for them.
+/// Wraps a membership change. It has no client and no times, so it uses the times of the last command.
 fn by_the_cluster(index: u64, state: &State, change: Change) -> ChangeSet {
     ChangeSet {
         revision: index,
@@ -275,7 +272,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let mut builder = self.get_snapshot_builder().await;
         if !force {
-            // Room for all of it, or none: a snapshot that meets a full disk is the end of the node.
+            // Preallocate the whole file or skip the snapshot: running out of space midway would stop the node.
             let bytes = self.published.snapshot_estimate();
             let snapshots = self.snapshots.clone();
             let begin = move || snapshots.begin_with(bytes);
@@ -329,7 +326,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 /// A frozen state on its way to disk; applies go on meanwhile.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    /// The file, with room for all of it.
+    /// The preallocated file.
     incoming: Option<IncomingSnapshot>,
     meta: SnapshotMeta,
     frozen: (State, Requests),
@@ -349,7 +346,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let incoming = self.incoming.take();
         let (snapshots, events) = (self.snapshots.clone(), self.published.events.clone());
         let build = move || {
-            // With the snapshot the log may let go of what the archive was made from.
+            // After the snapshot the log may be purged, and history could no longer be rebuilt from it.
             events.sync_archive();
             if mutants::is(Mutant::AppliedApart) {
                 let now = published.position();

@@ -523,7 +523,10 @@ async fn damage_in_a_stopped_directory_names_its_own_file() {
 
     let (folder, _) = dead_node(Vec::new()).await;
     let error = read_dead(folder.path()).await.unwrap_err();
-    assert!(error.to_string().contains("no snapshot and no log"), "{error}");
+    assert!(
+        error.to_string().contains("no snapshot and no log"),
+        "{error}"
+    );
 }
 
 #[tokio::test]

@@ -1,14 +1,11 @@
-//! What a power cut may leave of the last log file: blocks that were added and never written.
+//! Finds log files, and repairs the last one after a power cut.
 //!
-//! A file system can make the new length of a file durable before the blocks behind it, in any
-//! order. They are holes then, or extents marked as unwritten, which `SEEK_HOLE` (lseek(2)) shows
-//! alike. A completed sync leaves none, so whatever begins in a hole was never acknowledged, and
-//! neither was what follows it: syncs are one after the other. Only the last file with records can have
-//! one, because a file is synced before the first record of the next is written; the next one itself may
-//! be there already, empty.
+//! A file system may make a file's new length durable before its new blocks. After a power cut those blocks are
+//! holes or unwritten extents; `SEEK_HOLE` (lseek(2)) reports both. Syncs are sequential and a completed sync
+//! leaves no hole, so nothing from the first hole onward was acknowledged. Only the last non-empty file can have a
+//! hole, because each file is synced before the next one gets a record.
 //!
-//! Zeros that were really written are no hole, and a damaged record without one stays an error. How
-//! the log's files are found and named is known here too.
+//! Written zeros are not a hole, and a damaged record without a hole remains an error.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,8 +13,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice, SeekFrom};
 
-/// The first hole of the last log file. Look for it before anything reads the file: what was read
-/// counts as data from then on.
+/// The first hole of the last log file. Find it before reading the file: cached pages are reported as data.
 #[derive(Debug)]
 pub(crate) struct Hole {
     path: PathBuf,
@@ -25,7 +21,7 @@ pub(crate) struct Hole {
     length: u64,
 }
 
-/// Returns the first hole of the last log file in a directory that has anything.
+/// Returns the first hole of the last non-empty log file.
 ///
 /// # Errors
 ///
@@ -42,8 +38,8 @@ pub(crate) fn find(directory: &Path) -> io::Result<Option<Hole>> {
             break (path, file, length);
         }
     };
-    // Somebody else may have read it. What is not written back yet stays, and is data. Where the
-    // advice is not taken a hole may be missed, and the log is refused as a damaged one.
+    // Drop clean cached pages, in case another process has read the file. If this fails, a hole may be missed and
+    // the log is refused as damaged.
     if let Err(error) = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed) {
         tracing::debug!(%error, "cannot drop the log file from the page cache");
     }

@@ -1,7 +1,6 @@
 //! The durable log: entries, vote and committed index on the `raft-log` crate.
 //!
-//! Nothing is acknowledged before it is synced (invariant 3), together with what else waits for that:
-//! see [`super::group_commit`].
+//! Nothing is acknowledged before it is synced (invariant 3). Writes share syncs: see [`super::group_commit`].
 
 use std::fs::File;
 use std::io;
@@ -33,21 +32,20 @@ use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
 /// Size of a log file, which the last record of it may exceed. Filling one costs a file creation and
 /// a directory sync on the appending task.
 const CHUNK_BYTES: usize = 4 << 20;
-/// Its records: small ones take 400 bytes of memory each, beside their values, while they are cached.
+/// Records per file. This bounds the cache's per-record overhead.
 const CHUNK_RECORDS: usize = 8_192;
 /// Largest record: requests are at most 8 MiB.
 const RECORD_BYTES: usize = 8 << 20;
-/// Payloads kept in memory. Entries of the open file are readable only from here, and raft-log may
-/// evict them when log ids of an older term come back after a truncation; room for a file more than
-/// the open one, whatever its last record, makes that impossible.
+/// Size of the payload cache. Entries of the open file are readable only from the cache. raft-log may evict them
+/// when log ids of an older term return after a truncation; room for two files and one record prevents that.
 const CACHE_BYTES: usize = 2 * CHUNK_BYTES + RECORD_BYTES;
 const CACHE_ITEMS: usize = 2 * CHUNK_RECORDS;
 /// Bytes accepted but not yet synced; `append` waits above this.
 const UNSYNCED_BYTES: usize = 64 << 20;
 /// The newest entries are in the cache and are read in place; older ones may need the disk.
 const HOT_ENTRIES: u64 = 512;
-/// Room that [`Wal::secure`] keeps behind the end of the newest file: for what is under way when
-/// somebody else takes all the free space at once, and for elections, which write about 200 bytes each.
+/// Space that [`Wal::secure`] preallocates after the newest file's end. It covers in-flight entries and elections
+/// if another process suddenly fills the disk.
 const SECURED_BYTES: u64 = 2 * UNDER_WAY_BYTES;
 /// Entries read under one hold of the lock.
 const READ_SLICE: u64 = 256;
@@ -147,8 +145,8 @@ impl Wal {
         })
     }
 
-    /// Changes the log. What fails here ends it, like a failed sync: raft-log begins a new file on the
-    /// way, and what it says of one before comes to whoever writes next.
+    /// Changes the log. Any error is fatal, like a failed sync: raft-log may start a new file here, or report the
+    /// failure of an earlier write.
     fn change(
         &self,
         change: impl FnOnce(&mut RaftLog<WalTypes>) -> io::Result<()>,
@@ -157,7 +155,7 @@ impl Wal {
         changed.inspect_err(|error| self.syncs.fail(error))
     }
 
-    /// Buffers records with `write` and has `notify` told when they are durable.
+    /// Buffers records with `write`, and signals `notify` when they are durable.
     fn submit(
         &self,
         notify: Notify,
@@ -170,12 +168,11 @@ impl Wal {
         })
     }
 
-    /// Takes room on the disk for what the newest file gets next, so that nobody else can: up to
-    /// [`SECURED_BYTES`], which stay with the file. Again when half of it is used. Blocks.
+    /// Preallocates [`SECURED_BYTES`] after the newest file's end whenever less than half of that is left. Blocks.
     ///
     /// # Errors
     ///
-    /// There is no such room any more, or the file system cannot do it.
+    /// The disk is full, or the file system does not support preallocation.
     pub(super) fn secure(&self) -> io::Result<()> {
         let Some(path) = torn_tail::last_file(&self.directory)? else {
             return Ok(());
@@ -209,7 +206,7 @@ impl Wal {
         self.log.read().log_state().vote().map(|vote| vote.0)
     }
 
-    /// Reads `[start, end)`, cut after `max_bytes` but never to nothing.
+    /// Reads `[start, end)`, stopping after the entry that reaches `max_bytes`.
     pub(super) async fn read(
         &self,
         start: u64,
@@ -275,7 +272,7 @@ impl Wal {
         }
     }
 
-    /// Buffers a hint that rides on the next group; nothing waits for it.
+    /// Buffers the commit index as a hint. It is synced with the next group; nothing waits for it.
     pub(super) fn save_committed(&self, committed: LogId) -> io::Result<()> {
         let id = Field(committed);
         self.change(|log| {
@@ -321,8 +318,8 @@ impl Wal {
         self.submit(notify, |log| log.append(records).map(drop))
     }
 
-    /// Keeps entries up to `last`, durably: a snapshot that replaces the others may be durable before the
-    /// next append is, and a log that goes on behind it in an older term is no log.
+    /// Removes the entries after `last`, durably. A snapshot that replaces them may be synced before the next
+    /// append. After a crash, that snapshot must not be followed by entries of an older term.
     pub(super) async fn truncate_after(&self, last: Option<LogId>) -> io::Result<()> {
         let keep = last.map_or(0, |id| id.index() + 1);
         if keep >= self.bounds().next() {
@@ -335,8 +332,8 @@ impl Wal {
         self.durably(cut).await
     }
 
-    /// Drops entries up to `upto`. Their files are deleted after the next sync, which this begins: on a
-    /// full disk nothing else may be written before there is room.
+    /// Drops entries up to `upto` and starts a sync, after which their files are deleted. On a full disk no other
+    /// write would start that sync.
     pub(super) fn purge(&self, upto: LogId) -> io::Result<()> {
         let (nobody, _) = oneshot::channel();
         self.submit(Notify::State(nobody), |log| {

@@ -1,4 +1,4 @@
-//! What one look back may cost, and what nobody would ever take away.
+//! The page limit of queries, and the cleanup of orphaned index entries.
 
 use super::{ALL, Place, World};
 use crate::events::Kind;

@@ -1,4 +1,4 @@
-//! Damage of every kind: set aside or given up, and never served.
+//! Damage of every kind: set aside or disabled, and never served.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-//! A plain list of changes: what a history must answer like.
+//! A plain list of changes: the reference model for history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use crate::state::SessionId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     pub session: SessionId,
-    /// Who the client says it is.
+    /// The owner name given by the client.
     pub owner: Arc<str>,
     /// Name of the node that took the claim from its client.
     pub node: Arc<str>,
@@ -31,7 +31,7 @@ pub struct Lock {
     pub waiters: Vec<Claim>,
 }
 
-/// What a caller is told of the lock it asked for.
+/// The holder of a lock, as reported to other clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldBy {
     pub owner: Arc<str>,
@@ -43,7 +43,7 @@ pub struct HeldBy {
 }
 
 impl Lock {
-    /// Returns what a caller that does not hold it is told.
+    /// Describes the holder for other clients.
     #[must_use]
     pub fn held_by(&self, now_ms: u64) -> HeldBy {
         HeldBy {
@@ -55,14 +55,14 @@ impl Lock {
         }
     }
 
-    /// Returns the place of a waiter, from 1.
+    /// Returns a waiter's queue position, from 1.
     #[must_use]
     pub fn position(&self, session: SessionId) -> Option<u64> {
-        Some(self.place(session)? as u64 + 1)
+        Some(self.queue_index(session)? as u64 + 1)
     }
 
-    /// Returns where a waiter stands in the queue, whose sessions rise.
-    pub(super) fn place(&self, session: SessionId) -> Option<usize> {
+    /// Returns a waiter's index in the queue, which is sorted by session.
+    pub(super) fn queue_index(&self, session: SessionId) -> Option<usize> {
         self.waiters
             .binary_search_by_key(&session, |waiter| waiter.session)
             .ok()
@@ -72,7 +72,7 @@ impl Lock {
         if self.holder.session == session {
             return Some(&mut self.holder);
         }
-        let place = self.place(session)?;
-        self.waiters.get_mut(place)
+        let index = self.queue_index(session)?;
+        self.waiters.get_mut(index)
     }
 }

@@ -1,4 +1,4 @@
-//! All locks: who gets each of them, and until when.
+//! The lock table: holders, waiters and deadlines.
 //!
 //! First come, first served. A claim is one session on one lock, and both the holder's claim and a
 //! waiter's end unless they are renewed. The fencing token is the log index of the grant, so tokens
@@ -28,8 +28,8 @@ pub struct Locks {
     ledger: Ledger,
 }
 
-/// What is kept of every claim beside the claim itself. Claims come and go one by one: a queue may
-/// be long, and its claims are renewed all the time.
+/// The deadline index and digest of all claims. Updated per claim, because queues may be long and renewals are
+/// frequent.
 #[derive(Debug, Clone, Default)]
 struct Ledger {
     deadlines: OrdSet<(u64, LockName, SessionId)>,
@@ -58,7 +58,7 @@ pub(super) struct Moment<'a> {
     pub(super) changes: &'a mut Vec<Change>,
 }
 
-/// What a claim asks for.
+/// A request to acquire a lock.
 pub(super) struct Wanted<'a> {
     pub(super) owner: &'a Arc<str>,
     pub(super) node: &'a Arc<str>,
@@ -75,7 +75,7 @@ impl Locks {
         wanted: &Wanted<'_>,
     ) -> Outcome {
         if let Some(session) = wanted.session {
-            return self.ask_again(moment, name, session, wanted.ttl_ms);
+            return self.reacquire(moment, name, session, wanted.ttl_ms);
         }
         let session = SessionId(moment.index);
         let claim = Claim {
@@ -120,8 +120,8 @@ impl Locks {
         }
     }
 
-    /// The claim of `session` again: the holder keeps its token, a waiter its place.
-    fn ask_again(
+    /// Renews the claim of `session`: a holder keeps its token, a waiter its queue position.
+    fn reacquire(
         &mut self,
         moment: &Moment<'_>,
         name: &LockName,
@@ -129,7 +129,7 @@ impl Locks {
         ttl_ms: u64,
     ) -> Outcome {
         self.restart(name, session, moment.now_ms, Some(ttl_ms));
-        self.standing(name, session, moment.now_ms)
+        self.claim_status(name, session, moment.now_ms)
     }
 
     pub(super) fn renew(
@@ -139,10 +139,10 @@ impl Locks {
         session: SessionId,
     ) -> Outcome {
         self.restart(name, session, moment.now_ms, None);
-        self.standing(name, session, moment.now_ms)
+        self.claim_status(name, session, moment.now_ms)
     }
 
-    /// Renews claims; answers those that are gone.
+    /// Renews claims, and returns those that no longer exist.
     pub(super) fn keep(
         &mut self,
         moment: &Moment<'_>,
@@ -157,7 +157,7 @@ impl Locks {
         Outcome::ClaimsKept { lost }
     }
 
-    fn standing(&self, name: &LockName, session: SessionId, now_ms: u64) -> Outcome {
+    fn claim_status(&self, name: &LockName, session: SessionId, now_ms: u64) -> Outcome {
         let lock = self.locks.get(name);
         match lock {
             Some(lock) if lock.holder.session == session => granted(
@@ -185,8 +185,9 @@ impl Locks {
         now_ms: u64,
         ttl_ms: Option<u64>,
     ) -> bool {
-        // Most claims of a batch exist; one that does not must not copy the lock.
-        let exists = |lock: &Lock| lock.holder.session == session || lock.place(session).is_some();
+        // Check before `get_mut`, which may copy the lock.
+        let exists =
+            |lock: &Lock| lock.holder.session == session || lock.queue_index(session).is_some();
         if !self.locks.get(name).is_some_and(exists) {
             return false;
         }
@@ -265,7 +266,7 @@ impl Locks {
         ended
     }
 
-    /// Ends the holder's claim and grants the lock to the first waiter whose time is not over.
+    /// Ends the holder's claim and grants the lock to the first unexpired waiter.
     fn end_holder(&mut self, moment: &mut Moment<'_>, name: &LockName, kind: LockChangeKind) {
         let Some(lock) = self.locks.get_mut(name) else {
             return;
@@ -309,14 +310,14 @@ impl Locks {
         let Some(lock) = self.locks.get_mut(name) else {
             return;
         };
-        if let Some(place) = lock.place(session) {
-            let claim = lock.waiters.remove(place);
+        if let Some(index) = lock.queue_index(session) {
+            let claim = lock.waiters.remove(index);
             self.ledger.strike(name, &claim, None);
             moment.note(name, LockChangeKind::Left, &claim, None, lock.waiters.len());
         }
     }
 
-    /// Says why a guarded command must not be applied.
+    /// Returns a rejection unless the guard's lock is held under its token.
     pub(super) fn refuse(&self, guard: &Guard) -> Option<Rejection> {
         match self.locks.get(&guard.lock) {
             Some(lock) if lock.token == guard.token => None,

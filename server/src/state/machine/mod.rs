@@ -80,7 +80,7 @@ impl State {
                 None => self.delete_prefix_outcome(step, prefix),
             },
             Op::AllocateNode { .. } => Outcome::NodeAllocated { id: step.index },
-            // The request table has done it.
+            // Handled by the request table.
             Op::SettleRequest { .. } => Outcome::Nothing,
             Op::Transaction(transaction) => self.transact(step, transaction),
             Op::AcquireLock {
@@ -161,12 +161,12 @@ impl State {
     }
 
     fn put(&mut self, step: &mut Step<'_>, put: &Put) -> (Arc<Record>, Option<Arc<Record>>) {
-        let pen = Pen {
+        let context = Pen {
             index: step.index,
             now_ms: self.log_time_ms,
             origin: &step.command.origin,
         };
-        let (record, previous) = self.keys.put(&pen, put);
+        let (record, previous) = self.keys.put(&context, put);
         step.changes.push(Change::Put {
             key: put.key.clone(),
             record: record.clone(),
@@ -204,9 +204,9 @@ impl State {
         Some(old)
     }
 
-    /// Says why so many keys must not be removed by one command.
+    /// Returns a rejection if the prefixes match more keys than one command may delete.
     fn too_many<'a>(&self, prefixes: impl Iterator<Item = &'a str>) -> Option<Rejection> {
-        // Whole counts: the refusal says how many there are.
+        // Count past the limit, because the rejection reports the total.
         let keys = prefixes
             .map(|prefix| self.with_prefix(prefix).count())
             .sum::<usize>();
@@ -236,7 +236,7 @@ impl State {
         keys.len() as u64
     }
 
-    /// Ends what is due: claims first, so that nobody is granted a lock for nothing.
+    /// Expires due claims first, then due keys, up to the limit per tick.
     fn tick(&mut self, step: &mut Step<'_>) -> Outcome {
         let most = limits::EXPIRIES_PER_TICK;
         let now_ms = self.log_time_ms;
@@ -347,9 +347,9 @@ impl State {
     }
 }
 
-/// Trying out.
+/// Dry runs.
 impl State {
-    /// Returns what a command would come to now, on a copy that is thrown away.
+    /// Returns the outcome that a command would have now, without changing the state.
     #[must_use]
     pub fn try_out(&self, index: u64, command: &Command) -> Outcome {
         let mut copy = self.clone();

@@ -1,4 +1,4 @@
-//! Transactions: which of the two lists is done, and doing it whole.
+//! Evaluates a transaction's conditions and runs the chosen branch atomically.
 
 use conclave_shared::limits;
 
@@ -18,7 +18,7 @@ impl State {
                 return Outcome::Rejected(Rejection::ConditionFailed { at: at as u64 });
             }
         };
-        // Whole or not at all: what can be refused is refused before anything is done.
+        // For atomicity, all checks come before the first change.
         if let Some(rejection) = self.too_many(prefixes(ops)) {
             return Outcome::Rejected(rejection);
         }
@@ -40,7 +40,7 @@ impl State {
         }
     }
 
-    /// Returns how long the value is, at most, that an operation of `ops` answers with.
+    /// Returns an upper bound on the value bytes that `op`, one of `ops`, returns.
     fn returned_bytes(&self, ops: &[TxnOp], op: &TxnOp) -> u64 {
         let stored = |key| self.get(key).map_or(0, |record| record.value.len());
         let bytes = match op {
