@@ -342,7 +342,7 @@ impl Writer {
             }
             (Ok(Ok(_)), None) => return true,
             (Ok(Err(error)), _) => {
-                tracing::warn!("cannot write the multi-master state file: {error}")
+                tracing::warn!("cannot write the multi-master state file: {error}");
             }
             (Err(_panic), _) => tracing::error!("writing the multi-master state file panicked"),
         }
