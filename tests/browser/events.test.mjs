@@ -225,7 +225,7 @@ test(`EV-4 ${PER_SECOND} changes a second for ${BURST_S} s leave the page respon
     if (due > Date.now()) await new Promise((resolve) => setTimeout(resolve, due - Date.now()));
   }
   const took = (Date.now() - began) / 1_000;
-  await page.waitForFunction((e) => /older ones are not/.test(e.textContent), await page.getByTestId('events-kept').elementHandle());
+  await page.waitForFunction((e) => /older ones dropped/.test(e.textContent), await page.getByTestId('events-kept').elementHandle());
   await eventually('all of it was heard', async () => {
     const [, dropped] = /; ([\d,]+) older/.exec(await page.getByTestId('events-kept').textContent());
     return Number(dropped.replaceAll(',', '')) >= written - KEPT;
@@ -338,7 +338,7 @@ test('EV-6 the log is read aloud on demand only, and has rows of leaders that co
     cluster.heal();
   }
   const leader = await cluster.waitForLeader();
-  await leaderRow(`${leader} leads, term`).first().waitFor();
+  await leaderRow(`${leader} is leader, term`).first().waitFor();
   await close();
 });
 

@@ -74,8 +74,8 @@ test('F-1 a node that is cut off says so, how old its copy is, and where to look
   try {
     await bar(page, 'cut-off');
     const said = await barText(page);
-    assert.match(said, new RegExp(`^${follower} is cut off from the quorum\\. You see its own copy, applied up to [\\d,]+, `));
-    assert.match(said, /Writes are off\.$/);
+    assert.match(said, new RegExp(`^${follower} is cut off from the quorum\\. The data shown is .+ \\(index [\\d,]+\\)\\. `));
+    assert.match(said, /Writing is disabled\.$/);
     const old = (text) => Number(/([\d.]+) s old/.exec(text)?.[1]);
     await eventually('the age ticks', async () => old(await barText(page)) > old(said) + 1);
     await eventually('the status line says how old it is', async () =>
@@ -100,7 +100,7 @@ test('F-2 without a majority anywhere the page says that no node can commit, and
   for (const id of cluster.ids) cluster.cut(id);
   try {
     await bar(page, 'no-quorum');
-    assert.match(await barText(page), /^No node can commit: 3 of 3 voters answer this browser, and none of them has a majority\./);
+    assert.match(await barText(page), /^No majority: your browser reaches 3 of 3 voters, but none can commit\./);
     assert.equal(await page.locator('[data-testid="bar-node"][data-reachable="true"]').count(), 2);
     assert.equal(await page.locator('main h1').textContent(), 'Nodes');
   } finally {
@@ -152,7 +152,7 @@ test('F-4 another leader is shown at once and announced once; the page stays as 
   assert.equal(await page.getByTestId('leader').textContent(), next);
   const { term } = await cluster.status(next);
   await eventually('it is announced', async () => (await page.evaluate(() => globalThis.said)).length > 0);
-  assert.deepEqual(await page.evaluate(() => globalThis.said), [`${next} leads, term ${term} (was ${leader}).`]);
+  assert.deepEqual(await page.evaluate(() => globalThis.said), [`${next} is leader, term ${term} (was ${leader}).`]);
   assert.equal(await page.getByTestId('bar').count(), 0);
   assert.equal(new URL(page.url()).search, '?prefix=kept');
   assert.ok(await isSame(page));
@@ -183,12 +183,12 @@ test('F-6 a node that is killed is said to be lost, tried again, and had back at
   await cluster.kill(follower);
   try {
     await bar(page, 'lost');
-    assert.match(await barText(page), new RegExp(`^${follower} does not answer\\. You see its state, applied up to`));
+    assert.match(await barText(page), new RegExp(`^${follower} is unreachable\\. The data shown is .+ \\(index [\\d,]+\\)`));
     await eventually('attempts are counted', async () =>
       /^Reconnecting \([3-9]\)/.test(await page.getByTestId('connection').textContent()));
     await page.locator(`[data-testid="bar-node"][data-node="${leader}"][data-reachable="true"]`).waitFor();
     await eventually('the headline says who goes on', async () =>
-      (await page.getByTestId('headline').textContent()) === `${follower} does not answer. ${leader} leads, the cluster works.`);
+      (await page.getByTestId('headline').textContent()) === `${follower} is unreachable. ${leader} is the leader, the cluster works.`);
     assert.equal(await page.getByTestId('go-on').getAttribute('href'), `${cluster.node(leader).url}/ui/`);
     await page.screenshot({ path: join(artefacts, 'failures-lost.png') });
   } finally {
@@ -288,7 +288,7 @@ test('F-8 an answer that is no stream ends nothing: the page asks again from whe
   await cluster.start(follower);
   await bar(page, 'refused');
   await eventually('several attempts', () => asked.length >= 3);
-  assert.match(await barText(page), new RegExp(`^${follower} answers (503|200) and no events\\.`));
+  assert.match(await barText(page), new RegExp(`^${follower} returned HTTP (503|200) without an event stream\\.`));
   assert.ok(asked.every((since) => since && since === asked[0]), `since: ${asked}`);
   await page.unroute('**/api/events?*');
   await live(page);

@@ -70,7 +70,7 @@ test('ME-1 every chart says what the node measured', async () => {
     assert.ok((await lines(page, id)).some((d) => d.startsWith('M')), `${id} has a line`);
   }
   const followers = cluster.ids.filter((id) => id !== node.id);
-  for (const follower of followers) await series(page, 'lag', `of ${follower}`).waitFor();
+  for (const follower of followers) await series(page, 'lag', `${follower} lag`).waitFor();
   assert.match(await valueOf(page, 'memory', 'process'), /MiB$/);
   await page.screenshot({ path: join(artefacts, 'metrics-light.png'), fullPage: true });
   assert.deepEqual(complaints, []);
@@ -94,7 +94,7 @@ test('ME-2 one crosshair stands on all charts, holds on a click, and a series ca
   assert.ok(at > 0, `${moment} is among the seconds that the node keeps`);
   const held = await valueOf(page, 'keys', 'keys');
   assert.equal(held, measured.keys[at] === null ? '–' : String(measured.keys[at]));
-  assert.match(await page.getByTestId('moment').textContent(), /^Held at \d\d:\d\d:\d\d/);
+  assert.match(await page.getByTestId('moment').textContent(), /^Paused at \d\d:\d\d:\d\d/);
   await pointAt(page, 'keys', 0.2);
   assert.equal(Number(new URL(page.url()).searchParams.get('at')), moment, 'the pointer moves it no more');
 

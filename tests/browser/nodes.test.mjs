@@ -99,7 +99,7 @@ test('ND-2 a member that only the browser hears is shown as what it says, and th
   try {
     await has(row(page, cutOff), 'data-heard', 'false');
     await has(row(page, cutOff), 'data-probe', 'true');
-    await says(note(page, cutOff), new RegExp(`${leader} cannot hear ${cutOff}; your browser can\\.`));
+    await says(note(page, cutOff), new RegExp(`${leader} cannot reach ${cutOff}; your browser can\\.`));
     await has(row(page, cutOff), 'data-reachable', 'true');
     await has(row(page, followers[1]), 'data-heard', 'true');
     for (let n = 0; n < 3; n += 1) await cluster.api('PUT', '/api/keys/while-cut', 'value', leader);
@@ -126,8 +126,8 @@ test('F-2 a page of a node without leader shows what the others say of themselve
       await has(row(page, id), 'data-probe', 'true');
     }
     await has(row(page, leader), 'data-role', 'leader');
-    await says(note(page, leader), new RegExp(`${served} cannot hear ${leader}; your browser can\\.`));
-    await says(page.getByTestId('done-by'), new RegExp(`${served} knows no leader`));
+    await says(note(page, leader), new RegExp(`${served} cannot reach ${leader}; your browser can\\.`));
+    await says(page.getByTestId('done-by'), new RegExp(`${served} has no leader`));
     for (const id of ['member-add', 'member-remove', 'member-step-down']) {
       assert.equal(await page.getByTestId(id).isDisabled(), true, id);
       assert.match(await page.getByTestId(id).getAttribute('title'), /\w/, 'the reason is said');
@@ -149,7 +149,7 @@ test('ND-2 a member that the browser cannot reach is still what its node hears',
   await has(row(page, hidden), 'data-probe', 'unknown');
   await has(row(page, hidden), 'data-heard', 'true');
   await has(row(page, hidden), 'data-role', 'follower');
-  await says(note(page, hidden), new RegExp(`${served} hears ${hidden}; your browser cannot reach it at localhost:`));
+  await says(note(page, hidden), new RegExp(`${served} reaches ${hidden}; your browser cannot reach it at localhost:`));
   await close();
 });
 
@@ -176,7 +176,7 @@ test('ND-3 the details of a node have its facts, its log, its changes and its ra
   const status = await cluster.status(leader);
   const facts = await detail.getByTestId('node-facts').textContent();
   for (const said of [status.state_hash.hash, status.cluster_id, status.env]) assert.ok(facts.includes(said), `${said} in ${facts}`);
-  await says(detail.getByTestId('node-position'), /It has applied every entry/);
+  await says(detail.getByTestId('node-position'), /^Up to date\.$/);
   assert.ok((await detail.locator('[data-part="applied"]').count()) > 0);
   await says(detail.getByTestId('node-marks'), new RegExp(`leader of term ${status.term} is ${leader}`));
   await detail.getByTestId('node-raw').locator('summary').click();
@@ -198,11 +198,11 @@ test('ND-4 a leader steps down and another voter is made to lead, from a page of
   const [served, chosen] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${leader}` });
   allow(...FAULTS);
-  await says(page.getByTestId('done-by'), new RegExp(`Done by the leader ${leader}; ${served} passes it on`));
+  await says(page.getByTestId('member-step-down'), /^Transfer leadership$/);
   await page.getByTestId('member-step-down').click();
   await page.getByTestId('confirm').click();
   const next = await cluster.waitForLeader({ not: leader });
-  await says(page.getByTestId('toast').last(), new RegExp(`${next} leads`));
+  await says(page.getByTestId('toast').last(), new RegExp(`${next} is now the leader`));
   await has(row(page, next), 'data-role', 'leader');
   await has(row(page, leader), 'data-role', 'follower');
   await says(page.getByTestId('node-changes'), /Became follower in term/);
@@ -227,7 +227,7 @@ test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', a
   try {
     await has(row(page, dead), 'data-reachable', 'false');
     await has(row(page, dead), 'data-role', 'unreachable');
-    await says(note(page, dead), /Its figures are \d.* old\./);
+    await says(note(page, dead), /This status is \d.* old\./);
     assert.match(await row(page, dead).getByTestId('node-applied').textContent(), new RegExp(`^${applied}`));
     assert.equal(await page.getByTestId('node-row').count(), 3);
     for (const id of [leader, followers[1]]) await has(row(page, id), 'data-reachable', 'true');
@@ -235,8 +235,8 @@ test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', a
     // With one dead, another one can only be removed by force, and only the reader can say so.
     await row(page, followers[1]).getByTestId('node-open').click();
     await page.getByTestId('member-remove').click();
-    await says(page.getByTestId('plan-refusal'), new RegExp(`Without ${followers[1]} no majority would answer`));
-    await says(page.getByTestId('plan-after'), /1 of 2 voters answer: no quorum/);
+    await says(page.getByTestId('plan-refusal'), new RegExp(`Without ${followers[1]} the cluster would lose its quorum`));
+    await says(page.getByTestId('plan-after'), /1 of 2 voters up: no quorum/);
     await page.getByTestId('member-name').fill(followers[1]);
     assert.equal(await page.getByTestId('confirm').isDisabled(), true);
     await page.getByTestId('member-force').check();
@@ -259,8 +259,8 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   allow(...FAULTS, ...STARTING, /status of 409/);
   const { id: oldId } = await cluster.status(gone);
   await page.getByTestId('member-remove').click();
-  await says(page.getByTestId('plan-before'), /3 of 3 voters answer, 1 can fail/);
-  await says(page.getByTestId('plan-after'), /2 of 2 voters answer, none can fail/);
+  await says(page.getByTestId('plan-before'), /3 of 3 voters up, 1 may fail/);
+  await says(page.getByTestId('plan-after'), /2 of 2 voters up, any failure stops writes/);
   await says(page.getByTestId('plan-text'), new RegExp(`removing .${gone}.`));
   const confirm = page.getByTestId('confirm');
   assert.equal(await confirm.isDisabled(), true, 'before the name is typed');
@@ -272,7 +272,7 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await says(page.getByTestId('toast').last(), new RegExp(`${gone} was removed: 2 of 2 voters`));
   await eventually('it is no member', async () => (await cluster.status(leader)).members.length === 2, SEEN_WITHIN_MS);
   await row(page, gone).waitFor({ state: 'detached' });
-  await says(page.getByTestId('node-gone'), /is no member/);
+  await says(page.getByTestId('node-gone'), /is not a member/);
 
   // Its address is taken by a node with an empty directory, which waits to be joined.
   await cluster.kill(gone);
@@ -296,7 +296,7 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await add(ports.raft);
   await says(page.getByTestId('toast').last(), new RegExp(`${gone} was added`));
   await eventually('it votes', async () => (await cluster.status(leader)).members.filter(({ voter }) => voter).length === 3, SEEN_WITHIN_MS);
-  await says(note(page, gone), new RegExp(`It replaced id ${oldId}`));
+  await says(note(page, gone), new RegExp(`Replaced id ${oldId}`));
   assert.equal(await page.getByTestId('node-row').count(), 3, 'one row for both ids');
   await says(row(page, gone), /voter, id/);
   await has(row(page, gone), 'data-probe', 'true');

@@ -57,7 +57,7 @@ test('OV-1 the first sentence says what the cluster can lose', async () => {
   const [leader] = await roles();
   for (const id of cluster.ids) {
     const { page, complaints, close } = await overview(id);
-    await says(page, 'headline', /^All 3 voters healthy\. 1 can fail\.$/);
+    await says(page, 'headline', /^Healthy: 3 of 3 voters up, 1 may fail\.$/);
     assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'calm');
     await hasRole(page, leader, 'leader');
     assert.deepEqual(complaints, []);
@@ -109,7 +109,7 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, 
   try {
     for (let n = 0; n < 30; n += 1) await write(n, leader);
     await hasRole(page, cut, 'unreachable');
-    await says(page, 'headline', /^2 of 3 voters healthy\. No more can fail\.$/);
+    await says(page, 'headline', new RegExp(`^${cut} is down\\. One more failure stops all writes\\.$`));
     assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'warn');
     const lag = () => seat(page, cut).locator('.ov-arc').getAttribute('data-lag');
     await eventually('a lag of 30', async () => Number(await lag()) >= 30);
@@ -147,7 +147,7 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, 
     const head = await ribbonRow(page, leader).getAttribute('data-applied');
     return head === '256' && head === (await ribbonRow(page, cut).getAttribute('data-applied'));
   });
-  await says(page, 'headline', /^All 3 voters healthy/);
+  await says(page, 'headline', /^Healthy: 3 of 3 voters up/);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -157,7 +157,7 @@ test('OV-4 the centre says term, commit index, rate, and since when the leader l
   const { page, complaints, close } = await overview(shown);
   const { term } = await cluster.status(leader);
   await says(page, 'term', new RegExp(`^${term}$`));
-  await says(page, 'reign', new RegExp(`^${leader} leads for (over )?[<\\d]`));
+  await says(page, 'reign', new RegExp(`^${leader} leader for (over )?[<\\d]`));
   await says(page, 'rate', /^0 writes\/s$/);
   const writing = (async () => {
     for (let n = 0; n < 150; n += 1) await write(n % 60, leader);
@@ -221,7 +221,7 @@ test('OV-8 the same facts stand in a table, and the picture has words', async ()
   const { page, complaints, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
   const words = await page.getByTestId('round-table').getAttribute('aria-label');
-  assert.match(words, /All 3 voters healthy\. 1 can fail\./);
+  assert.match(words, /Healthy: 3 of 3 voters up, 1 may fail\./);
   for (const id of cluster.ids) assert.match(words, new RegExp(`^${id}: (Leader|Follower), applied \\d`, 'm'));
 
   await page.getByTestId('view-as-table').click();
@@ -334,7 +334,7 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   const page = await context.newPage();
   await page.goto(`${cluster.node(leader).url}/ui/`);
   await page.getByTestId('seat').nth(10).waitFor();
-  await says(page, 'headline', /^6 of 7 voters healthy\. 2 can fail\.$/);
+  await says(page, 'headline', /^member-06 is down\. 6 of 7 voters up, 2 more may fail\.$/);
   await hasRole(page, 'member-06', 'unreachable');
   await hasRole(page, 'member-08', 'learner');
   for (const width of [640, 820, 1280, 2560]) {
@@ -413,7 +413,7 @@ test('OV-6 an election is told with its term and its time, and its end moves the
   try {
     const next = await cluster.waitForLeader({ not: leader });
     await hasRole(page, next, 'leader');
-    await says(page, 'reign', new RegExp(`^${next} leads for [<\\d]`));
+    await says(page, 'reign', new RegExp(`^${next} leader for [<\\d]`));
     await eventually('a later term', async () => Number(await text(page, 'term')) > term);
     await hasRole(page, leader, 'unreachable');
     assert.equal(await page.getByTestId('seal').getAttribute('data-shown'), 'true');
@@ -433,7 +433,7 @@ test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => 
   allow(...FAULTS);
   cluster.cut(shown);
   try {
-    await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} leads, the cluster works\\.$`));
+    await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} is the leader, the cluster works\\.$`));
     assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'warn');
     await says(page, 'reign', /^No majority, \d+\.\d s$/);
     assert.equal(await page.getByTestId('chord').count(), 0, 'no chord without a leader');
@@ -443,7 +443,7 @@ test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => 
   } finally {
     cluster.heal();
   }
-  await says(page, 'headline', /^All 3 voters healthy/);
+  await says(page, 'headline', /^Healthy: 3 of 3 voters up/);
   await close();
 });
 
@@ -458,7 +458,7 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     const hint = page.getByTestId('first-run');
     await hint.waitFor();
     assert.equal(await hint.locator('li').count(), 3);
-    await says(page, 'headline', /^node0 is alone and leads\. Its disk is the only copy\.$/);
+    await says(page, 'headline', /^Single node: no replicas yet\.$/);
     assert.match(await text(page, 'curl'), new RegExp(`^curl .* ${node.url}/api/keys/hello$`));
     await hint.getByTestId('copy').click();
     await page.getByText('Copied').waitFor();
@@ -476,7 +476,7 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     allow(...FAULTS);
     node.freeze();
     await page.waitForSelector('.overview[data-age="old"]');
-    await says(page, 'as-of', /^The node’s last word came \d+ s ago\./);
+    await says(page, 'as-of', /^Last contact \d+ s ago\./);
     await page.screenshot({ path: join(artefacts, 'overview-silent-360.png') });
     node.thaw();
     await page.getByTestId('as-of').waitFor({ state: 'hidden' });

@@ -116,7 +116,7 @@ test('G-4 the palette finds screens, nodes, keys and actions by a few letters', 
   await page.getByTestId('toast').waitFor();
   assert.equal(await page.evaluate(() => navigator.clipboard.readText()), page.url());
 
-  await ask(page, 'write probe');
+  await ask(page, 'write a test value');
   await page.keyboard.press('Enter');
   await at(page, 'lab');
   await eventually('the probe is written', async () => (await fetch(`${node.url}/api/keys/${encodeURIComponent('lab/probe')}`)).ok);

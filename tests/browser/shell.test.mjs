@@ -103,7 +103,7 @@ test('G-6 a mistake in the program leaves a message and a way to begin anew', as
   await page.getByTestId('nav-keys').click();
   const stopped = page.getByTestId('stopped');
   await stopped.waitFor();
-  assert.equal(await stopped.locator('h1').textContent(), 'The dashboard stopped');
+  assert.equal(await stopped.locator('h1').textContent(), 'The dashboard crashed');
   assert.match(await stopped.locator('pre').textContent(), /a valid tag: .*no such element.*\.rs:\d+/s);
   await page.screenshot({ path: join(artefacts, 'shell-stopped.png') });
   await stopped.getByRole('button', { name: 'Reload the dashboard' }).click();
@@ -167,7 +167,7 @@ test('G-9 another dashboard than this one is offered quietly', async () => {
   const news = page.getByTestId('newer');
   await news.waitFor();
   assert.ok(asked >= 1);
-  assert.equal(await news.locator('p').textContent(), 'node0 now serves another dashboard than this one.');
+  assert.equal(await news.locator('p').textContent(), 'node0 now serves a different version of the dashboard.');
   await page.unroute('**/api/status');
   await page.unroute('**/api/events?*');
   // What is on its way is broken off.

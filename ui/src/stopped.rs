@@ -31,13 +31,12 @@ fn show(message: &str) {
     drop(window().stop());
     // Fails in a page that may not be left.
     let reload = || drop(window().location().reload());
-    let text = "This page met a mistake in its own program. The cluster is not affected, and what was \
-                saved is saved.";
+    let text = "Your saved data is safe, and the cluster is not affected.";
     let page = el("main")
         .class("stopped")
         .testid("stopped")
         .attr("role", "alert")
-        .child(el("h1").text("The dashboard stopped"))
+        .child(el("h1").text("The dashboard crashed"))
         .child(el("p").text(text))
         .child(el("pre").class("mono").text(message))
         .child(

@@ -6,6 +6,7 @@ use conclave_shared::{
 };
 
 use super::{
+    order::sort,
     room::{Room, room},
     seats::{Seat, UNREACHABLE_AFTER_MS, own_seat, rows},
     text::age,
@@ -50,13 +51,13 @@ pub fn headline(status: &NodeStatus) -> Headline {
             danger(format!("{node} is no longer a member of this cluster."))
         }
         (Some(leader), Some(heard)) if heard > UNREACHABLE_AFTER_MS => warn(format!(
-            "{leader} leads, but {node} heard it {} ago.",
+            "{node} has had no contact with leader {leader} for {}.",
             age(heard)
         )),
-        (Some(leader), Some(_)) => calm(format!("{leader} leads and {node} hears it.")),
-        (Some(leader), None) => calm(format!("{leader} leads.")),
+        (Some(leader), Some(_)) => calm(format!("{node} is connected to leader {leader}.")),
+        (Some(leader), None) => calm(format!("{leader} is the leader.")),
         (None, _) => danger(format!(
-            "{node} knows no leader. Writes wait until a majority elects one."
+            "{node} has no leader. Writes wait until a majority elects one."
         )),
     }
 }
@@ -73,10 +74,12 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
         .iter()
         .partition(|member| member.address.voter);
     let all = voters.len();
-    let healthy = voters
+    let down: Vec<&str> = voters
         .iter()
-        .filter(|voter| answers(voter, status, cluster))
-        .count();
+        .filter(|voter| !answers(voter, status, cluster))
+        .map(|voter| voter.address.node.as_str())
+        .collect();
+    let healthy = all - down.len();
     let majority = all / 2 + 1;
     let silent: Vec<_> = learners
         .iter()
@@ -93,10 +96,10 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
         ))
     } else if own_seat(status) == Seat::Unconfirmed {
         danger(format!(
-            "{node} leads, but no majority confirms it. Writes wait."
+            "Leader {node} cannot reach a majority. Writes wait."
         ))
     } else {
-        losable(node, all, healthy, healthy - majority)
+        failure_tolerance(all, cluster.members.len(), down)
     };
     if !silent.is_empty() && said.tone != Tone::Danger {
         said.tone = Tone::Warn;
@@ -105,8 +108,7 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
     }
     if status.joint && said.tone != Tone::Danger {
         said.tone = Tone::Warn;
-        said.text
-            .push_str(" A change of the members is not finished.");
+        said.text.push_str(" A membership change is in progress.");
     }
     with_room(said, room(status, Some(cluster)))
 }
@@ -125,19 +127,23 @@ fn with_room(mut said: Headline, room: Option<Room>) -> Headline {
     said
 }
 
-/// Says what a cluster with a leader can lose.
-fn losable(node: &str, all: usize, healthy: usize, spare: usize) -> Headline {
-    let fail = match spare {
-        0 => "No more can fail.".to_owned(),
-        spare => format!("{spare} can fail."),
-    };
-    match (all, all - healthy) {
-        (1, _) => calm(format!(
-            "{node} is alone and leads. Its disk is the only copy."
+/// Names the voters that are down and how many more may fail. The cluster must have a quorum.
+fn failure_tolerance(voters: usize, members: usize, mut down: Vec<&str>) -> Headline {
+    sort(&mut down, Ord::cmp);
+    let healthy = voters - down.len();
+    let spare = healthy.saturating_sub(voters / 2 + 1);
+    let up = format!("{healthy} of {voters} voters up");
+    let names = down.join(", ");
+    let verb = if down.len() == 1 { "is" } else { "are" };
+    match (down.len(), spare) {
+        _ if members <= 1 => calm("Single node: no replicas yet.".to_owned()),
+        _ if voters <= 1 => calm("Single voter: writes stop if it fails.".to_owned()),
+        (0, 0) => warn(format!("{up}. One failure stops all writes.")),
+        (0, _) => calm(format!("Healthy: {up}, {spare} may fail.")),
+        (_, 0) => warn(format!(
+            "{names} {verb} down. One more failure stops all writes."
         )),
-        (2, 0) => warn("Both voters healthy. None can fail.".to_owned()),
-        (_, 0) => calm(format!("All {all} voters healthy. {fail}")),
-        _ => warn(format!("{healthy} of {all} voters healthy. {fail}")),
+        _ => warn(format!("{names} {verb} down. {up}, {spare} more may fail.")),
     }
 }
 
@@ -170,31 +176,20 @@ pub fn part(status: &NodeStatus) -> String {
 
 fn as_leader(status: &NodeStatus) -> Headline {
     let voters = status.members.iter().filter(|member| member.voter).count();
-    let healthy = rows(status)
+    let members = rows(status);
+    let down: Vec<&str> = members
         .iter()
-        .filter(|row| row.address.voter && row.seat != Seat::Unreachable)
-        .count();
+        .filter(|row| row.address.voter && row.seat == Seat::Unreachable)
+        .map(|row| row.address.node.as_str())
+        .collect();
+    let healthy = voters - down.len();
     let majority = voters / 2 + 1;
-    if voters <= 1 {
-        return calm(format!(
-            "{} is alone and leads. Its disk is the only copy.",
-            status.node
-        ));
-    }
-    if healthy < majority || own_seat(status) == Seat::Unconfirmed {
+    if voters > 1 && (healthy < majority || own_seat(status) == Seat::Unconfirmed) {
         return danger(format!(
-            "No quorum: {healthy} of {voters} voters answer. Writes wait."
+            "No quorum: {healthy} of {voters} voters reachable. Writes wait."
         ));
     }
-    match (voters - healthy, healthy - majority) {
-        (0, spare) => calm(format!("All {voters} voters answer. {spare} can fail.")),
-        (_, 0) => warn(format!(
-            "{healthy} of {voters} voters answer. No more can fail."
-        )),
-        (_, spare) => warn(format!(
-            "{healthy} of {voters} voters answer. {spare} can fail."
-        )),
-    }
+    failure_tolerance(voters, members.len(), down)
 }
 
 pub(super) const fn calm(text: String) -> Headline {
@@ -229,7 +224,10 @@ mod tests {
     #[test]
     fn a_whole_cluster_says_what_it_can_lose() {
         let said = headline(&status(Role::Leader, 5));
-        assert_eq!(said, calm("All 5 voters answer. 2 can fail.".to_owned()));
+        assert_eq!(
+            said,
+            calm("Healthy: 5 of 5 voters up, 2 may fail.".to_owned())
+        );
     }
 
     #[test]
@@ -238,7 +236,7 @@ mod tests {
         status.followers[0].last_ack_ms = None;
         assert_eq!(
             headline(&status),
-            warn("2 of 3 voters answer. No more can fail.".to_owned())
+            warn("node1 is down. One more failure stops all writes.".to_owned())
         );
     }
 
@@ -253,7 +251,7 @@ mod tests {
     fn a_node_without_leader_says_that_writes_wait() {
         let said = headline(&status(Role::Candidate, 3));
         assert_eq!(said.tone, Tone::Danger);
-        assert!(said.text.contains("knows no leader"), "{}", said.text);
+        assert!(said.text.contains("has no leader"), "{}", said.text);
     }
 
     #[test]
@@ -263,10 +261,10 @@ mod tests {
         status.leader_contact_age_ms = Some(300);
         assert_eq!(
             headline(&status),
-            calm("node1 leads and node0 hears it.".to_owned())
+            calm("node0 is connected to leader node1.".to_owned())
         );
         status.leader_contact_age_ms = Some(3_100);
-        let said = warn("node1 leads, but node0 heard it 3.1 s ago.".to_owned());
+        let said = warn("node0 has had no contact with leader node1 for 3.1 s.".to_owned());
         assert_eq!(headline(&status), said);
     }
 
@@ -285,18 +283,18 @@ mod tests {
         let said = |status: &NodeStatus, cluster: &ClusterStatus| of_cluster(status, cluster);
         assert_eq!(
             said(&status, &cluster),
-            calm("All 5 voters healthy. 2 can fail.".to_owned())
+            calm("Healthy: 5 of 5 voters up, 2 may fail.".to_owned())
         );
         let mut status = status;
         silence(&mut status, &mut cluster, "node1");
         assert_eq!(
             said(&status, &cluster),
-            warn("4 of 5 voters healthy. 1 can fail.".to_owned())
+            warn("node1 is down. 4 of 5 voters up, 1 more may fail.".to_owned())
         );
         silence(&mut status, &mut cluster, "node2");
         assert_eq!(
             said(&status, &cluster),
-            warn("3 of 5 voters healthy. No more can fail.".to_owned())
+            warn("node1, node2 are down. One more failure stops all writes.".to_owned())
         );
         silence(&mut status, &mut cluster, "node3");
         assert_eq!(

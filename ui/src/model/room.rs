@@ -42,7 +42,7 @@ pub fn room(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> Option<Room
         true => Room::Refused(format!("Writes are refused: {disks}. Reads work.")),
         false => {
             let names: Vec<_> = lacking.iter().map(|node| node.node.as_str()).collect();
-            Room::Scarce(format!("No room on the disk of {}.", names.join(", ")))
+            Room::Scarce(format!("Disk full on {}.", names.join(", ")))
         }
     })
 }
@@ -95,9 +95,7 @@ mod tests {
         assert!(matches!(said(&[Ok, Full, Full]), Some(Room::Refused(_))));
         assert_eq!(
             said(&[Ok, Low, Full]),
-            Some(Room::Scarce(
-                "No room on the disk of node1, node2.".to_owned()
-            ))
+            Some(Room::Scarce("Disk full on node1, node2.".to_owned()))
         );
     }
 }

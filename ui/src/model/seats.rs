@@ -50,7 +50,7 @@ impl Seat {
             Self::Candidate => "Candidate",
             Self::Learner => "Learner",
             Self::Unreachable => "Unreachable",
-            Self::Unknown => "Not known from here",
+            Self::Unknown => "Unknown",
             Self::Removed => "Removed",
         }
     }

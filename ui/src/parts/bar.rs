@@ -204,7 +204,7 @@ impl Course {
         el("section")
             .class("bar")
             .testid("bar")
-            .attr("aria-label", "What is wrong")
+            .attr("aria-label", "Connection or cluster problem")
             .attr_of("data-kind", move || {
                 Some(self.trouble.get()?.as_str().to_owned())
             })
@@ -246,7 +246,7 @@ impl Course {
         el("div")
             .class("bar-nodes")
             .shown_if(move || probes.with(|probes| !probes.is_empty()))
-            .child(el("span").class("quiet").text("From this browser:"))
+            .child(el("span").class("quiet").text("From your browser:"))
             .child(el("ul").child(each(move || probes.get(), |probe| probe.node.clone(), row)))
             .into()
     }
@@ -344,7 +344,7 @@ fn newer(live: Live) -> View {
             .status
             .with(|status| Some(status.as_ref()?.node.clone()));
         format!(
-            "{} now serves another dashboard than this one.",
+            "{} now serves a different version of the dashboard.",
             node.unwrap_or_default()
         )
     };

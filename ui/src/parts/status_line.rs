@@ -77,12 +77,7 @@ fn leader(live: Live) -> El {
         live.status
             .with(|status| status.as_deref().map_or(Seat::Unknown, leading))
     };
-    let name = |status: &NodeStatus| {
-        status
-            .leader
-            .clone()
-            .unwrap_or_else(|| "none known".to_owned())
-    };
+    let name = |status: &NodeStatus| status.leader.clone().unwrap_or_else(|| "none".to_owned());
     let doubt = move |status: &NodeStatus| match leading(status) {
         Seat::Unconfirmed => {
             let ago = status.quorum_ack_age_ms;

@@ -80,7 +80,7 @@ impl Command {
                 toast(if copy(&link) {
                     "Link copied."
                 } else {
-                    "The browser did not let the page copy the link."
+                    "Link not copied: the browser denied clipboard access."
                 });
             }
             Act::Probe => spawn(write_probe(Route::here())),
@@ -142,7 +142,7 @@ fn all(live: Live, layers: Layers) -> Vec<Command> {
         let address = Address::of(Screen::Nodes).with("node", Some(&name));
         Command::new(format!("Show node {name}"), "nodes", Act::Go(address))
     }));
-    all.push(Command::new("Write probe", "lab", Act::Probe));
+    all.push(Command::new("Write a test value", "lab", Act::Probe));
     all.push(Command::new(
         "Copy a link to this view",
         "link",
@@ -152,7 +152,7 @@ fn all(live: Live, layers: Layers) -> Vec<Command> {
         let (word, icon) = match theme {
             "light" => ("Use the light theme", "theme-light"),
             "dark" => ("Use the dark theme", "theme-dark"),
-            _ => ("Use the system's theme", "theme-system"),
+            _ => ("Use the system theme", "theme-system"),
         };
         Command::new(word, icon, Act::Theme(theme))
     }));

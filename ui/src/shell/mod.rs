@@ -48,7 +48,7 @@ pub(crate) fn frame(status: View, bar: View) -> View {
             el("a")
                 .class("skip")
                 .attr("href", "#main")
-                .text("Skip to the content"),
+                .text("Skip to content"),
         ),
         head.into(),
         el("div")

@@ -97,7 +97,7 @@ impl Palette {
             let hint = if query.is_empty() {
                 "Type the name of a key."
             } else {
-                "Nothing fits. Type the name of a key or a command."
+                "No match. Type the name of a key or a command."
             };
             return empty.text(hint).into();
         }

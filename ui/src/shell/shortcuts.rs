@@ -27,7 +27,7 @@ fn body(layers: Layers) -> View {
         ("j", "Next row of a list"),
         ("k", "Previous row of a list"),
         ("?", "This list"),
-        ("Esc", "Close what lies on top"),
+        ("Esc", "Close a dialog or menu"),
     ];
     let row = |keys: &str, word: &str| {
         el("div")
@@ -44,7 +44,7 @@ fn body(layers: Layers) -> View {
                 .flag_of("checked", move || layers.are_keys_on())
                 .on("change", move |_| layers.turn_keys()),
         )
-        .child(el("span").text("Single keys work on every screen"));
+        .child(el("span").text("Enable single-key shortcuts"));
     let column = |rows: Vec<El>| el("dl").children(rows);
     let list = el("div")
         .class("shortcuts")

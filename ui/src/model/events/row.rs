@@ -128,8 +128,8 @@ fn lock_words(change: &LockChange) -> String {
     }
     match change.waiters {
         0 => {}
-        1 => words.push_str(", 1 waits"),
-        waiters => words.push_str(&format!(", {waiters} wait")),
+        1 => words.push_str(", 1 waiting"),
+        waiters => words.push_str(&format!(", {waiters} waiting")),
     }
     words
 }
@@ -144,9 +144,9 @@ fn member_words(change: &MemberChange) -> String {
 
 fn leader_words(change: &LeaderChange) -> String {
     match &change.leader {
-        Some(leader) => format!("{leader} leads, term {}", grouped(change.term)),
+        Some(leader) => format!("{leader} is leader, term {}", grouped(change.term)),
         None => format!(
-            "no leader, term {}: nothing can be written",
+            "no leader, term {}: writes are blocked",
             grouped(change.term)
         ),
     }

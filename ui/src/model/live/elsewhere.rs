@@ -24,13 +24,16 @@ pub fn headline(trouble: Trouble, status: &NodeStatus, probes: &[Probe]) -> Opti
     let node = &status.node;
     let what = match trouble {
         Trouble::NoNetwork => "This browser has no network.".to_owned(),
-        Trouble::Lost => format!("{node} does not answer."),
+        Trouble::Lost => format!("{node} is unreachable."),
         Trouble::Refused(_) => format!("{node} sends no events."),
         Trouble::CutOff => format!("{node} is cut off."),
         Trouble::NoQuorum | Trouble::Removed => return None,
     };
     Some(match leader(probes) {
-        Some(leader) => warn(format!("{what} {} leads, the cluster works.", leader.node)),
+        Some(leader) => warn(format!(
+            "{what} {} is the leader, the cluster works.",
+            leader.node
+        )),
         None => danger(what),
     })
 }
@@ -58,7 +61,7 @@ mod tests {
         assert_eq!(
             said(Trouble::Lost, Some(Arc::new(other))),
             Some(warn(
-                "node0 does not answer. node1 leads, the cluster works.".to_owned()
+                "node0 is unreachable. node1 is the leader, the cluster works.".to_owned()
             ))
         );
         assert_eq!(

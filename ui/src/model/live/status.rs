@@ -12,7 +12,7 @@ use crate::model::{
 #[must_use]
 pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option<String> {
     let Some(status) = status else {
-        return Some("The page has not heard its node yet.".to_owned());
+        return Some("Not connected to the node yet.".to_owned());
     };
     let node = &status.node;
     if status.role == Role::Removed {
@@ -30,18 +30,18 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option
         return Some(format!("The connection to {node} is lost."));
     }
     match &status.leader {
-        None => Some(format!("{node} knows no leader.")),
+        None => Some(format!("{node} has no leader.")),
         Some(_) if own_seat(status) == Seat::Unconfirmed => Some(format!(
-            "{node} leads, but no majority has confirmed that for over 2 s."
+            "Leader {node} has reached no majority for over 2 s."
         )),
         Some(leader) if is_cut_off(status) => Some(format!(
-            "{node} has not heard its leader {leader} for over 2 s."
+            "{node} has had no contact with leader {leader} for over 2 s."
         )),
         Some(_) => None,
     }
 }
 
-/// Says whether the node is without a majority: it knows no leader, hears it no more, or leads
+/// Says whether the node is without a majority: it has no leader, hears it no more, or leads
 /// unconfirmed.
 #[must_use]
 pub fn is_cut_off(status: &NodeStatus) -> bool {
@@ -107,7 +107,7 @@ mod tests {
     fn each_reason_is_said_in_words() {
         assert!(writes_off(None, Connection::Live).is_some());
         assert!(off(&follower(), Connection::Reconnecting(1)).contains("is lost"));
-        assert!(off(&status(Role::Candidate, 3), Connection::Live).contains("knows no leader"));
+        assert!(off(&status(Role::Candidate, 3), Connection::Live).contains("has no leader"));
         let mut status = status(Role::Leader, 3);
         status.quorum_ack_age_ms = Some(3_200);
         assert!(off(&status, Connection::Live).contains("no majority"));
@@ -115,7 +115,7 @@ mod tests {
         assert!(off(&status, Connection::Live).contains("no longer a member"));
         let mut status = follower();
         status.leader_contact_age_ms = Some(2_001);
-        assert!(off(&status, Connection::Live).contains("not heard its leader node1"));
+        assert!(off(&status, Connection::Live).contains("had no contact with leader node1"));
         status.read_only = true;
         assert!(off(&status, Connection::Live).contains("read-only"));
     }

@@ -67,12 +67,12 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Says what the member is: `leader of term 9`, `follower`, `not reached from here`.
+    /// Says what the member is: `leader of term 9`, `follower`, `no response`.
     #[must_use]
     pub fn word(&self) -> String {
         let Some(status) = &self.status else {
             // The node may be well: a browser is not told why it does not get an answer.
-            return "not reached from here".to_owned();
+            return "no response".to_owned();
         };
         match own_seat(status) {
             Seat::Leader => format!("leader of term {}", status.term),
@@ -140,42 +140,42 @@ pub fn sentence(
     );
     let what = match trouble {
         Trouble::NoNetwork => format!(
-            "This browser has no network. You see the state of {node}, applied up to {applied}, {old}."
+            "This browser has no network. Showing data from {node}, {old} (index {applied})."
         ),
         Trouble::Lost => {
-            format!("{node} does not answer. You see its state, applied up to {applied}, {old}.")
+            format!("{node} is unreachable. The data shown is {old} (index {applied}).")
         }
         Trouble::Refused(code) => format!(
-            "{node} answers {code} and no events. You see its state, applied up to {applied}, {old}."
+            "{node} returned HTTP {code} without an event stream. The data shown is {old} (index {applied})."
         ),
-        Trouble::CutOff => format!(
-            "{node} is cut off from the quorum. You see its own copy, applied up to {applied}, {old}."
-        ),
+        Trouble::CutOff => {
+            format!("{node} is cut off from the quorum. The data shown is {old} (index {applied}).")
+        }
         Trouble::NoQuorum => {
             let voters = status.members.iter().filter(|member| member.voter).count();
             let here = 1 + answering_voters(status, probes);
             format!(
-                "No node can commit: {here} of {voters} voters answer this browser, and none of them has a majority. \
-                 You see the copy of {node}, applied up to {applied}, {old}."
+                "No majority: your browser reaches {here} of {voters} voters, but none can commit. \
+                 Showing data from {node}, {old} (index {applied})."
             )
         }
         Trouble::Removed => format!(
-            "{node} is no longer a member of this cluster. You see its last copy, applied up to {applied}."
+            "{node} is no longer a member of this cluster. Showing its last known state (index {applied})."
         ),
     };
-    format!("{what} Writes are off.")
+    format!("{what} Writing is disabled.")
 }
 
 /// Says the same without what changes every second, for those who listen to the page.
 #[must_use]
 pub fn announced(trouble: Trouble, node: &str) -> String {
     match trouble {
-        Trouble::NoNetwork => "This browser has no network. Writes are off.".to_owned(),
-        Trouble::Lost => format!("{node} does not answer. Writes are off."),
-        Trouble::Refused(_) => format!("{node} sends no events. Writes are off."),
-        Trouble::CutOff => format!("{node} is cut off from the quorum. Writes are off."),
-        Trouble::NoQuorum => "No node can commit. Writes are off.".to_owned(),
-        Trouble::Removed => format!("{node} is no longer a member. Writes are off."),
+        Trouble::NoNetwork => "This browser has no network. Writing is disabled.".to_owned(),
+        Trouble::Lost => format!("{node} is unreachable. Writing is disabled."),
+        Trouble::Refused(_) => format!("{node} sends no events. Writing is disabled."),
+        Trouble::CutOff => format!("{node} is cut off from the quorum. Writing is disabled."),
+        Trouble::NoQuorum => "No majority. Writing is disabled.".to_owned(),
+        Trouble::Removed => format!("{node} is no longer a member. Writing is disabled."),
     }
 }
 
@@ -189,7 +189,7 @@ pub fn announced(trouble: Trouble, node: &str) -> String {
 pub fn caught_up(node: &str, recovered: Recovered) -> String {
     let took = age(recovered.took_ms.max(0.0) as u64);
     match recovered.entries {
-        0 => format!("{node} is back and has missed nothing."),
+        0 => format!("{node} is back and up to date."),
         1 => format!("{node} is back and caught up 1 entry in {took}."),
         entries => format!(
             "{node} is back and caught up {} entries in {took}.",
@@ -201,7 +201,7 @@ pub fn caught_up(node: &str, recovered: Recovered) -> String {
 /// Says that another node leads; nothing when the same one still does.
 #[must_use]
 pub fn leads(last: &str, leader: &str, term: u64) -> Option<String> {
-    (last != leader).then(|| format!("{leader} leads, term {term} (was {last})."))
+    (last != leader).then(|| format!("{leader} is leader, term {term} (was {last})."))
 }
 
 /// Age of the node's copy as the node itself knows it: the time since it last heard a majority.
@@ -267,10 +267,10 @@ mod tests {
         assert_eq!(of(&none), Some(Trouble::NoQuorum));
         let said = sentence(Trouble::NoQuorum, &cut_off(), Some(14_000), &none);
         assert!(
-            said.starts_with("No node can commit: 2 of 3 voters answer"),
+            said.starts_with("No majority: your browser reaches 2 of 3 voters"),
             "{said}"
         );
-        assert_eq!(silent.word(), "not reached from here");
+        assert_eq!(silent.word(), "no response");
     }
 
     #[test]
@@ -316,10 +316,10 @@ mod tests {
         let said = sentence(Trouble::CutOff, &cut_off(), Some(14_200), &[]);
         assert_eq!(
             said,
-            "node0 is cut off from the quorum. You see its own copy, applied up to 41, 14 s old. Writes are off."
+            "node0 is cut off from the quorum. The data shown is 14 s old (index 41). Writing is disabled."
         );
         let said = sentence(Trouble::CutOff, &cut_off(), None, &[]);
-        assert!(said.contains("applied up to 41, of unknown age."), "{said}");
+        assert!(said.contains("of unknown age (index 41)."), "{said}");
     }
 
     #[test]
@@ -330,13 +330,13 @@ mod tests {
             "n2 is back and caught up 1,204 entries in 0.8 s."
         );
         assert_eq!(said(1, 10.0), "n2 is back and caught up 1 entry in <0.1 s.");
-        assert_eq!(said(0, 10.0), "n2 is back and has missed nothing.");
+        assert_eq!(said(0, 10.0), "n2 is back and up to date.");
     }
 
     #[test]
     fn only_another_leader_is_announced() {
         assert_eq!(leads("n1", "n1", 9), None);
         let said = leads("n1", "n3", 8);
-        assert_eq!(said.as_deref(), Some("n3 leads, term 8 (was n1)."));
+        assert_eq!(said.as_deref(), Some("n3 is leader, term 8 (was n1)."));
     }
 }

@@ -39,7 +39,7 @@ pub struct Line<'a> {
 /// Most followers that a node names at a time.
 const MOST_FOLLOWERS: usize = 8;
 
-const NO_SAMPLE: &str = "Nothing was measured in this range.";
+const NO_SAMPLE: &str = "No data in this range.";
 
 /// All charts, in their order.
 pub const CHARTS: [Chart; 12] = [
@@ -49,7 +49,7 @@ pub const CHARTS: [Chart; 12] = [
         Unit::PerSecond,
         &[
             (SeriesName::AppliedPerS, "applied, whole cluster"),
-            (SeriesName::WritesPerS, "asked of this node"),
+            (SeriesName::WritesPerS, "received by this node"),
         ],
         NO_SAMPLE,
     ),
@@ -66,7 +66,7 @@ pub const CHARTS: [Chart; 12] = [
     ),
     chart(
         "requests",
-        "HTTP answers",
+        "HTTP responses",
         Unit::PerSecond,
         &[
             (SeriesName::RequestsPerS, "all"),
@@ -82,7 +82,7 @@ pub const CHARTS: [Chart; 12] = [
             (SeriesName::CommitP99Ms, "p99"),
             (SeriesName::CommitP50Ms, "p50"),
         ],
-        "No write was proposed on this node: the leader does that.",
+        "No commits on this node. Only the leader measures them.",
     ),
     chart(
         "disk",
@@ -92,14 +92,14 @@ pub const CHARTS: [Chart; 12] = [
             (SeriesName::FsyncP99Ms, "fsync p99"),
             (SeriesName::ApplyP99Ms, "apply p99"),
         ],
-        "Nothing was written in this range.",
+        "No writes in this range.",
     ),
     chart(
         "answers",
-        "Time to answer",
+        "Response time",
         Unit::Millis,
         &[(SeriesName::RequestP99Ms, "p99")],
-        "Nothing was asked in this range.",
+        "No requests in this range.",
     ),
     Chart {
         followers: Followers::Shown,
@@ -109,7 +109,7 @@ pub const CHARTS: [Chart; 12] = [
             Unit::Count,
             &[
                 (SeriesName::ApplyLagEntries, "not applied here"),
-                (SeriesName::ReplicationLagEntries, "furthest follower"),
+                (SeriesName::ReplicationLagEntries, "slowest follower"),
             ],
             NO_SAMPLE,
         )
@@ -192,7 +192,7 @@ impl Chart {
             })
         });
         let followers = data.follower_lag.iter().map(|(node, points)| Line {
-            name: Cow::Owned(format!("of {node}")),
+            name: Cow::Owned(format!("{node} lag")),
             points,
             aggregation: Aggregation::Last,
         });
@@ -240,7 +240,7 @@ mod tests {
             let lines = chart.lines(&data);
             lines.into_iter().map(|line| line.name).collect::<Vec<_>>()
         };
-        assert_eq!(names("lag"), ["not applied here", "of n2"]);
+        assert_eq!(names("lag"), ["not applied here", "n2 lag"]);
         assert_eq!(names("keys"), ["keys"]);
         assert_eq!(names("memory"), Vec::<String>::new());
     }

@@ -51,8 +51,8 @@ impl Action {
         match self {
             Self::Remove => format!("Remove {node}"),
             Self::Promote => format!("Make {node} a voter"),
-            Self::Hand => format!("Let {node} lead"),
-            Self::StepDown => format!("Let {node} step down"),
+            Self::Hand => format!("Make {node} the leader"),
+            Self::StepDown => "Transfer leadership".to_owned(),
             Self::Add => "Add a node".to_owned(),
         }
     }
@@ -62,38 +62,38 @@ impl Action {
     pub fn meaning(self, node: &str) -> String {
         match self {
             Self::Remove => format!(
-                "{node} leaves the cluster and never votes again. Its directory cannot be started \
-                 again: to bring it back, empty the directory and let it join."
+                "{node} leaves the cluster permanently and cannot restart with its data. To add it \
+                 back, empty its data directory and start it with -join."
             ),
-            Self::Promote => format!("{node} votes from then on: it counts for the majority."),
+            Self::Promote => format!("{node} becomes a voter and counts towards the majority."),
             Self::Hand => format!(
-                "The leader brings {node} up to date and lets it take over. Writes wait for the \
-                 length of a hand-over, usually some milliseconds."
+                "The leader brings {node} up to date and transfers leadership to it. Writes pause \
+                 during the transfer, usually for a few milliseconds."
             ),
             Self::StepDown => format!(
-                "{node} hands over to the voter that can take over soonest, and follows it. Writes \
-                 wait for the length of a hand-over, usually some milliseconds."
+                "{node} transfers leadership to the voter that can take over soonest. Writes pause \
+                 during the transfer, usually for a few milliseconds."
             ),
             Self::Add => {
-                "A node that was started with -join adds itself. Use this for one that waits \
-                 to be joined: it learns first and votes by itself once it has caught up."
+                "A node started with -join adds itself. Use this form for a node that is still \
+                 waiting to join. It joins as a learner and becomes a voter automatically once it \
+                 has caught up."
                     .to_owned()
             }
         }
     }
 }
 
-/// Says who makes a change, as it is the same whichever node is asked.
+/// Explains why membership changes are disabled. Empty while there is a leader.
 #[must_use]
-pub fn done_by(serving: &str, leader: Option<&str>) -> String {
+pub fn no_leader_hint(serving: &str, leader: Option<&str>) -> String {
     match leader {
-        Some(leader) if leader == serving => format!("Done by the leader {leader}."),
-        Some(leader) => format!("Done by the leader {leader}; {serving} passes it on."),
-        None => format!("{serving} knows no leader. Nothing can be changed until there is one."),
+        Some(_) => String::new(),
+        None => format!("{serving} has no leader. Changes are disabled until one is elected."),
     }
 }
 
-/// Says how a quorum stands: `3 of 3 voters answer, 1 can fail`.
+/// Says how a quorum stands: `3 of 3 voters up, 1 may fail`.
 #[must_use]
 pub fn quorum(quorum: &QuorumStatus) -> String {
     let QuorumStatus {
@@ -101,17 +101,17 @@ pub fn quorum(quorum: &QuorumStatus) -> String {
         healthy,
         can_lose,
     } = quorum;
-    let answer = if *voters == 1 {
-        "voter answers"
+    let up = if *voters == 1 {
+        "voter up"
     } else {
-        "voters answer"
+        "voters up"
     };
     if *healthy < voters / 2 + 1 {
-        return format!("{healthy} of {voters} {answer}: no quorum");
+        return format!("{healthy} of {voters} {up}: no quorum");
     }
     match can_lose {
-        0 => format!("{healthy} of {voters} {answer}, none can fail"),
-        n => format!("{healthy} of {voters} {answer}, {n} can fail"),
+        0 => format!("{healthy} of {voters} {up}, any failure stops writes"),
+        n => format!("{healthy} of {voters} {up}, {n} may fail"),
     }
 }
 
@@ -121,20 +121,19 @@ pub fn refusal(plan: &MemberPlan) -> Option<String> {
     let node = &plan.node;
     let text = match plan.refusal? {
         ErrorCode::WouldLoseQuorum => format!(
-            "Without {node} no majority would answer: nothing could be written until more voters do."
+            "Without {node} the cluster would lose its quorum. Writes would stop until more voters are back."
         ),
         ErrorCode::LastVoter => {
-            format!("{node} is the only voter: without it there is no cluster.")
+            format!("{node} is the only voter and cannot be removed.")
         }
-        ErrorCode::AlreadyVoter => format!("{node} is a voter already."),
+        ErrorCode::AlreadyVoter => format!("{node} is already a voter."),
         ErrorCode::TooManyVoters => {
-            "The cluster has as many voters as it may. Remove one first.".to_owned()
+            "The cluster has the maximum number of voters. Remove one first.".to_owned()
         }
         ErrorCode::MembershipConflict => format!(
-            "It cannot be done now: {node} has not caught up, an earlier change is not finished, or \
-             no majority answers."
+            "Not possible now: {node} has not caught up, another change is in progress, or there is no quorum."
         ),
-        other => format!("The leader refuses it: {other}."),
+        other => format!("The leader refused the change: {other}."),
     };
     Some(text)
 }
@@ -154,17 +153,17 @@ mod tests {
                 can_lose,
             })
         };
-        assert_eq!(said(3, 3, 1), "3 of 3 voters answer, 1 can fail");
-        assert_eq!(said(2, 2, 0), "2 of 2 voters answer, none can fail");
-        assert_eq!(said(2, 1, 0), "1 of 2 voters answer: no quorum");
-        assert_eq!(said(1, 1, 0), "1 of 1 voter answers, none can fail");
+        assert_eq!(said(3, 3, 1), "3 of 3 voters up, 1 may fail");
+        assert_eq!(said(2, 2, 0), "2 of 2 voters up, any failure stops writes");
+        assert_eq!(said(2, 1, 0), "1 of 2 voters up: no quorum");
+        assert_eq!(said(1, 1, 0), "1 of 1 voter up, any failure stops writes");
     }
 
     #[test]
     fn a_change_is_made_by_the_leader_wherever_it_is_asked_for() {
-        assert_eq!(done_by("n1", Some("n1")), "Done by the leader n1.");
-        assert!(done_by("n2", Some("n1")).contains("n2 passes it on"));
-        assert!(done_by("n2", None).contains("knows no leader"));
+        assert_eq!(no_leader_hint("n1", Some("n1")), "");
+        assert_eq!(no_leader_hint("n2", Some("n1")), "");
+        assert!(no_leader_hint("n2", None).contains("n2 has no leader"));
     }
 
     #[test]

@@ -82,11 +82,11 @@ impl Position {
         let waiting = of(Part::Committed) + of(Part::Stored);
         let missing = of(Part::Missing);
         match (waiting, missing) {
-            (0, 0) => "It has applied every entry that is known of.".to_owned(),
-            (0, missing) => format!("It lacks the newest {}.", entries(missing)),
-            (waiting, 0) => format!("It has yet to apply {}.", entries(waiting)),
+            (0, 0) => "Up to date.".to_owned(),
+            (0, missing) => format!("{} missing.", entries(missing)),
+            (waiting, 0) => format!("{} not applied yet.", entries(waiting)),
             (waiting, missing) => format!(
-                "It has yet to apply {} and lacks the newest {}.",
+                "{} not applied yet, {} missing.",
                 entries(waiting),
                 entries(missing)
             ),
@@ -96,7 +96,7 @@ impl Position {
 
 fn entries(count: u64) -> String {
     match count {
-        1 => "entry".to_owned(),
+        1 => "1 entry".to_owned(),
         SHOWN.. => format!("{SHOWN} entries or more"),
         _ => format!("{count} entries"),
     }
@@ -121,7 +121,7 @@ mod tests {
         let position = Position::of(&log(1_000, 1_000, 1_000), 1_000);
         assert_eq!(position.from, 745);
         assert_eq!(position.parts, [(Part::Applied, 0, 256)]);
-        assert!(position.sentence().contains("every entry"));
+        assert!(position.sentence().contains("Up to date"));
     }
 
     #[test]
@@ -138,7 +138,7 @@ mod tests {
         );
         assert_eq!(
             position.sentence(),
-            "It has yet to apply 8 entries and lacks the newest 2 entries."
+            "8 entries not applied yet, 2 entries missing."
         );
     }
 

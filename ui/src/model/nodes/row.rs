@@ -137,7 +137,7 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> Row {
         .map(|(_, at)| sources.now_ms.saturating_sub(*at))
         .filter(|age| *age > OLD_MS);
     let mut notes = notes(sources, member, seen, probe);
-    notes.extend(own_age.map(|ms| format!("Its figures are {} old.", age(ms))));
+    notes.extend(own_age.map(|ms| format!("This status is {} old.", age(ms))));
     Row {
         notes,
         id: member.id,
@@ -215,7 +215,7 @@ fn here(sources: Sources<'_>, member: &MemberAddress, seen: Option<&MemberStatus
         return Evidence { seat, word, more };
     }
     let Some(seen) = seen else {
-        return unknown("Not heard of yet", old());
+        return unknown("No contact yet", old());
     };
     if let Some(own) = &seen.status {
         let seat = seat_of(sources, own);
@@ -230,7 +230,7 @@ fn here(sources: Sources<'_>, member: &MemberAddress, seen: Option<&MemberStatus
         format!("for {}", age(ms.saturating_add(said)))
     });
     let word = match seen.state {
-        MemberState::Dead => "Dead to the leader",
+        MemberState::Dead => "Unreachable from the leader",
         MemberState::Ok | MemberState::Behind | MemberState::Unreachable => {
             Seat::Unreachable.word()
         }
@@ -245,7 +245,7 @@ fn here(sources: Sources<'_>, member: &MemberAddress, seen: Option<&MemberStatus
 /// `is_lost` says whether a missing answer means that the member is down.
 fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Evidence {
     let Some(probe) = probe else {
-        return unknown("Asking…", String::new());
+        return unknown("Checking…", String::new());
     };
     let ago = sources.now_ms.saturating_sub(probe.at_ms);
     let ago = format!("{} ago", age(ago));
@@ -263,7 +263,10 @@ fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Eviden
         },
         // Its address may be one that only the nodes reach.
         Word::Silent(why) => unknown(why, ago),
-        Word::NotAllowed => unknown("Not asked", "joined after this page was opened".to_owned()),
+        Word::NotAllowed => unknown(
+            "Not checked",
+            "joined after this page was opened".to_owned(),
+        ),
     }
 }
 
@@ -288,7 +291,7 @@ fn heard(sources: Sources<'_>, member: &MemberAddress) -> String {
         return NOTHING.to_owned();
     };
     if leader.node == member.node {
-        return "leads".to_owned();
+        return "(is the leader)".to_owned();
     }
     let mut followers = leader.followers.iter();
     let follower = followers.find(|follower| follower.node == member.node);
@@ -317,14 +320,12 @@ fn notes(
     notes.extend(difference(sources, member, seen, probe));
     let older = |other: &&MemberAddress| other.node == member.node && other.id < member.id;
     if let Some(older) = sources.status.members.iter().find(older) {
-        notes.push(format!("It is about to replace id {}.", older.id));
+        notes.push(format!("About to replace id {}.", older.id));
     } else if let Some(old) = sources.story.replaced(&member.node) {
-        notes.push(format!(
-            "It replaced id {old}: the same name, another directory."
-        ));
+        notes.push(format!("Replaced id {old}: same name, new data directory."));
     }
     if matches!(probe.map(|probe| &probe.word), Some(Word::NotAllowed)) {
-        notes.push("Reload the page to let your browser ask it.".to_owned());
+        notes.push("Reload the page to check this node from your browser.".to_owned());
     }
     notes
 }
@@ -342,7 +343,7 @@ fn difference(
         let said = sources.now_ms.saturating_sub(sources.status.now_ms);
         return matches!(probe.word, Word::Silent(_)).then(|| {
             format!(
-                "Your browser cannot reach {name}, which serves this page. What it saw is {} old.",
+                "Your browser cannot reach {name}, which serves this page. The data shown is {} old.",
                 age(said)
             )
         });
@@ -350,20 +351,20 @@ fn difference(
     let seen = seen?;
     match (&probe.word, &seen.status) {
         (Word::Answered(_), None) => {
-            Some(format!("{serving} cannot hear {name}; your browser can."))
+            Some(format!("{serving} cannot reach {name}; your browser can."))
         }
         (Word::Silent(_), Some(_)) if probe.misses >= MISSES => Some(format!(
-            "{serving} hears {name}; your browser cannot reach it at {}.",
+            "{serving} reaches {name}; your browser cannot reach it at {}.",
             member.http
         )),
         (Word::Answered(own), Some(_)) if own.term == sources.status.term => {
             let says = |leader: &Option<String>| match leader {
-                Some(leader) => format!("that {leader} leads"),
-                None => "that nobody leads".to_owned(),
+                Some(leader) => format!("{leader} as leader"),
+                None => "no leader".to_owned(),
             };
             (own.leader != sources.status.leader).then(|| {
                 format!(
-                    "{name} says {}; {serving} says {}.",
+                    "{name} reports {}; {serving} reports {}.",
                     says(&own.leader),
                     says(&sources.status.leader)
                 )
@@ -503,7 +504,7 @@ mod tests {
         assert_eq!(row.seat, Seat::Follower);
         assert_eq!(row.here.seat, Seat::Unreachable);
         assert_eq!(row.here.more, "for 38 s");
-        assert_eq!(row.notes, ["node0 cannot hear node2; your browser can."]);
+        assert_eq!(row.notes, ["node0 cannot reach node2; your browser can."]);
     }
 
     #[test]
@@ -515,7 +516,7 @@ mod tests {
         assert_eq!(row.browser.seat, Seat::Unknown, "nobody else misses it");
         assert_eq!(
             row.notes,
-            ["node0 hears node1; your browser cannot reach it at localhost:11001."]
+            ["node0 reaches node1; your browser cannot reach it at localhost:11001."]
         );
         seen.probes.get_mut("node1").unwrap().misses = 1;
         assert!(seen.rows()[1].notes.is_empty(), "one late answer");
@@ -534,7 +535,7 @@ mod tests {
         assert_eq!(rows[2].browser.seat, Seat::Unreachable);
         assert!(rows[2].is_old);
         assert_eq!(rows[2].applied, "41");
-        assert_eq!(rows[2].notes, ["Its figures are 39 s old."]);
+        assert_eq!(rows[2].notes, ["This status is 39 s old."]);
     }
 
     #[test]
@@ -547,8 +548,8 @@ mod tests {
         assert_eq!(
             rows[0].notes,
             [
-                "Your browser cannot reach node0, which serves this page. What it saw is 14 s old.",
-                "Its figures are 14 s old."
+                "Your browser cannot reach node0, which serves this page. The data shown is 14 s old.",
+                "This status is 14 s old."
             ]
         );
         assert_eq!(rows[1].here.more, "14 s ago");
@@ -578,7 +579,7 @@ mod tests {
         seen.status.members.push(new);
         let row = seen.rows().remove(2);
         assert_eq!((row.name.as_str(), row.id), ("node2", 9));
-        assert_eq!(row.notes, ["It is about to replace id 3."]);
+        assert_eq!(row.notes, ["About to replace id 3."]);
 
         seen.status.members.retain(|member| member.id != 3);
         seen.story.see(&seen.status, None);
@@ -586,7 +587,7 @@ mod tests {
         assert_eq!(rows.len(), 3);
         assert_eq!(
             rows[2].notes,
-            ["It replaced id 3: the same name, another directory."]
+            ["Replaced id 3: same name, new data directory."]
         );
     }
 

@@ -89,11 +89,7 @@ impl Story {
             let text = format!("Became {} in term {}.", own.role.as_str(), own.term);
             push(member, now_ms, text);
         } else if own.role == Role::Leader && known.is_some_and(|(_, term)| term != own.term) {
-            push(
-                member,
-                now_ms,
-                format!("Leads again, in term {}.", own.term),
-            );
+            push(member, now_ms, format!("Re-elected in term {}.", own.term));
         }
     }
 
@@ -103,12 +99,12 @@ impl Story {
             let text = match one.change.as_str() {
                 "added" => {
                     self.see_id(&one.node, one.id, change.wall_time_ms);
-                    format!("Was added as id {}.", one.id)
+                    format!("Added as id {}.", one.id)
                 }
                 "promoted" => "Became a voter.".to_owned(),
                 "demoted" => "Became a learner.".to_owned(),
                 "removed" => format!("Id {} was removed.", one.id),
-                "updated" => "Has other addresses.".to_owned(),
+                "updated" => "Addresses changed.".to_owned(),
                 other => format!("Was {other}."),
             };
             push(self.member(&one.node), change.wall_time_ms, text);
@@ -123,7 +119,7 @@ impl Story {
             push(
                 member,
                 now_ms,
-                format!("Came back as id {id}, replacing id {old}."),
+                format!("Rejoined as id {id}, replacing id {old}."),
             );
         }
         member.id = member.id.max(id);
@@ -134,8 +130,8 @@ impl Story {
         let known = member.heard.replace(is_heard);
         if known.is_some_and(|known| known != is_heard) {
             let text = match is_heard {
-                true => format!("Answers {serving} again."),
-                false => format!("No longer answers {serving}."),
+                true => format!("Reachable from {serving} again."),
+                false => format!("Unreachable from {serving}."),
             };
             push(member, now_ms, text);
         }
@@ -253,7 +249,7 @@ mod tests {
         assert_eq!(story.replaced("node2"), Some(3));
         assert_eq!(
             texts(&story, "node2"),
-            ["Came back as id 9, replacing id 3."]
+            ["Rejoined as id 9, replacing id 3."]
         );
     }
 
@@ -279,8 +275,8 @@ mod tests {
             texts(&story, "node2"),
             [
                 "Id 3 was removed.",
-                "Was added as id 9.",
-                "Came back as id 9, replacing id 3."
+                "Added as id 9.",
+                "Rejoined as id 9, replacing id 3."
             ]
         );
     }

@@ -60,13 +60,13 @@ pub fn line(number: u64, news: &News) -> Line {
             change
                 .leader
                 .clone()
-                .unwrap_or_else(|| "none known".to_owned()),
+                .unwrap_or_else(|| "no leader".to_owned()),
             format!("term {}", change.term),
             Address::of(Screen::Nodes),
         ),
         News::Gap { after, oldest } => (
             "gap",
-            format!("{after} to {oldest} are not kept"),
+            format!("{after} to {oldest} no longer kept"),
             String::new(),
             Address::of(Screen::Events),
         ),
@@ -115,6 +115,6 @@ mod tests {
             leader: None,
             term: 8,
         });
-        assert_eq!(line(1, &lost).what, "none known");
+        assert_eq!(line(1, &lost).what, "no leader");
     }
 }

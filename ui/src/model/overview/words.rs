@@ -39,7 +39,7 @@ pub fn role(place: &Place, now: u64) -> String {
 pub fn lag(place: &Place) -> String {
     match (place.seat, place.lag) {
         (Seat::Leader, _) => String::new(),
-        (_, None) => "Lag not known".to_owned(),
+        (_, None) => "Lag unknown".to_owned(),
         (_, Some(0)) => "Up to date".to_owned(),
         (seat, Some(lag)) => match place.behind {
             // How long an unreachable one is silent stands beside it; and that it is behind since
@@ -107,7 +107,7 @@ pub fn commit(seen: &Seen) -> String {
     match seen.reign {
         Some(_) => format!("{commit} committed"),
         // What a majority elsewhere commits is not known here.
-        None => format!("At least {commit} committed"),
+        None => format!("Commit {commit} or later"),
     }
 }
 
@@ -117,7 +117,7 @@ pub fn reign(seen: &Seen, now: u64) -> String {
     if let Some(reign) = &seen.reign {
         let time = age(now.saturating_sub(reign.since));
         let over = if reign.at_least { "over " } else { "" };
-        return format!("{} leads for {over}{time}", reign.leader);
+        return format!("{} leader for {over}{time}", reign.leader);
     }
     let Some(since) = seen.leaderless else {
         return String::new();
@@ -143,7 +143,7 @@ pub fn clipped(name: &str) -> String {
 /// Describes the picture in words: the headline, then a line per member.
 #[must_use]
 pub fn picture(headline: &str, seen: &Seen, now: u64) -> String {
-    let mut text = format!("Round table. {headline} Term {}.", seen.term);
+    let mut text = format!("Cluster diagram. {headline} Term {}.", seen.term);
     for place in &seen.places {
         text.push_str(&format!("\n{}: {}", place.node, role(place, now)));
         if let Some(log) = place.log {
@@ -192,7 +192,7 @@ mod tests {
         });
         assert_eq!(lag(&place), "1,204 behind, 0.4 s");
         place.lag = None;
-        assert_eq!(lag(&place), "Lag not known");
+        assert_eq!(lag(&place), "Lag unknown");
     }
 
     #[test]
@@ -211,9 +211,9 @@ mod tests {
     #[test]
     fn a_reign_is_as_long_as_is_known() {
         let mut seen = seen(Role::Leader);
-        assert_eq!(reign(&seen, 22_000), "node0 leads for over 12 s");
+        assert_eq!(reign(&seen, 22_000), "node0 leader for over 12 s");
         seen.learn(&[], Some(1_000));
-        assert_eq!(reign(&seen, 22_000), "node0 leads for over 21 s");
+        assert_eq!(reign(&seen, 22_000), "node0 leader for over 21 s");
     }
 
     #[test]
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_picture_has_a_line_per_member() {
-        let said = picture("All 3 voters healthy.", &seen(Role::Leader), 10_000);
+        let said = picture("Healthy.", &seen(Role::Leader), 10_000);
         assert_eq!(said.lines().count(), 4);
         assert!(said.contains("node0: Leader, applied 41."), "{said}");
         assert!(

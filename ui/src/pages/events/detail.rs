@@ -24,7 +24,7 @@ pub(super) fn detail(row: &Row) -> El {
         change.bytes.map(|_| change.revision),
         change.previous_revision,
     );
-    let waiting = el("p").class("waiting").text("Reading both values…");
+    let waiting = el("p").class("waiting").text("Loading values…");
     let (place, gone) = (body.element(), waiting.element());
     spawn(async move {
         let before = value(&key, before).await;
@@ -40,7 +40,7 @@ fn shown(before: Result<String, Failure>, after: Result<String, Failure>) -> Vie
         (Ok(before), Ok(after)) => diff(&before, &after),
         (Err(failure), _) | (_, Err(failure)) => {
             let text = format!(
-                "The values before and after cannot be had. {}",
+                "Could not load the old and new value. {}",
                 failure.sentence()
             );
             el("p").class("quiet").text(&text).into()
@@ -62,7 +62,7 @@ async fn value(key: &str, revision: Option<u64>) -> Result<String, Failure> {
         (Some(text), _) => format!("({}, too long to compare here)", size(text.len() as u64)),
         (None, base64) => {
             let bytes = base64.map_or(0, |text| text.len() / 4 * 3);
-            format!("(no text, about {})", size(bytes as u64))
+            format!("(binary, about {})", size(bytes as u64))
         }
     })
 }

@@ -49,11 +49,11 @@ pub(super) fn bar(choice: Choice) -> El {
         .attr("role", "search")
         .attr("aria-label", "Filters")
         .child(field(choice, "prefix", "Prefix", "any key or lock"))
-        .child(field(choice, "by", "By", "anybody"))
+        .child(field(choice, "by", "By", "node or client"))
         .child(
             el("fieldset")
                 .class("ev-kinds")
-                .child(el("legend").text("Kinds"))
+                .child(el("legend").text("Types"))
                 .children(kinds),
         )
         .child(

@@ -99,12 +99,12 @@ pub(super) fn log(choice: Choice) -> El {
                         .testid("events-aloud")
                         .on("change", move |event| aloud.set(checked(&event))),
                 )
-                .text("Have new events read aloud"),
+                .text("Announce new events (screen reader)"),
         )
 }
 
 fn heads() -> El {
-    let words = ["Revision", "Time", "Kind", "Key or lock", "Change", "By"];
+    let words = ["Revision", "Time", "Type", "Key or lock", "Change", "By"];
     el("div")
         .class("ev-row ev-heads")
         .attr("aria-hidden", "true")
@@ -153,9 +153,9 @@ fn empty(log: &Log) -> El {
     let (rows, filter) = (log.rows, log.choice.filter);
     let words = move || {
         if filter.with(Filter::is_empty) {
-            "No change since this tab was opened. Write a key or take a lock, and it shows here."
+            "No events since you opened this tab. Write a key or take a lock to see one."
         } else {
-            "No change matches these filters since this tab was opened."
+            "No matching events since you opened this tab."
         }
         .to_owned()
     };

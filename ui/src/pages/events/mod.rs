@@ -110,7 +110,7 @@ fn tools(choice: Choice) -> El {
                 .testid("events-export")
                 .attr(
                     "title",
-                    "Saves all events that this tab has kept, filtered or not.",
+                    "Downloads all events in this tab, ignoring the filters.",
                 )
                 .on_click(export),
         )
@@ -134,12 +134,10 @@ fn numbers(choice: Choice) -> El {
     let kept = move || {
         feed.version.get();
         feed.look(|ring| match ring.dropped {
-            0 => format!(
-                "{} events since this tab was opened, all kept",
-                grouped(ring.len() as u64)
-            ),
+            0 if ring.len() == 1 => "1 event".to_owned(),
+            0 => format!("{} events", grouped(ring.len() as u64)),
             dropped => format!(
-                "The newest {} events are kept and exported; {} older ones are not",
+                "Newest {} events; {} older ones dropped",
                 grouped(KEPT as u64),
                 grouped(dropped)
             ),

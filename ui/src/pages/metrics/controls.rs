@@ -41,7 +41,7 @@ pub(super) fn sources(state: State) -> View {
         state.tick.get();
         let node = state.read(|data| data.node.clone());
         node.map_or_else(String::new, |node| {
-            format!("Measured by {node} itself, once a second.")
+            format!("Measured on {node}, once a second.")
         })
     };
     let address = || {
@@ -74,7 +74,7 @@ pub(super) fn moment(state: State) -> View {
     let release = when(
         move || state.held.get().is_some(),
         move || {
-            button("Resume the charts")
+            button("Resume charts")
                 .testid("resume")
                 .on_click(move || state.let_go())
                 .into()
@@ -95,11 +95,11 @@ fn words(state: State) -> String {
         let time = data.times.get(at).copied().unwrap_or_default();
         let clock = clock_of(time);
         if cursor.is_none() {
-            return format!("Values of the newest second, {clock}.");
+            return format!("Latest values, {clock}.");
         }
         let ago = age(data.now_ms.saturating_sub(time));
         let mut said = match held {
-            Some(_) => format!("Held at {clock}"),
+            Some(_) => format!("Paused at {clock}"),
             None => format!("Values at {clock}, {ago} ago"),
         };
         let near = |mark: &&conclave_shared::api::metrics::Mark| {
@@ -111,7 +111,7 @@ fn words(state: State) -> String {
         }
         said
     });
-    said.unwrap_or_else(|| "Asking for the figures…".to_owned())
+    said.unwrap_or_else(|| "Loading metrics…".to_owned())
 }
 
 /// How near a mark is to the crosshair to be read out: a hundredth of the range, milliseconds.

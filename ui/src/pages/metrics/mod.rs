@@ -42,7 +42,7 @@ pub(crate) fn page() -> View {
 
 /// All charts. The arrow keys move their crosshair, Enter holds it, Esc lets it go.
 fn charts(state: State) -> View {
-    let label = "Charts. Left and right move the crosshair, Enter holds it, Escape lets it go.";
+    let label = "Charts. Left and right move the crosshair, Enter pauses, Escape resumes.";
     el("div")
         .class("metrics-grid")
         .testid("charts")

@@ -16,7 +16,7 @@ use crate::{
     parts::{dialog, toast, writing_button},
 };
 
-use super::{Ask, Nodes, detail::leader_does_it};
+use super::{Ask, Nodes, detail::leader_hint};
 
 /// What a dialog knows while it is open.
 #[derive(Debug, Clone, Copy)]
@@ -68,14 +68,14 @@ impl State {
 fn reason(failure: &Failure) -> String {
     let sentence = failure.sentence();
     match failure.may_be_applied() {
-        true => format!("{sentence} It is not known whether it was done: look at the members."),
+        true => format!("{sentence} Check the member list to see whether the change was applied."),
         false => sentence,
     }
 }
 
 /// The dialogs of this screen; one is open while something is asked.
 pub(super) fn dialogs(nodes: Nodes) -> View {
-    dialog("Change the members", nodes.ask, move |ask: Ask| {
+    dialog("Change membership", nodes.ask, move |ask: Ask| {
         let state = State::new(nodes);
         match ask.action {
             Action::Add => addition(state),
@@ -146,7 +146,7 @@ fn planned(state: State, ask: Ask) -> View {
 fn done_sentence(plan: &MemberPlan) -> String {
     let verb = match plan.action {
         conclave_shared::api::cluster::MemberAction::Remove => "was removed",
-        conclave_shared::api::cluster::MemberAction::Promote => "is a voter",
+        conclave_shared::api::cluster::MemberAction::Promote => "is now a voter",
     };
     format!("{} {verb}: {}.", plan.node, change::quorum(&plan.after))
 }
@@ -167,7 +167,7 @@ fn quorums(state: State) -> View {
         el("p")
             .class("waiting")
             .shown_if(is_waiting)
-            .text("Asking the leader what it would do…"),
+            .text("Previewing the change…"),
         el("dl")
             .class("properties")
             .testid("member-plan")
@@ -184,7 +184,7 @@ fn quorums(state: State) -> View {
                     .testid("plan-after")
                     .text_of(of(|plan| change::quorum(&plan.after))),
             )
-            .child(el("dt").text("The leader says"))
+            .child(el("dt").text("Dry run"))
             .child(
                 el("dd")
                     .testid("plan-text")
@@ -205,7 +205,7 @@ fn quorums(state: State) -> View {
 
 /// The one refusal that a reader may overrule.
 fn force(state: State, node: &str) -> View {
-    let label = format!("Remove {node} nevertheless");
+    let label = format!("Remove {node} anyway");
     when(
         move || state.needs_force.get(),
         move || {
@@ -217,8 +217,8 @@ fn force(state: State, node: &str) -> View {
                 .class("problem")
                 .child(icon("warn"))
                 .child(el("p").class("problem-text").text(
-                    "Forced, it leaves a cluster that writes nothing until more voters are back. \
-                         Do it only when you know that they will not come back otherwise.",
+                    "After a forced removal, writes stop until more voters are back. Force it only \
+                     if there is no other way to bring them back.",
                 ))
                 .child(el("label").class("check").child(field).text(&label))
                 .into()
@@ -255,7 +255,7 @@ fn hand_over(state: State, ask: Ask) -> View {
         state.problem.set(String::new());
         spawn(async move {
             let done = members::hand_over(to.as_deref()).await;
-            state.settle(done.map(|leader| format!("{leader} leads.")));
+            state.settle(done.map(|leader| format!("{leader} is now the leader.")));
         });
     };
     let words = action.words(&node);
@@ -300,7 +300,7 @@ fn addition(state: State) -> View {
         spawn(async move {
             let done = members::add(&name, &http, &raft).await;
             state.settle(done.map(|()| {
-                format!("{name} was added. It learns first and votes once it has caught up.")
+                format!("{name} was added as a learner. It becomes a voter once it has caught up.")
             }));
         });
     };
@@ -329,7 +329,8 @@ fn frame(state: State, heading: &str, meaning: &str) -> El {
             el("p")
                 .class("hint")
                 .testid("dialog-done-by")
-                .text_of(move || leader_does_it(state.nodes)),
+                .shown_if(move || !leader_hint(state.nodes).is_empty())
+                .text_of(move || leader_hint(state.nodes)),
         )
 }
 
@@ -340,7 +341,7 @@ fn problem(state: State, again: Option<impl FnMut() + Clone + 'static>) -> View 
         move || {
             let again = again.clone().filter(|_| state.plan.with(Option::is_none));
             let retry = again.map(|again| {
-                button("Ask again")
+                button("Retry")
                     .testid("member-again")
                     .on_click(within(again))
             });

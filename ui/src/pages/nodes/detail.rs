@@ -13,7 +13,7 @@ use crate::{
     dom::{El, View, each, el, icon, pause, spawn, svg, switch, when},
     model::{
         address::{Address, Screen},
-        nodes::{Action, Change, Position, change::done_by, position::SHOWN},
+        nodes::{Action, Change, Position, change::no_leader_hint, position::SHOWN},
         text::{age, grouped, size},
     },
     parts::{age_of, copy_button, time_of, writing_button},
@@ -47,7 +47,7 @@ pub(super) fn panel(nodes: Nodes, name: &str) -> View {
             el("p")
                 .class("quiet")
                 .testid("node-gone")
-                .text(&format!("{inner} is no member of this cluster."))
+                .text(&format!("{inner} is not a member of this cluster."))
                 .into()
         }
     });
@@ -122,16 +122,16 @@ fn actions(nodes: Nodes, name: &str) -> View {
             el("span")
                 .class("hint")
                 .testid("done-by")
-                .text_of(move || leader_does_it(nodes)),
+                .text_of(move || leader_hint(nodes)),
         )
         .into()
 }
 
 /// Says which node makes changes of the membership.
-pub(super) fn leader_does_it(nodes: Nodes) -> String {
+pub(super) fn leader_hint(nodes: Nodes) -> String {
     nodes.live.status.with(|status| {
         status.as_ref().map_or_else(String::new, |status| {
-            done_by(&status.node, status.leader.as_deref())
+            no_leader_hint(&status.node, status.leader.as_deref())
         })
     })
 }
@@ -151,16 +151,12 @@ fn facts(nodes: Nodes, name: &str, own: Memo<Option<Arc<NodeStatus>>>) -> El {
         .testid("node-facts")
         .child(el("dt").text("Addresses"))
         .child(el("dd").class("mono").text_of(address))
-        .child(fact("Its leader", "", |own| {
-            own.leader
-                .clone()
-                .unwrap_or_else(|| "knows none".to_owned())
+        .child(fact("Leader", "", |own| {
+            own.leader.clone().unwrap_or_else(|| "No leader".to_owned())
         }))
-        .child(fact("Heard its leader", "", |own| {
-            own.leader_contact_age_ms.map_or_else(
-                || "–".to_owned(),
-                |ms| format!("{} before it answered", age(ms)),
-            )
+        .child(fact("Last leader contact", "", |own| {
+            own.leader_contact_age_ms
+                .map_or_else(|| "–".to_owned(), age)
         }))
         .child(fact("Revision", "number", |own| grouped(own.revision)))
         .child(fact("State hash", "mono", |own| {
@@ -173,7 +169,7 @@ fn facts(nodes: Nodes, name: &str, own: Memo<Option<Arc<NodeStatus>>>) -> El {
         .child(fact("Snapshot", "number", |own| {
             grouped(own.snapshot_index)
         }))
-        .child(fact("Log begins", "number", |own| {
+        .child(fact("First log index", "number", |own| {
             grouped(own.purged_index + 1)
         }))
         .child(fact("History since", "number", |own| {
@@ -184,9 +180,9 @@ fn facts(nodes: Nodes, name: &str, own: Memo<Option<Arc<NodeStatus>>>) -> El {
         }))
         .child(fact("Locks", "number", |own| grouped(own.locks)))
         .child(fact("Watchers", "number", |own| grouped(own.watchers)))
-        .child(fact("Clients' writes", "", |own| match own.read_only {
+        .child(fact("Client writes", "", |own| match own.read_only {
             true => "refused: started with -read-only".to_owned(),
-            false => "taken".to_owned(),
+            false => "accepted".to_owned(),
         }))
         .child(fact("Wall clock", "number", |own| time_of(own.now_ms)))
         .child(fact("Environment", "mono", |own| own.env.clone()))
@@ -218,7 +214,7 @@ fn position(nodes: Nodes, own: Memo<Option<Arc<NodeStatus>>>) -> El {
     );
     el("div")
         .class("nodes-position")
-        .child(el("h3").text("Its log, the newest 256 entries"))
+        .child(el("h3").text("Log, last 256 entries"))
         .child(bar)
         .child(
             el("div")
@@ -228,11 +224,21 @@ fn position(nodes: Nodes, own: Memo<Option<Arc<NodeStatus>>>) -> El {
                 .child(el("span").text_of(move || range(SHOWN - 1))),
         )
         .child(el("p").testid("node-position").text_of(sentence))
-        .child(
-            el("p")
-                .class("hint")
-                .text("Filled: applied. Half: committed. Outline: on its disk. Hatched: missing. The post: its snapshot."),
-        )
+        .child(legend())
+}
+
+fn legend() -> El {
+    let entry = |part: &str| {
+        let sized = |shape: El| shape.attr("width", "16").attr("height", "10");
+        let fill = sized(svg("rect"))
+            .class("nodes-bar-part")
+            .attr("data-part", part)
+            .attr("stroke", "currentColor");
+        let sample = sized(svg("svg")).attr("aria-hidden", "true").child(fill);
+        el("span").class("ov-legend-entry").child(sample).text(part)
+    };
+    let parts = ["applied", "committed", "stored", "missing", "snapshot"];
+    el("p").class("ov-legend").children(parts.map(entry))
 }
 
 fn bar(position: &Position) -> View {
@@ -273,13 +279,13 @@ fn raw(nodes: Nodes, name: &str) -> View {
     el("details")
         .class("nodes-raw")
         .testid("node-raw")
-        .child(el("summary").text("Its status as JSON, as this browser got it"))
+        .child(el("summary").text("Raw status (JSON)"))
         .child(when(
             move || text().is_empty(),
             || {
                 el("p")
                     .class("quiet")
-                    .text("This browser has no answer of it.")
+                    .text("Your browser got no response from this node.")
                     .into()
             },
         ))
@@ -314,18 +320,18 @@ fn history(nodes: Nodes, name: &str) -> View {
         Memo::new(move |_| nodes.observed.with(|story| lines(story.changes(&name))))
     };
     let marks = RwSignal::new(Vec::<String>::new());
-    let said = RwSignal::new("Asking…".to_owned());
+    let said = RwSignal::new("Loading…".to_owned());
     spawn(keep_marks(nodes, name.to_owned(), marks, said));
     el("div")
         .class("nodes-columns")
         .child(list(
-            "Heard by this page",
+            "Changes since you opened this page",
             "node-changes",
             move || heard.with(Clone::clone),
-            move || "Nothing has changed since the page was opened.".to_owned(),
+            move || "None.".to_owned(),
         ))
         .child(list(
-            "Marked by the node, last 15 minutes",
+            "Leader and member changes, last 15 minutes",
             "node-marks",
             move || marks.with(Clone::clone),
             move || said.with(Clone::clone),
@@ -386,10 +392,10 @@ async fn keep_marks(
                         let newest = series.marks.iter().rev().take(MARKS);
                         marks.set(newest.map(marked).collect());
                     }
-                    Err(_) => said.set("This browser gets no answer of it.".to_owned()),
+                    Err(_) => said.set("Your browser got no response from this node.".to_owned()),
                 }
             } else {
-                said.set("Reload the page to let your browser ask it.".to_owned());
+                said.set("Reload the page to check this node from your browser.".to_owned());
             }
         }
         pause(MARKS_EVERY_MS).await;

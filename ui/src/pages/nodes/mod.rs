@@ -163,8 +163,8 @@ pub(crate) fn page() -> View {
         .class("screen nodes")
         .child(head)
         .child(el("p").class("warn").shown_if(is_joint).text(
-            "A change of the members has begun and is not finished: until then a majority of \
-                       the voters before and one of those after must both agree.",
+            "A membership change is in progress. Until it finishes, writes need a majority of both \
+             the old and the new voters.",
         ))
         .child(table::table(nodes))
         .child(detail)

@@ -43,12 +43,7 @@ pub(super) fn table(nodes: Nodes) -> View {
     View::from(vec![
         when(
             move || nodes.rows.with(Vec::is_empty),
-            || {
-                el("p")
-                    .class("waiting")
-                    .text("Waiting for the node's first word…")
-                    .into()
-            },
+            || el("p").class("waiting").text("Connecting…").into(),
         ),
         el("div")
             .class("scroll")
@@ -71,29 +66,29 @@ fn head(serving: Memo<String>) -> El {
     };
     let seen = el("th")
         .attr("scope", "col")
-        .text_of(move || format!("Seen by {}", serving.get()));
+        .text_of(move || format!("Status per {}", serving.get()));
     el("thead").child(
         el("tr")
-            .child(column("Node", "part, id"))
+            .child(column("Node", "role, id"))
             .child(seen)
-            .child(column("From this browser", "round trip, age"))
-            .child(column("Leader heard it", ""))
+            .child(column("From your browser", "round trip, age"))
+            .child(column("Leader contact", ""))
             .child(column("Term", "").class("number"))
             .child(column("Last log", "commit").class("number"))
             .child(column("Applied", "behind").class("number"))
             .child(column("HTTP", "Raft"))
-            .child(column("Version", "up for"))
+            .child(column("Version", "uptime"))
             .child(column("Dashboard", "")),
     )
 }
 
 fn body(nodes: Nodes, serving: Memo<String>, name: &str) -> El {
     spawn(nodes.keep_asking(name.to_owned()));
-    let seen_by = move || Some(format!("Seen by {}", serving.get()));
+    let seen_by = move || Some(format!("Status per {}", serving.get()));
     let row = row(nodes, name)
         .child(name_cell(nodes, name))
         .child(evidence(nodes, name, |row| &row.here).attr_of("data-label", seen_by))
-        .child(evidence(nodes, name, |row| &row.browser).attr("data-label", "From this browser"))
+        .child(evidence(nodes, name, |row| &row.browser).attr("data-label", "From your browser"))
         .children(figures(nodes, name))
         .child(el("td").child(open_its_dashboard(nodes, name)));
     el("tbody").child(row).child(note(nodes, name))
@@ -136,7 +131,7 @@ fn figures(nodes: Nodes, name: &str) -> [El; 6] {
         one(label, first).child(el("span").class("nodes-second").text_of(second))
     };
     [
-        one("Leader heard it", |row| row.heard.clone()),
+        one("Leader contact", |row| row.heard.clone()),
         one("Term", |row| row.term.clone()).class("number"),
         two(
             "Last log, commit",
@@ -153,7 +148,7 @@ fn figures(nodes: Nodes, name: &str) -> [El; 6] {
         .testid("node-applied"),
         two("HTTP, Raft", |row| row.http.clone(), |row| row.raft.clone()).class("mono"),
         two(
-            "Version, up for",
+            "Version, uptime",
             |row| row.version.clone(),
             |row| row.uptime.clone(),
         ),

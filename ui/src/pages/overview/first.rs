@@ -26,7 +26,7 @@ pub(super) fn hint(live: Live) -> View {
 fn lines() -> El {
     let failure = RwSignal::new(String::new());
     let busy = RwSignal::new(false);
-    let write = writing_button("Write a first key")
+    let write = writing_button("Create your first key")
         .class("primary")
         .testid("first-key")
         .on_click(move || {
@@ -42,7 +42,7 @@ fn lines() -> El {
                 let done = write.send(|_| {}).await;
                 busy.set(false);
                 match done {
-                    Ok(_) => toast(format!("{KEY} is written. Keys shows it.")),
+                    Ok(_) => toast(format!("Key \"{KEY}\" created. View it under Keys.")),
                     Err(why) => failure.set(why.sentence()),
                 }
             });
@@ -51,23 +51,32 @@ fn lines() -> El {
         .class("ov-first")
         .testid("first-run")
         .attr("aria-labelledby", "ov-first")
-        .child(el("h2").attr("id", "ov-first").text("Nothing is stored yet"))
+        .child(el("h2").attr("id", "ov-first").text("No keys yet"))
         .child(
             el("ol")
-                .child(el("li").text("Write a key, here or with the line below: every member gets it, and this page shows it arrive."))
+                .child(el("li").text(
+                    "Write a key, here or with the command below: it is \
+                 replicated to every node and shows up here.",
+                ))
                 .child(
                     el("li")
                         .text("Take a lock under ")
                         .child(link(|| Address::of(Screen::Locks)).text("Locks"))
-                        .text(": one holder at a time, with a token that only grows."))
-                .child(
-                    el("li")
-                        .text("Stop a node and look here: the others go on while a majority is left.")),
+                        .text(": one holder at a time, with a fencing token."),
+                )
+                .child(el("li").text(
+                    "Stop a node and watch: the cluster keeps working while a majority is up.",
+                )),
         )
         .child(
             el("div")
                 .class("ov-curl")
-                .child(el("code").attr("tabindex", "0").testid("curl").text(&curl()))
+                .child(
+                    el("code")
+                        .attr("tabindex", "0")
+                        .testid("curl")
+                        .text(&curl()),
+                )
                 .child(copy_button(curl)),
         )
         .child(el("div").class("ov-first-act").child(write))

@@ -17,7 +17,14 @@ use crate::{
 };
 
 const COLUMNS: [&str; 8] = [
-    "Node", "Part", "Behind", "Applied", "Stored", "Snapshot", "Heard", "Address",
+    "Node",
+    "Role",
+    "Behind",
+    "Applied",
+    "Last index",
+    "Snapshot",
+    "Last contact",
+    "Address",
 ];
 
 /// A row per member.
@@ -84,7 +91,7 @@ fn row(shared: Shared, place: RwSignal<Place>) -> El {
                 .text_of(move || place.with(words::lag)),
         )
         .child(index("Applied", |log| log.applied))
-        .child(index("Stored", |log| log.last))
+        .child(index("Last index", |log| log.last))
         .child(index("Snapshot", |log| log.snapshot))
         .child(el("td").class("ov-heard").text_of(move || {
             let now = shared.now.get();

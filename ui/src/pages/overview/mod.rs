@@ -128,9 +128,9 @@ fn head(shared: Shared, toggle: El) -> El {
                     heard > 0 && words::freshness(Some(heard), now).is_some()
                 })
                 .child(crate::dom::icon("clock"))
-                .text("The node’s last word came ")
+                .text("Last contact ")
                 .child(age_of(move || Some(shared.seen.with(|seen| seen.heard))))
-                .text(". All below is as it was then."),
+                .text(". Showing the last known state."),
         )
 }
 
@@ -174,7 +174,7 @@ fn say(live: Live, elsewhere: Elsewhere) -> Headline {
         (Some(status), None) => crate::model::headline::headline(&status),
         (None, _) => Headline {
             tone: Tone::Calm,
-            text: "Asking the node…".to_owned(),
+            text: "Connecting…".to_owned(),
         },
     }
 }

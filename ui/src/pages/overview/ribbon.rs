@@ -124,7 +124,7 @@ fn row(shared: Shared, place: RwSignal<Place>, pointed: RwSignal<Option<u64>>) -
         )
         .child(el("span").class("ov-row-end").text_of(move || {
             place.with(|p| match (p.log, p.lag) {
-                (None, _) => "not known".to_owned(),
+                (None, _) => "unknown".to_owned(),
                 (Some(_), Some(lag @ 1..)) if p.seat != Seat::Leader => {
                     format!("−{}", grouped(lag))
                 }

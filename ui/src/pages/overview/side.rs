@@ -33,7 +33,7 @@ type Series = RwSignal<Option<Arc<MetricsSeries>>>;
 pub(super) fn column(shared: Shared) -> El {
     el("aside")
         .class("ov-side")
-        .attr("aria-label", "Recently")
+        .attr("aria-label", "Recent activity")
         .child(recent())
         .child(figures(shared))
 }
@@ -88,7 +88,7 @@ fn recent() -> El {
             el("p")
                 .class("quiet")
                 .shown_if(move || newest().is_empty())
-                .text("Nothing has changed since this tab was opened. Each change appears here as it is applied."),
+                .text("No changes since you opened this tab. New changes appear here."),
         )
 }
 
@@ -115,7 +115,7 @@ fn figures(shared: Shared) -> El {
         Some(if leads {
             format!("Measured on {node}, every 5 s.")
         } else {
-            format!("Measured on {node}, every 5 s. Commit time and lag are measured by a leader.")
+            format!("Measured on {node}, every 5 s. Only the leader measures commit time and lag.")
         })
     };
     el("section")

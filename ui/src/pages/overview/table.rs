@@ -339,7 +339,7 @@ fn centre(shared: Shared, layout: Memo<Layout>) -> El {
                 .text_of(move || {
                     let now = shared.now.get();
                     let said = shared.seen.with(|seen| words::reign(seen, now));
-                    match said.split_once(" leads ") {
+                    match said.split_once(" leader ") {
                         Some((_, time)) if !is_roomy() => time.to_owned(),
                         _ => said,
                     }
