@@ -1,5 +1,4 @@
-//! The dashboard as a whole: what runs on every screen, and the attributes of `body` that tests and
-//! styles read.
+//! Starts the state that all screens share, and sets the `body` attributes that tests and styles read.
 
 use leptos::prelude::{Get, Owner, With, document};
 use web_sys::Element;
@@ -59,6 +58,6 @@ fn mark_body(live: Live) {
 }
 
 fn set(element: &Element, name: &str, value: &str) {
-    // Fails for an invalid name only.
+    // Fails only for an invalid name.
     drop(element.set_attribute(name, value));
 }

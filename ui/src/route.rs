@@ -1,4 +1,4 @@
-//! The address bar: what the page shows is in the address, and the address says what is shown.
+//! Keeps the URL and the displayed screen in sync.
 
 use leptos::prelude::{
     Get, GetUntracked, Memo, RwSignal, Set, With, provide_context, use_context, window,
@@ -29,7 +29,7 @@ impl Route {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the shell starts the route")
     }
@@ -39,12 +39,12 @@ impl Route {
         self.0.with(|address| address.screen)
     }
 
-    /// What stands under a name, tracked.
+    /// A query parameter, tracked.
     pub(crate) fn get(self, name: &str) -> Option<String> {
         self.0.with(|address| address.get(name).map(str::to_owned))
     }
 
-    /// What stands under a name, followed: changes only when it does.
+    /// A query parameter as a memo.
     pub(crate) fn query(self, name: &'static str) -> Memo<Option<String>> {
         Memo::new(move |_| self.get(name))
     }
@@ -59,12 +59,12 @@ impl Route {
         self.0.get_untracked()
     }
 
-    /// Goes to another place; Back returns from it.
+    /// Navigates and adds a history entry.
     pub(crate) fn go(self, address: Address) {
         self.change(address, true);
     }
 
-    /// Says under another address what is shown; Back does not return to the old one.
+    /// Navigates and replaces the current history entry.
     pub(crate) fn replace(self, address: Address) {
         self.change(address, false);
     }
@@ -75,7 +75,7 @@ impl Route {
         }
         let href = address.href();
         if let Ok(history) = window().history() {
-            // Fail above a browser's limit of calls; the page then shows what its bar does not say.
+            // Browsers rate-limit these calls; on failure the page navigates and the URL stays behind.
             drop(if is_new {
                 history.push_state_with_url(&JsValue::NULL, "", Some(&href))
             } else {

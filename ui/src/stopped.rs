@@ -1,5 +1,4 @@
-//! What is left of the page after a mistake in its program: the message and a way to begin anew. A
-//! page that only looks alive would be worse.
+//! The crash screen. After a panic it replaces the page, which would otherwise look alive but be frozen.
 
 use std::{panic::PanicHookInfo, sync::Once};
 
@@ -11,7 +10,7 @@ use crate::dom::{View, button, el};
 pub(crate) fn watch() {
     std::panic::set_hook(Box::new(|panic| {
         static ONCE: Once = Once::new();
-        // What still runs may fail again and again; the first message says why.
+        // What still runs may fail repeatedly; the first message says why.
         ONCE.call_once(|| show(&message(panic)));
     }));
 }
@@ -27,9 +26,9 @@ fn show(message: &str) {
         return;
     };
     host.set_inner_html("");
-    // Ends the stream and what else is on its way. Fails in no page that is shown.
+    // Aborts the stream and all pending requests.
     drop(window().stop());
-    // Fails in a page that may not be left.
+    // Fails only if navigation is blocked.
     let reload = || drop(window().location().reload());
     let text = "Your saved data is safe, and the cluster is not affected.";
     let page = el("main")

@@ -1,4 +1,4 @@
-//! What the browser offers beside elements: clocks, timers, tasks, storage, the clipboard, files.
+//! Browser APIs other than elements: clocks, timers, tasks, storage, the clipboard, files.
 
 use std::{future::poll_fn, task::Poll};
 
@@ -15,7 +15,7 @@ use web_sys::{
 
 use super::part::{Part, Task, spawn};
 
-/// Milliseconds of a clock that never jumps, since the page was opened; 0 where there is none.
+/// Monotonic milliseconds since the page was opened; 0 without the Performance API.
 pub(crate) fn monotonic_ms() -> f64 {
     window().performance().map_or(0.0, |clock| clock.now())
 }
@@ -25,7 +25,7 @@ pub(crate) fn now_ms() -> f64 {
     js_sys::Date::now()
 }
 
-/// Does tasks side by side, until all are done.
+/// Runs tasks concurrently until all are done.
 pub(crate) async fn all(mut tasks: Vec<Task>) {
     poll_fn(move |context| {
         tasks.retain_mut(|task| task.as_mut().poll(context).is_pending());
@@ -54,7 +54,7 @@ fn after_boxed(ms: u32, run: Box<dyn FnOnce()>) {
     });
 }
 
-/// Calls `run` again and again, as the current part of the page and until it ends.
+/// Calls `run` periodically in the current reactive scope, until that scope is disposed.
 pub(crate) fn every(ms: u32, run: impl FnMut() + 'static) {
     every_boxed(ms, Box::new(run));
 }
@@ -88,8 +88,7 @@ pub(crate) fn width_of(element: &Element) -> RwSignal<f64> {
     width
 }
 
-/// Adds a listener that ends with the current part of the page, for objects that outlive it. It acts as
-/// that part.
+/// Adds a listener to a long-lived target. It runs in the current reactive scope and is removed with it.
 pub(crate) fn listen_here(
     target: &web_sys::EventTarget,
     event: &'static str,
@@ -98,7 +97,7 @@ pub(crate) fn listen_here(
     let part = Part::here();
     let acting: Box<dyn FnMut(Event)> = Box::new(move |event| part.act(|| listener(event)));
     let closure = Closure::wrap(acting);
-    // Fail for no listener only.
+    // Fails only for an invalid listener.
     drop(target.add_event_listener_with_callback(event, closure.as_ref().unchecked_ref()));
     let kept = StoredValue::new_local((target.clone(), closure));
     on_cleanup(move || {
@@ -110,7 +109,7 @@ pub(crate) fn listen_here(
     });
 }
 
-/// Returns what the field of an `input` or `change` event has now.
+/// Returns the current value of the target of an `input` or `change` event.
 pub(crate) fn target_value(event: &Event) -> String {
     let Some(target) = event.target() else {
         return String::new();
@@ -151,12 +150,12 @@ pub(crate) fn focus(selector: &str) -> bool {
     found.is_some_and(|found| found.focus().is_ok())
 }
 
-/// Returns what this browser keeps for this node under a name.
+/// Reads a value from local storage.
 pub(crate) fn stored(name: &str) -> Option<String> {
     window().local_storage().ok()??.get_item(name).ok()?
 }
 
-/// Keeps a value in this browser. A browser that keeps nothing is no failure.
+/// Writes a value to local storage, if available.
 pub(crate) fn store(name: &str, value: &str) {
     if let Ok(Some(storage)) = window().local_storage() {
         drop(storage.set_item(name, value));
@@ -187,14 +186,14 @@ pub(crate) fn copy(text: &str) -> bool {
     is_copied
 }
 
-/// A file that the reader chose.
+/// A file that the user chose.
 pub(crate) struct Chosen {
     pub(crate) name: String,
     pub(crate) content_type: String,
     pub(crate) bytes: Vec<u8>,
 }
 
-/// Reads the file of a `change` event of a file field, at most so many bytes of it.
+/// Reads up to `most` bytes of the file selected in a file input's `change` event.
 pub(crate) async fn chosen_file(event: Event, most: u32) -> Option<Chosen> {
     let input: HtmlInputElement = event.target()?.dyn_into().ok()?;
     let file = input.files()?.get(0)?;
@@ -209,7 +208,7 @@ pub(crate) async fn chosen_file(event: Event, most: u32) -> Option<Chosen> {
     })
 }
 
-/// Lets the reader save bytes as a file.
+/// Lets the user save bytes as a file.
 pub(crate) fn download(name: &str, bytes: &[u8]) {
     let parts = js_sys::Array::of1(&js_sys::Uint8Array::from(bytes));
     let Ok(blob) = Blob::new_with_u8_array_sequence(&parts) else {

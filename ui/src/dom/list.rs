@@ -7,9 +7,8 @@ use web_sys::Node;
 
 use super::{El, View, effect, insert_before, place};
 
-/// A row for each of `items`, in their order. A row belongs to a key: while the key is there its
-/// element stays, is moved when its place changes, and its signal follows the item. Of two items with
-/// one key the second is left out.
+/// Renders a keyed list. A row keeps its element while its key exists, and its signal tracks the item. Items with a
+/// duplicate key are skipped.
 pub(crate) fn each<T>(
     items: impl Fn() -> Vec<T> + 'static,
     key: impl Fn(&T) -> String + 'static,
@@ -18,7 +17,7 @@ pub(crate) fn each<T>(
 where
     T: Clone + PartialEq + Send + Sync + 'static,
 {
-    // Only this much is compiled anew for each type of items.
+    // Only this part is monomorphized per item type.
     let now: Rc<RefCell<Vec<T>>> = Rc::default();
     let listed = Rc::clone(&now);
     let keys = move || {
@@ -43,9 +42,9 @@ where
     rows(Box::new(keys), Box::new(make))
 }
 
-/// Gives a row the item that is at this place now.
+/// Updates a row with the item at this index.
 type Update = Box<dyn Fn(usize)>;
-/// Makes the row of the item that is at this place now.
+/// Creates the row for the item at this index.
 type Make = Box<dyn Fn(usize) -> (El, Update)>;
 
 struct Row {
@@ -102,7 +101,7 @@ fn rows(keys: Box<dyn Fn() -> Vec<String>>, make: Make) -> View {
     View(all)
 }
 
-/// Puts nodes into their order with as few moves as one walk finds.
+/// Reorders the nodes in one pass, moving only those that are out of position.
 fn arrange(order: &[Node], begin: &Node, end: &Node) {
     let mut at = begin.next_sibling();
     for node in order {

@@ -1,15 +1,12 @@
-//! The view layer: elements of the document, and the parts of them that follow signals.
+//! The view layer: DOM elements with reactive parts.
 //!
-//! leptos does what is hard here: signals, memos, effects, and owners that end what a part of the page
-//! has started. Its typed views are left out on purpose. Each of them is a type of its own, compiled
-//! for itself: seven screens written with them weighed half as much again as these do (600 of 400 kB,
-//! brotli). Here an element is made at once, a dynamic part is one boxed closure in one effect, and a
-//! page costs little more than its words.
+//! Uses leptos' signals, memos, effects and owners, but not its typed views: those are monomorphized and make the
+//! wasm file much larger. Here elements are created eagerly, and a dynamic part is one boxed closure in one effect.
 //!
-//! Rules. A closure passed to something `_of` is run again when a signal that it read changes; all
-//! else runs once. What such a part starts ends with it: effects, timers, tasks of [`spawn`]. Nothing
-//! sets `style` or `innerHTML` from text: the first is against the page's policy, the second would let
-//! values of keys run as pages.
+//! A closure passed to a `_of` method reruns when a signal that it read changes; everything else runs once. A "part"
+//! of the page is a reactive scope: its effects, timers and [`spawn`] tasks end with it. Never set `style` or
+//! `innerHTML` from text: the content security policy forbids the first, and the second would allow script injection
+//! through stored values.
 
 mod browser;
 mod list;
@@ -36,7 +33,7 @@ pub(crate) use part::{Part, Task, spawn, spawn_apart};
 
 const SVG: &str = "http://www.w3.org/2000/svg";
 
-/// A piece of the page: an element, a text, or a part that changes. To be put into one place once.
+/// An element, a text or a dynamic fragment. Mount it only once.
 #[derive(Debug, Clone)]
 pub(crate) struct View(Node);
 
@@ -46,7 +43,7 @@ impl View {
         Self(document().create_document_fragment().into())
     }
 
-    /// Puts this behind everything that `parent` has.
+    /// Appends this view to `parent`.
     pub(crate) fn mount(&self, parent: &Node) {
         append(parent, &self.0);
     }
@@ -86,7 +83,7 @@ impl<V: Into<Self>> From<Vec<V>> for View {
     }
 }
 
-/// An element that is being made.
+/// An element builder.
 #[derive(Debug, Clone)]
 pub(crate) struct El(Element);
 
@@ -94,7 +91,7 @@ pub(crate) struct El(Element);
 ///
 /// # Panics
 ///
-/// For a name that no element can have: a mistake in the program.
+/// If the tag name is invalid.
 pub(crate) fn el(tag: &str) -> El {
     El(document().create_element(tag).expect("a valid tag"))
 }
@@ -103,7 +100,7 @@ pub(crate) fn el(tag: &str) -> El {
 ///
 /// # Panics
 ///
-/// For a name that no element can have: a mistake in the program.
+/// If the tag name is invalid.
 pub(crate) fn svg(tag: &str) -> El {
     El(document()
         .create_element_ns(Some(SVG), tag)
@@ -115,7 +112,7 @@ pub(crate) fn button(text: &str) -> El {
     el("button").attr("type", "button").text(text)
 }
 
-/// An icon of the sprite in `index.html`. The word stands beside it, so the picture is silent.
+/// An icon from the sprite in `index.html`. Hidden from screen readers, because it has a label beside it.
 pub(crate) fn icon(name: &str) -> El {
     svg("svg")
         .class("icon")
@@ -137,7 +134,7 @@ impl El {
         self.attr("data-testid", name)
     }
 
-    /// Adds a text that stays.
+    /// Appends static text.
     pub(crate) fn text(self, text: &str) -> Self {
         self.child(text)
     }
@@ -173,7 +170,7 @@ impl El {
         self
     }
 
-    /// Keeps an attribute; without a value it is not there.
+    /// Binds an attribute; `None` removes it.
     pub(crate) fn attr_of(
         self,
         name: &'static str,
@@ -195,7 +192,7 @@ impl El {
         self
     }
 
-    /// Keeps an attribute that is there or not, such as `hidden`, `disabled`, `open`.
+    /// Binds a boolean attribute, such as `hidden`, `disabled`, `open`.
     pub(crate) fn flag_of(self, name: &'static str, is_set: impl Fn() -> bool + 'static) -> Self {
         self.flag_boxed(name, Box::new(is_set))
     }
@@ -209,7 +206,7 @@ impl El {
         self.flag_of("hidden", move || !is_shown())
     }
 
-    /// Keeps a property of the element, such as `value` of an input.
+    /// Binds a property, such as `value` of an input.
     pub(crate) fn prop_of(self, name: &'static str, value: impl Fn() -> JsValue + 'static) -> Self {
         self.prop_boxed(name, Box::new(value))
     }
@@ -220,19 +217,19 @@ impl El {
             let value = value();
             let name = JsValue::from_str(name);
             if js_sys::Reflect::get(&element, &name).is_ok_and(|now| now != value) {
-                // Fails for a frozen object only.
+                // Fails only for a frozen object.
                 drop(js_sys::Reflect::set(&element, &name, &value));
             }
         }));
         self
     }
 
-    /// Keeps what a field shows. The field's own changes come by `on("input", …)`.
+    /// Binds a field's value one way. Use `on("input", …)` to read edits.
     pub(crate) fn value_of(self, value: impl Fn() -> String + 'static) -> Self {
         self.prop_of("value", move || JsValue::from_str(&value()))
     }
 
-    /// Keeps a property of the element's style, such as `--share`.
+    /// Binds a style property, such as `--share`.
     pub(crate) fn style_of(self, name: &'static str, value: impl Fn() -> String + 'static) -> Self {
         self.style_boxed(name, Box::new(value))
     }
@@ -241,7 +238,7 @@ impl El {
         let element = self.0.clone();
         effect_boxed(Box::new(move || {
             let style = element.unchecked_ref::<HtmlElement>().style();
-            // Fails for a read-only style only.
+            // Fails only for a read-only style.
             drop(style.set_property(name, &value()));
         }));
         self
@@ -265,7 +262,7 @@ impl El {
     }
 }
 
-/// Lets a listener act as the part of the page that it belongs to: what it starts ends with that part.
+/// Wraps a listener so that it runs in the current reactive scope and its tasks end with that scope.
 pub(crate) fn within(mut run: impl FnMut() + 'static) -> impl FnMut() + 'static {
     let owner = Owner::current().unwrap_or_default();
     move || owner.with(&mut run)
@@ -287,7 +284,7 @@ pub(crate) fn listen(
             },
         );
     let listener = Closure::wrap(owned).into_js_value();
-    // Fails for no listener only.
+    // Fails only for an invalid listener.
     drop(target.add_event_listener_with_callback(event, listener.unchecked_ref()));
 }
 
@@ -302,7 +299,7 @@ fn effect_boxed(mut run: Box<dyn FnMut()>) {
     StoredValue::new_local(RenderEffect::new(move |_| run()));
 }
 
-/// A part that is made anew whenever `key` is another one. `body` follows no signal itself.
+/// Rebuilds `body` whenever `key` changes. `body` runs untracked.
 pub(crate) fn switch<K: PartialEq + Clone + 'static>(
     key: impl Fn() -> K + 'static,
     body: impl Fn(K) -> View + 'static,
@@ -324,7 +321,7 @@ pub(crate) fn switch<K: PartialEq + Clone + 'static>(
     switch_boxed(Box::new(changed), Box::new(body))
 }
 
-/// A part that is there while `condition` holds.
+/// Renders `body` while `condition` holds.
 pub(crate) fn when(
     condition: impl Fn() -> bool + 'static,
     body: impl Fn() -> View + 'static,
@@ -341,7 +338,7 @@ fn when_boxed(condition: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> 
 
 fn switch_boxed(changed: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> View {
     let (all, begin, end) = place();
-    // What a body starts must outlive the effect's next run, unless the body is made anew.
+    // What a body starts must outlive the effect's next run, unless the body is rebuilt.
     let parent = Owner::current().unwrap_or_default();
     let shown = Cell::new(None::<Owner>);
     effect_boxed(Box::new(move || {
@@ -360,7 +357,7 @@ fn switch_boxed(changed: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> 
     View(all)
 }
 
-/// Makes a place between two marks, in which things come and go.
+/// Creates a fragment with two comment nodes that delimit dynamic content.
 fn place() -> (Node, Node, Node) {
     let all: Node = document().create_document_fragment().into();
     let begin: Node = document().create_comment("").into();
@@ -383,18 +380,18 @@ fn clear(begin: &Node, end: &Node) {
 
 fn insert_before(node: &Node, next: &Node) {
     if let Some(parent) = next.parent_node() {
-        // Fails for a node that contains its new parent only.
+        // Fails only for a node that contains its new parent.
         drop(parent.insert_before(node, Some(next)));
     }
 }
 
 fn append(parent: &Node, node: &Node) {
-    // Fails for a node that contains its new parent only.
+    // Fails only for a node that contains its new parent.
     drop(parent.append_child(node));
 }
 
 fn set_attribute(element: &Element, name: &str, value: Option<&str>) {
-    // Fail for an invalid name only.
+    // Fails only for an invalid name.
     drop(match value {
         Some(value) => element.set_attribute(name, value),
         None => element.remove_attribute(name),

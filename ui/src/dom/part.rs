@@ -1,4 +1,4 @@
-//! The parts of the page, and the tasks that end with theirs.
+//! Reactive scopes ("parts" of the page), and tasks that are cancelled with their scope.
 
 use std::{
     collections::BTreeMap,
@@ -14,19 +14,17 @@ use leptos::{
     reactive::{computed::ScopedFuture, owner::WeakOwner},
 };
 
-/// A part of the page, to be acted as later: by a timer, or when news come. The browser and the event
-/// stream call what they call outside of every part.
+/// A handle for re-entering a reactive scope. Timer and event stream callbacks start outside any scope.
 #[derive(Clone)]
 pub(crate) struct Part(Option<WeakOwner>);
 
 impl Part {
-    /// The current part. What is made outside of every part belongs to none, which never ends.
+    /// The current scope. Outside any scope, returns a handle that never expires.
     pub(crate) fn here() -> Self {
         Self(Owner::current().map(|owner| owner.downgrade()))
     }
 
-    /// Runs something as this part: contexts are found, and what it starts ends with the part. When the
-    /// part is gone nothing is run.
+    /// Calls `run` in this scope, with its contexts and lifetime. Does nothing if the scope is gone.
     pub(crate) fn act(&self, run: impl FnOnce()) {
         match self.0.as_ref().map(WeakOwner::upgrade) {
             Some(Some(owner)) => owner.with(run),
@@ -36,11 +34,10 @@ impl Part {
     }
 }
 
-/// Something that is to be done.
+/// A boxed local future.
 pub(crate) type Task = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Runs a task until it is done or the current part of the page ends. Outside of every part it is one
-/// of [`spawn_apart`].
+/// Runs a task until it completes or the current scope ends. Outside any scope, acts like [`spawn_apart`].
 pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) {
     spawn_boxed(Box::pin(task));
 }
@@ -53,7 +50,7 @@ fn spawn_boxed(task: Task) {
     let tasks = Tasks::of(&part);
     let number = tasks.keep(Box::pin(ScopedFuture::new(task)));
     spawn_apart(poll_fn(move |context| {
-        // Out of its place while it runs: it may start others, and may end its own part.
+        // Take the task out while polling: it may spawn other tasks or dispose of its own scope.
         let Some(mut task) = tasks.take(number) else {
             return Poll::Ready(());
         };
@@ -70,11 +67,10 @@ pub(crate) fn spawn_apart(task: impl Future<Output = ()> + 'static) {
     leptos::task::spawn_local(task);
 }
 
-/// The tasks that run in one part. A part keeps nothing of a task that is done, so that one that lives
-/// as long as the page may start any number; and all that it has are dropped with it.
+/// The running tasks of one scope, dropped with it. Finished tasks are removed, so long-lived scopes do not leak.
 #[derive(Debug, Clone, Copy)]
 struct Tasks {
-    /// Tells the part from those around it, whose context it sees too.
+    /// Distinguishes this scope from its ancestors, whose contexts it inherits.
     part: usize,
     running: StoredValue<Running, LocalStorage>,
 }
@@ -90,7 +86,7 @@ impl Tasks {
     fn of(part: &Owner) -> Self {
         let part = part.debug_id();
         let known = use_context::<Self>();
-        // A part that was emptied, as an effect's is before each run, has its contexts still.
+        // A scope keeps its contexts after cleanup, which happens before each run of an effect.
         let known = known.filter(|tasks| tasks.part == part && !tasks.running.is_disposed());
         known.unwrap_or_else(|| {
             let running = StoredValue::new_local(Running::default());

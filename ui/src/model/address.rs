@@ -1,8 +1,7 @@
-//! Addresses of the dashboard: a screen and what it shows. All that a reader chose is in the address,
-//! so that reload, Back and a copied link bring it back.
+//! Dashboard URLs. The URL holds the screen and all view state, so reload, Back and a copied link restore it.
 //!
-//! Names of keys and locks stand in the query, never in the path: browsers normalise the segments `.`
-//! and `..` of a path, whatever is escaped in them.
+//! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path segments even when
+//! they are escaped.
 
 /// Below which path the dashboard lives.
 const BASE: &str = "/ui/";
@@ -31,7 +30,7 @@ impl Screen {
         Self::Metrics,
     ];
 
-    /// Returns the word in addresses and test ids.
+    /// Returns the identifier in addresses and test ids.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -45,7 +44,7 @@ impl Screen {
         }
     }
 
-    /// Returns the word that a reader sees.
+    /// Returns the display label.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -75,7 +74,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// Returns the address of a screen that shows nothing in particular.
+    /// Returns a screen's address with an empty query.
     #[must_use]
     pub const fn of(screen: Screen) -> Self {
         let query = Vec::new();
@@ -119,7 +118,7 @@ impl Address {
         self
     }
 
-    /// Writes it as it stands behind the origin.
+    /// Formats the path and query.
     #[must_use]
     pub fn href(&self) -> String {
         let mut href = format!("{BASE}{}", self.screen.path());
@@ -151,7 +150,7 @@ pub fn escape(text: &str) -> String {
     out
 }
 
-/// The other way. What is no escape stays as it is, and so does what would not be UTF-8, replaced.
+/// Reverses `escape`. Malformed escapes are kept as they are; invalid UTF-8 is replaced.
 fn unescape(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());

@@ -1,4 +1,4 @@
-//! The first sentence of the page: what the cluster can still lose, in words.
+//! The Overview headline: cluster health and failure tolerance.
 
 use conclave_shared::{
     ClusterStatus,
@@ -12,7 +12,7 @@ use super::{
     text::age,
 };
 
-/// How much the headline should worry its reader.
+/// Severity of the headline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
     Calm,
@@ -21,7 +21,7 @@ pub enum Tone {
 }
 
 impl Tone {
-    /// Returns the word on `data-tone`.
+    /// Returns the value of `data-tone`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -39,7 +39,7 @@ pub struct Headline {
     pub text: String,
 }
 
-/// Says how the cluster is, as far as the serving node can know.
+/// Describes cluster health from the serving node's own status alone.
 #[must_use]
 pub fn headline(status: &NodeStatus) -> Headline {
     if status.role == Role::Leader {
@@ -62,7 +62,7 @@ pub fn headline(status: &NodeStatus) -> Headline {
     }
 }
 
-/// Says how the cluster is, as the serving node sees all members: what it can still lose.
+/// Describes cluster health from the status of all members.
 #[must_use]
 pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
     let node = &status.node;
@@ -76,14 +76,14 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
     let all = voters.len();
     let down: Vec<&str> = voters
         .iter()
-        .filter(|voter| !answers(voter, status, cluster))
+        .filter(|voter| !is_reachable(voter, status, cluster))
         .map(|voter| voter.address.node.as_str())
         .collect();
     let healthy = all - down.len();
     let majority = all / 2 + 1;
-    let silent: Vec<_> = learners
+    let unreachable: Vec<_> = learners
         .iter()
-        .filter(|learner| !answers(learner, status, cluster))
+        .filter(|learner| !is_reachable(learner, status, cluster))
         .map(|learner| learner.address.node.as_str())
         .collect();
     let mut said = if healthy < majority {
@@ -101,10 +101,12 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
     } else {
         failure_tolerance(all, cluster.members.len(), down)
     };
-    if !silent.is_empty() && said.tone != Tone::Danger {
+    if !unreachable.is_empty() && said.tone != Tone::Danger {
         said.tone = Tone::Warn;
-        said.text
-            .push_str(&format!(" Learner {} is unreachable.", silent.join(", ")));
+        said.text.push_str(&format!(
+            " Learner {} is unreachable.",
+            unreachable.join(", ")
+        ));
     }
     if status.joint && said.tone != Tone::Danger {
         said.tone = Tone::Warn;
@@ -113,7 +115,7 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
     with_room(said, room(status, Some(cluster)))
 }
 
-/// Adds what full disks mean. A lost quorum is worse.
+/// Adds the disk space warning, unless the headline already reports something worse.
 fn with_room(mut said: Headline, room: Option<Room>) -> Headline {
     match room {
         _ if said.tone == Tone::Danger => {}
@@ -147,8 +149,8 @@ fn failure_tolerance(voters: usize, members: usize, mut down: Vec<&str>) -> Head
     }
 }
 
-/// Says whether a member answers the serving node, or its leader as far as that says so.
-fn answers(member: &MemberStatus, status: &NodeStatus, cluster: &ClusterStatus) -> bool {
+/// Returns whether a member is reachable from the serving node or from its leader.
+fn is_reachable(member: &MemberStatus, status: &NodeStatus, cluster: &ClusterStatus) -> bool {
     if member.reachable || member.address.node == status.node {
         return true;
     }
@@ -164,7 +166,7 @@ fn answers(member: &MemberStatus, status: &NodeStatus, cluster: &ClusterStatus) 
     })
 }
 
-/// Says the serving node's part in its cluster: `Follower of node1`.
+/// Describes the serving node's role: `Follower of node1`.
 #[must_use]
 pub fn part(status: &NodeStatus) -> String {
     let word = own_seat(status).word();

@@ -1,8 +1,8 @@
-//! What the event stream brings, as the pages take it.
+//! Stream events in the form that the screens consume.
 
 use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
 
-/// What became of a key.
+/// Type of a key event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum KeyEvent {
     Put,
@@ -22,17 +22,15 @@ impl KeyEvent {
     }
 }
 
-/// One piece of news. Each change of the cluster comes once and in the order of revisions, over any
-/// number of connections, or a [`News::Gap`] says what is missing.
+/// One event. Each change arrives once and in revision order, across reconnects, or a [`News::Gap`] reports the loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
     Key(KeyEvent, KeyChange),
     Lock(LockChange),
     Member(MemberChange),
-    /// The serving node knows another leader, or none: an observation, no change.
+    /// The serving node's leader changed or was lost. Has no revision.
     Leader(LeaderChange),
-    /// Changes that nobody keeps any more: those after `after` and before `oldest`. What a page has
-    /// loaded may be old and must be loaded again.
+    /// The changes between `after` and `oldest` are no longer available. Screens must reload their data.
     Gap {
         after: u64,
         oldest: u64,
@@ -52,7 +50,7 @@ impl News {
     }
 }
 
-/// Which news a page wants; the node selects. Everything when empty.
+/// A subscription, filtered by the node. Empty means all events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Interest {
     /// Prefixes of keys and locks, at most 32.

@@ -2,9 +2,7 @@
 
 use std::cmp::Ordering;
 
-/// Sorts a short list, such as that of the members; equal items keep their order. Insertion: for a
-/// few dozen items as fast as the library's sort, whose code for each type of items would be the
-/// largest function of a page.
+/// Stable insertion sort for short lists. The standard library's sort adds a lot of wasm code per item type.
 pub fn sort<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
     for end in 1..items.len() {
         let mut at = end;

@@ -1,4 +1,4 @@
-//! Disks without room, in sentences.
+//! Warnings about full disks.
 
 use conclave_shared::{
     ClusterStatus, NodeStatus,

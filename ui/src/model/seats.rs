@@ -1,20 +1,20 @@
 //! The members as one node sees them: a row per member, in the order of the names.
 //!
-//! A node's own status says for certain what that node is and whom it takes for the leader. What it
-//! cannot know stays [`Seat::Unknown`]; nothing is guessed.
+//! A node's status is authoritative for its own role and for which leader it follows. Anything that it does not cover
+//! stays [`Seat::Unknown`].
 
 use conclave_shared::api::cluster::{MemberAddress, NodeStatus, Role};
 
 use crate::model::order::sort;
 
-/// Age of a peer's last word above which it counts as unreachable.
+/// Time without contact after which a peer counts as unreachable.
 pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
 
-/// What a member is, in the eyes of the serving node.
+/// A member's state from the serving node's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seat {
     Leader,
-    /// Leads as far as it knows, but no quorum answered it lately.
+    /// A leader without a recent quorum acknowledgement.
     Unconfirmed,
     Follower,
     Candidate,
@@ -40,7 +40,7 @@ impl Seat {
         }
     }
 
-    /// Returns the word that a reader sees.
+    /// Returns the display label.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -55,7 +55,7 @@ impl Seat {
         }
     }
 
-    /// Returns the word on `data-reachable`.
+    /// Returns the value of `data-reachable`.
     #[must_use]
     pub const fn reachable(self) -> &'static str {
         match self {
@@ -75,11 +75,11 @@ pub struct Row {
     pub serving: bool,
     /// Last log index known to be on the member's disk.
     pub match_index: Option<u64>,
-    /// Time since the member was heard.
+    /// Time since the last contact.
     pub heard_ms: Option<u64>,
 }
 
-/// Returns what the serving node itself is.
+/// Returns the state of the node that reported this status.
 #[must_use]
 pub fn own_seat(status: &NodeStatus) -> Seat {
     match status.role {

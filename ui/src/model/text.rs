@@ -1,4 +1,4 @@
-//! Numbers, sizes and ages as a reader wants them.
+//! Formats numbers, sizes and ages.
 
 /// Groups the digits of a number by thousands: `48,211`.
 #[must_use]

@@ -1,9 +1,8 @@
-//! The screens other than the first. In a released dashboard they are a file of their own.
+//! Lazy loading of all screens except Overview. Release builds put them in a separate wasm file.
 //!
-//! The first load then has the size of one screen. The file is fetched as soon as the first screen is
-//! painted: a page that is cut off later has all of them. What this module reaches through
-//! [`file::page`] and nothing else reaches is in that file; no list says so. Without the feature
-//! `split`, as under `trunk serve`, the file is the program itself and always there.
+//! The file is prefetched after the first paint, so every screen still opens if the node fails later. It contains all
+//! code that is reachable only through [`file::page`]. Without the feature `split`, as under `trunk serve`, there is
+//! no separate file.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -16,11 +15,10 @@ use crate::{
     parts::{problem, title},
 };
 
-/// Pauses before each try to have the file, milliseconds. The first lets the page be painted.
+/// Delay before each prefetch attempt, milliseconds. The first lets the page paint.
 const AHEAD_MS: [u32; 4] = [50, 2_000, 10_000, 60_000];
 
-/// Fetches the screens that are not shown yet. Without success nothing is lost: opening one tries
-/// again.
+/// Prefetches the other screens. If that fails, opening a screen tries again.
 pub(crate) fn fetch_ahead() {
     spawn_apart(async {
         for ms in AHEAD_MS {
@@ -32,7 +30,7 @@ pub(crate) fn fetch_ahead() {
     });
 }
 
-/// Shows a screen when it is there: at once, but for the first moments of a page.
+/// Shows a screen as soon as its code is loaded.
 pub(super) fn show(screen: Screen) -> View {
     let opening = Rc::new(Opening {
         screen,
@@ -55,16 +53,16 @@ pub(super) fn show(screen: Screen) -> View {
     )
 }
 
-/// A screen on its way.
+/// A screen that is loading.
 struct Opening {
     screen: Screen,
     /// The part of the page that the screen belongs to.
     owner: Owner,
-    /// Stands where the screen's own title will.
+    /// Placeholder for the screen's title.
     title: El,
     is_here: RwSignal<bool>,
     failure: RwSignal<Option<Failure>>,
-    /// What has come and is not shown yet.
+    /// The loaded screen, until it is mounted.
     page: RefCell<Option<View>>,
 }
 

@@ -1,4 +1,4 @@
-//! The screens. The first is in the program itself, the others come after it.
+//! The screens. Overview is in the main wasm file; the others are loaded lazily.
 
 mod events;
 mod keys;

@@ -1,4 +1,4 @@
-//! Times as readers want them: how long ago, and the exact moment on hover.
+//! Relative times, with the exact time on hover.
 
 use leptos::prelude::Get;
 
@@ -21,7 +21,7 @@ pub(crate) fn age_of(moment_ms: impl Fn() -> Option<u64> + Clone + 'static) -> E
         })
 }
 
-/// The exact moment, in the reader's own time zone and to the millisecond.
+/// The exact moment, in the user's own time zone and to the millisecond.
 #[expect(
     clippy::cast_precision_loss,
     reason = "milliseconds since 1970 fit for 285,000 years"

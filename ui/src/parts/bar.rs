@@ -1,5 +1,4 @@
-//! The bar below the status line: what the whole page must know while something is wrong, where else
-//! to look, and once that it is over. Nothing is there while all is well.
+//! The warning bar below the status line: the current problem, links to other members, and a notice on recovery.
 
 use std::{
     cell::{Cell, RefCell},
@@ -30,14 +29,14 @@ use crate::{
     route::Route,
 };
 
-/// Time between two rounds of questions to the members, milliseconds.
+/// Interval between probes of a member, milliseconds.
 const ROUND_MS: u32 = 2_000;
 /// Longest wait for a member's answer, milliseconds.
 const PROBE_MS: u32 = 1_500;
-/// How long it is said that the node has caught up, milliseconds.
-const SAID_MS: u32 = 8_000;
+/// How long the recovery notice is shown, milliseconds.
+const NOTICE_MS: u32 = 8_000;
 
-/// What the bar goes by.
+/// State of the bar.
 #[derive(Clone, Copy)]
 struct Course {
     live: Live,
@@ -47,7 +46,7 @@ struct Course {
     /// Since when the node has been without a majority, by its clock.
     ill: RwSignal<Option<u64>>,
     probes: RwSignal<Vec<Probe>>,
-    /// Which trouble this is; an answer to a question of an earlier one means nothing.
+    /// Counts the outages, so that probe responses from an earlier one are ignored.
     trouble_number: RwSignal<u64>,
     trouble: Memo<Option<Trouble>>,
     /// What the node has caught up, for some seconds.
@@ -66,7 +65,7 @@ impl Elsewhere {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the bar provides it")
     }
@@ -109,7 +108,7 @@ pub(crate) fn bar() -> View {
             move || course.section(),
         ),
         no_room(live),
-        course.good_news(),
+        course.recovery_notice(),
         newer(live),
         announcer(course),
     ])
@@ -161,21 +160,21 @@ impl Course {
         });
     }
 
-    /// Shows good news for some seconds.
+    /// Shows the recovery notice for a few seconds.
     fn tell(self, text: String) {
         let said = self.caught_up;
         said.set(text.clone());
-        // Apart from the effect that found it, which runs again with the next heartbeat.
+        // Detached, because the calling effect reruns on the next heartbeat and would cancel the task.
         spawn_apart(async move {
-            pause(SAID_MS).await;
-            // What was said of a later recovery has its own time.
+            pause(NOTICE_MS).await;
+            // Do not clear a later notice.
             if said.get_untracked() == text {
                 said.set(String::new());
             }
         });
     }
 
-    /// What the leader had committed when it was last asked; none while nobody has asked it since.
+    /// The leader's last reported commit index; none while its status is unavailable.
     fn goal(self, status: &NodeStatus) -> Option<u64> {
         self.live.cluster.with_untracked(|cluster| {
             let mut members = cluster.iter().flat_map(|cluster| &cluster.members);
@@ -261,7 +260,7 @@ impl Course {
         };
         for member in &status.members {
             if member.node != status.node {
-                // It outlives the bar: a question is not broken off, its answer means nothing then.
+                // Detached: the request is not aborted when the bar closes; its response is ignored.
                 spawn_apart(self.ask(member.clone(), number));
             }
         }
@@ -293,7 +292,7 @@ impl Course {
         }
     }
 
-    fn good_news(self) -> View {
+    fn recovery_notice(self) -> View {
         let said = self.caught_up;
         el("p")
             .class("bar quiet-bar")
@@ -328,7 +327,7 @@ fn no_room(live: Live) -> View {
         .into()
 }
 
-/// Says that the node serves another dashboard than this one by now.
+/// Offers a reload when the node serves a different dashboard build.
 fn newer(live: Live) -> View {
     let first = RefCell::new(None::<String>);
     let build = Memo::new(move |_| {
@@ -348,7 +347,7 @@ fn newer(live: Live) -> View {
             node.unwrap_or_default()
         )
     };
-    // Fails in a page that may not be left.
+    // Fails only if navigation is blocked.
     let reload = || drop(window().location().reload());
     el("div")
         .class("bar quiet-bar")
@@ -360,7 +359,7 @@ fn newer(live: Live) -> View {
         .into()
 }
 
-/// Tells those who listen to the page, once and politely: another leader, trouble, its end.
+/// Announces leader changes and problems to screen readers.
 fn announcer(course: Course) -> View {
     let said = RwSignal::new(String::new());
     let last = RefCell::new(None::<String>);

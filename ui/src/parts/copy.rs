@@ -4,7 +4,7 @@ use leptos::prelude::{Get, RwSignal, Set};
 
 use crate::dom::{El, after, button, copy};
 
-/// How long the button says what became of it, milliseconds.
+/// How long the button shows the result, milliseconds.
 const SAID_MS: u32 = 2_000;
 
 /// A button that copies what `text` is when it is pressed, and says that it has.

@@ -1,4 +1,4 @@
-//! Dialogs: the browser's own, which keeps the focus inside, closes on Esc and gives the focus back.
+//! Native modal dialogs, which trap the focus, close on Esc and restore the focus.
 
 use std::{cell::Cell, rc::Rc};
 
@@ -21,7 +21,7 @@ where
     let frame = el("dialog").attr("aria-label", label).testid("dialog");
     let element: HtmlDialogElement = frame.element().unchecked_into();
     let (pressed, clicked) = (element.clone(), element.clone());
-    // A text that is selected up to the outside of the dialog ends with a click on it, too.
+    // Dragging a text selection out of the dialog also ends in a click on the backdrop.
     let began_beside = Rc::new(Cell::new(false));
     let begins = Rc::clone(&began_beside);
     let content = switch(
@@ -52,7 +52,7 @@ where
     frame.into()
 }
 
-/// Returns whether something was done to what is behind a dialog, which is a part of the dialog.
+/// Returns whether the event hit the backdrop, whose events target the dialog element.
 fn is_beside(dialog: &HtmlDialogElement, event: &Event) -> bool {
     let Some(event) = event.dyn_ref::<MouseEvent>() else {
         return false;

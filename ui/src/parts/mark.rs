@@ -1,11 +1,11 @@
-//! The mark of a node's state: a shape first, a colour second. The word stands beside it.
+//! The icon of a member state, distinguished by shape as well as colour.
 
 use crate::{
     dom::{El, svg},
     model::seats::Seat,
 };
 
-/// Draws a seat's mark. The word stands beside it in the text, so the picture itself is silent.
+/// Draws the icon. Hidden from screen readers, because it has a label beside it.
 pub(crate) fn mark(seat: impl Fn() -> Seat + Clone + 'static) -> El {
     let shape = seat.clone();
     svg("svg")

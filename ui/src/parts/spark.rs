@@ -1,4 +1,4 @@
-//! A sparkline: how one figure went, without axes.
+//! A sparkline: a small line chart without axes.
 
 use crate::{
     dom::{El, svg},
@@ -8,8 +8,7 @@ use crate::{
 const WIDTH: f64 = 120.0;
 const HEIGHT: f64 = 24.0;
 
-/// Draws the points from left to right, zero at the bottom. The figure stands beside it in words, so
-/// the picture is silent.
+/// Draws the points with zero at the bottom. Hidden from screen readers, because the value is shown beside it.
 pub(crate) fn spark(points: impl Fn() -> Vec<Option<f64>> + 'static) -> El {
     svg("svg")
         .class("spark")

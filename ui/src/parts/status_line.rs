@@ -1,4 +1,4 @@
-//! The status line: which node answers, what it is, and how the page hears it. On every screen.
+//! The status line on every screen: serving node, role, leader and connection state.
 
 use leptos::prelude::{Get, With};
 
@@ -15,7 +15,7 @@ use crate::{
 };
 use conclave_shared::NodeStatus;
 
-/// Shows the line's words; the shell has its place.
+/// Returns the line's content; the shell positions it.
 pub(crate) fn status_line() -> View {
     let live = Live::here();
     View::from(vec![
@@ -28,7 +28,7 @@ pub(crate) fn status_line() -> View {
     ])
 }
 
-/// A text of the node's status, followed; nothing before the first.
+/// A reactive text derived from the node's status; empty until the first status arrives.
 fn of(live: Live, text: impl Fn(&NodeStatus) -> String + 'static) -> impl Fn() -> String + 'static {
     move || {
         live.status
@@ -131,7 +131,7 @@ fn commit(live: Live) -> El {
     fact("Commit", "figure-fact", value)
 }
 
-/// The stream's state in words, and since when nothing was heard.
+/// The stream's state and the time since the last contact.
 fn connection(live: Live) -> View {
     let word = move || match live.connection.get() {
         Connection::Live => live
@@ -166,7 +166,7 @@ fn connection(live: Live) -> View {
         .into()
 }
 
-/// The node is heard, but what it has is old.
+/// Returns the label for a node that is reachable but cut off from the quorum.
 fn stale(status: &NodeStatus) -> Option<String> {
     is_cut_off(status).then(|| match copy_age_ms(status) {
         Some(old) => format!("Stale {}", age(old)),

@@ -1,4 +1,4 @@
-//! Results of actions, said once and politely, at the edge of the page.
+//! Toasts: short-lived messages with the result of an action.
 
 use leptos::prelude::{Get, RwSignal, Update, provide_context, use_context};
 
@@ -63,7 +63,7 @@ pub(crate) fn toast(text: impl Into<String>) {
         let surplus = all.len().saturating_sub(MOST);
         all.drain(..surplus);
     });
-    // Whatever part of the page says it may end with that.
+    // Detached, because the caller's scope may end before the toast does.
     spawn_apart(async move {
         pause(SHOWN_MS).await;
         toasts.remove(given);

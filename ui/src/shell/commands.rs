@@ -1,4 +1,4 @@
-//! What the palette offers: ways to screens, nodes and keys, and actions of the page and of its screen.
+//! The palette's commands: navigation to screens, nodes and keys, and global and per-screen actions.
 
 use leptos::prelude::{With, document, window};
 use wasm_bindgen::JsCast;
@@ -23,7 +23,7 @@ const ACTIONS: &str = "main :is([data-palette], button.primary):not(:disabled)";
 /// The lab's button that writes a value and reads it on all nodes, and the key that it writes by default.
 const PROBE: &str = "[data-testid=lab-write]:not(:disabled)";
 const PROBE_KEY: &str = "lab/probe";
-/// How often the button is looked for, at this distance in milliseconds: the lab reads its key first.
+/// Attempts to find the button, `LOOK_MS` apart. It is disabled until the lab has read its key.
 const LOOKS: u32 = 30;
 const LOOK_MS: u32 = 100;
 
@@ -39,7 +39,7 @@ pub(super) struct Command {
 #[derive(Debug, Clone)]
 enum Act {
     Go(Address),
-    /// Lets the reader type the name of a key.
+    /// Lets the user type the name of a key.
     AskKey,
     Theme(&'static str),
     CopyLink,
@@ -69,7 +69,7 @@ impl Command {
         matches!(self.act, Act::AskKey).then(|| KEY.to_owned())
     }
 
-    /// Does it. To be called once the palette is closed: what lies below it can have the focus again.
+    /// Runs the command. Call it after the palette has closed, so that the page can take the focus.
     pub(super) fn run(self, layers: Layers) {
         match self.act {
             Act::Go(address) => Route::here().go(address),

@@ -1,5 +1,5 @@
-//! Keys that work everywhere. None of them changes data, and no single one works while somebody types,
-//! while a layer is open, or when they are switched off (WCAG 2.1.4).
+//! Global shortcuts. None changes data. Single-key shortcuts are ignored while typing, while a dialog is open, or
+//! when switched off (WCAG 2.1.4).
 
 use std::cell::Cell;
 
@@ -83,7 +83,7 @@ fn is_palette(event: &KeyboardEvent) -> bool {
         && event.key().eq_ignore_ascii_case("k")
 }
 
-/// Says whether the reader types, or looks at a layer.
+/// Returns whether the user is typing or a dialog is open.
 fn is_busy(event: &KeyboardEvent) -> bool {
     let target = event.target().and_then(|target| target.dyn_into().ok());
     let is_typing = target.is_some_and(|target: Element| {
@@ -124,7 +124,7 @@ fn step(by: i32) -> bool {
     let Some(row) = next.and_then(|next| rows.get(next)) else {
         return false;
     };
-    // Fails for an element that is gone only.
+    // Fails only for an element that is gone.
     drop(row.focus());
     true
 }

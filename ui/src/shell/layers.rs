@@ -1,10 +1,10 @@
-//! What can lie above the page: the palette and the list of shortcuts; and whether keys open them.
+//! State of the overlays (palette and shortcut list) and of the single-key shortcut setting.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set};
 
 use crate::dom::{store, stored};
 
-/// Under which name this browser keeps that single keys do nothing.
+/// Local storage key of the single-key shortcut setting.
 const KEPT: &str = "conclave.shortcuts";
 const OFF: &str = "off";
 
@@ -27,7 +27,7 @@ impl Layers {
         }
     }
 
-    /// Says whether single keys do something, tracked.
+    /// Returns whether single keys do something, tracked.
     pub(super) fn are_keys_on(self) -> bool {
         self.are_keys_on.get()
     }

@@ -24,8 +24,8 @@ use crate::{
 use layers::Layers;
 use theme::Theme;
 
-/// Shows the frame and in it the screen of the address. `status` is the status line's content, `bar`
-/// what the whole page must know.
+/// Shows the frame with the current screen. `status` is the status line's content, `bar` holds the page-wide
+/// warnings.
 pub(crate) fn frame(status: View, bar: View) -> View {
     let route = Route::here();
     Theme::start();

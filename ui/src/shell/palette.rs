@@ -1,4 +1,4 @@
-//! The palette: one field that finds every place and action of the page by a few letters.
+//! The command palette: fuzzy search over screens and actions.
 
 use std::rc::Rc;
 
@@ -36,7 +36,7 @@ struct Palette {
     layers: Layers,
     live: Live,
     query: RwSignal<String>,
-    /// The place of the chosen line.
+    /// Index of the selected line.
     chosen: RwSignal<u64>,
     /// What commands run in: they outlive the palette.
     owner: Owner,
@@ -156,7 +156,7 @@ impl Palette {
         bring_into_view(next);
     }
 
-    /// Closes the palette and then does it, unless it asks for more.
+    /// Closes the palette and runs the command, unless the command needs more input.
     fn run(&self, command: Command) {
         if let Some(next) = command.next() {
             self.chosen.set(0);

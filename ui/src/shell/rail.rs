@@ -1,5 +1,4 @@
-//! The way between screens: a rail at the left, icons only where it is narrow, and a bar at the foot of
-//! a telephone, where what does not fit is in a sheet.
+//! Navigation: a rail on the left, icons only on narrow screens, and a bottom bar with an overflow sheet on phones.
 
 use leptos::prelude::{Get, RwSignal, Set, Update};
 
@@ -14,7 +13,7 @@ use crate::{
     route::{Route, link},
 };
 
-/// Screens that a telephone's bar shows; the rest is behind its fifth item.
+/// Screens in the phone's bottom bar; the rest are under "More".
 const IN_BAR: usize = 4;
 
 /// Shows the rail.

@@ -1,21 +1,21 @@
 //! The theme: the system's, light, or dark. It is one attribute of the root element; the inline script
-//! of `index.html` sets it before the first paint, and this module when the reader chooses another.
+//! of `index.html` sets it before the first paint, and this module when the user chooses another.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, document, provide_context, use_context};
 
 use crate::dom::{effect, store, stored};
 
-/// Under which name this browser keeps the choice; the script in `index.html` reads it too.
+/// Local storage key of the theme; the script in `index.html` reads it too.
 const KEPT: &str = "conclave.theme";
 /// The choices, in the order in which one button goes round them.
 const ALL: [&str; 3] = ["system", "light", "dark"];
 
-/// The reader's choice.
+/// The user's choice.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Theme(RwSignal<String>);
 
 impl Theme {
-    /// Takes up what this browser has kept; to be called once, by the shell.
+    /// Loads the stored choice; to be called once, by the shell.
     pub(super) fn start() -> Self {
         let kept = stored(KEPT).filter(|kept| ALL.contains(&kept.as_str()));
         let theme = Self(RwSignal::new(kept.unwrap_or_else(|| ALL[0].to_owned())));
@@ -28,7 +28,7 @@ impl Theme {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the shell starts the theme")
     }
@@ -56,7 +56,7 @@ fn apply(word: &str) {
     let Some(root) = document().document_element() else {
         return;
     };
-    // Fail for an invalid name only.
+    // Fails only for an invalid name.
     drop(if word == ALL[0] {
         root.remove_attribute("data-theme")
     } else {

@@ -1,19 +1,18 @@
-//! What a reader wants to see. The node applies it, too; here it sorts the rows that came before.
+//! The event filter. The node applies it to new events; this module applies it to buffered rows.
 
 use super::row::Row;
 use crate::model::news::{Interest, News};
 
-/// Kinds that a reader may choose from.
+/// Kinds that a user may choose from.
 pub const KINDS: [&str; 6] = ["put", "delete", "expire", "lock", "member", "leader"];
 
-/// What a row must have. Empty parts ask for nothing.
+/// Conditions on a row. An empty field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// How keys and locks begin.
+    /// Prefix of key and lock names.
     pub prefix: String,
     pub kinds: Vec<String>,
-    /// A part of the name of the node or of the label of the client that made the change. The node
-    /// knows no such filter.
+    /// Substring of the originating node's name or the client's label. Applied in the browser only.
     pub by: String,
 }
 
@@ -30,7 +29,7 @@ impl Filter {
         }
     }
 
-    /// Returns what the node can select.
+    /// Returns the part of the filter that the node applies.
     #[must_use]
     pub fn interest(&self) -> Interest {
         let prefix = Some(self.prefix.clone()).filter(|prefix| !prefix.is_empty());
@@ -40,20 +39,20 @@ impl Filter {
         }
     }
 
-    /// Returns whether it asks for anything.
+    /// Returns whether no condition is set.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.prefix.is_empty() && self.kinds.is_empty() && self.by.is_empty()
     }
 
-    /// Returns whether a row is to be shown. What is missing always is.
+    /// Returns whether a row passes the filter. Gaps always pass.
     #[must_use]
     pub fn matches(&self, row: &Row) -> bool {
         if matches!(row.news, News::Gap { .. }) {
             return true;
         }
         let is_wanted = self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == row.kind());
-        // What has no name, such as a change of the membership, begins with anything.
+        // Events without a name, such as membership changes, match any prefix.
         let begins = row.name().is_none_or(|name| name.starts_with(&self.prefix));
         is_wanted && begins && (self.by.is_empty() || self.is_by(row))
     }

@@ -1,5 +1,4 @@
-//! The tab's log of changes: its rows, the ring that keeps the newest of them, what a reader filters
-//! out, and which part of it stands in the document.
+//! The tab's event log: rows, ring buffer, filter and virtual scrolling.
 
 pub mod filter;
 pub mod ring;

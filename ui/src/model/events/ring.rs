@@ -1,4 +1,4 @@
-//! The newest changes that this tab has heard, in the order of the cluster.
+//! Ring buffer of the newest events that this tab received, in revision order.
 
 use std::{collections::VecDeque, rc::Rc};
 
@@ -13,12 +13,12 @@ pub const KEPT: usize = 5_000;
 pub struct Ring {
     rows: VecDeque<Rc<Row>>,
     next: u64,
-    /// Rows that were heard and are no longer kept.
+    /// Number of evicted rows.
     pub dropped: u64,
 }
 
 impl Ring {
-    /// Takes a piece of news that was heard at `heard_ms`, when the cluster's clock stood at `now_ms`.
+    /// Appends an event. `heard_ms` is the tab's monotonic time of receipt, `now_ms` the cluster's wall clock.
     pub fn push(&mut self, news: &News, now_ms: u64, heard_ms: f64) {
         let row = self.row(news, now_ms, heard_ms);
         self.rows.push_back(Rc::new(row));
@@ -48,9 +48,8 @@ impl Ring {
         }
     }
 
-    /// Puts changes that were read later into their place: those after revision `after`, up to
-    /// revision `until`. What the ring has of that span already is left out, so that no change is
-    /// there twice.
+    /// Backfills the events after revision `after`, up to `until`. They replace the buffered rows in that range, so
+    /// no event appears twice.
     pub fn fill(&mut self, after: u64, until: u64, told: &[News], now_ms: u64, heard_ms: f64) {
         let in_span = |row: &Row| {
             let revision = row.news.revision();
@@ -107,13 +106,13 @@ impl Ring {
         self.rows.len()
     }
 
-    /// Returns whether nothing was heard yet.
+    /// Returns whether no event was received yet.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// Returns how many rows of a filter were heard after this moment of the tab's clock.
+    /// Counts matching rows received after `moment_ms` on the tab's clock.
     #[must_use]
     pub fn heard_since(&self, filter: &Filter, moment_ms: f64) -> usize {
         let newest = self.rows.iter().rev();

@@ -1,4 +1,4 @@
-//! One row of the log: a piece of news, when it was heard, and its words.
+//! One row of the event log and its text.
 
 use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
 
@@ -7,19 +7,19 @@ use crate::model::{
     text::{grouped, size},
 };
 
-/// One row. Rows are numbered in the order in which the tab heard them.
+/// One row. Rows are numbered in order of receipt.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
     pub id: u64,
     pub news: News,
-    /// When it happened or was heard, the cluster's wall clock, milliseconds since 1970.
+    /// Time of the event, or else of its receipt: the cluster's wall clock, milliseconds since 1970.
     pub time_ms: u64,
-    /// When it was heard, the tab's monotonic clock, milliseconds.
+    /// Time of receipt on the tab's monotonic clock, milliseconds.
     pub heard_ms: f64,
 }
 
 impl Row {
-    /// Returns the word for what it is, as `types` of the API has it; `gap` for what is missing.
+    /// Returns the event type as named in the API's `types`, or `gap`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match &self.news {
@@ -51,7 +51,7 @@ impl Row {
         }
     }
 
-    /// Says what happened beside kind, name and origin: for keys the change of the value's size.
+    /// Returns the text of the "Change" column; for keys, the change in size.
     #[must_use]
     pub fn words(&self) -> String {
         match &self.news {
@@ -152,7 +152,7 @@ fn leader_words(change: &LeaderChange) -> String {
     }
 }
 
-/// One object of JSON that is being written. What has no value is left out.
+/// A JSON object builder that omits absent values.
 struct Line(String);
 
 impl Line {

@@ -1,20 +1,20 @@
-//! Which changes the tab has heard all of. The node tells only what the page wants; when the page
-//! wants more again, what it has missed is read from the past.
+//! Tracks which revisions the tab received unfiltered. When the filter widens, the skipped events are backfilled from
+//! the node's history.
 
 use crate::model::news::Interest;
 
 /// Longest span that is read again, in revisions; of a longer one the newest part is read.
 pub const MOST: u64 = 20_000;
 
-/// What was heard since when.
+/// The current subscription, and since when it has been filtered.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Heard {
     interest: Interest,
-    /// Revision up to which everything was heard; none while everything is.
+    /// Revision up to which all events were received; none while the stream is unfiltered.
     all_until: Option<u64>,
 }
 
-/// A span that must be read from the past: the changes after `after`.
+/// A range to backfill: the events after revision `after`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Missed {
     pub after: u64,
@@ -23,8 +23,7 @@ pub struct Missed {
 }
 
 impl Heard {
-    /// Notes that the page wants something else now, when the tab stands at `revision`. Returns what
-    /// must be read from the past for it.
+    /// Records a subscription change at `revision`. Returns the range to backfill, if any.
     pub fn want(&mut self, interest: &Interest, revision: u64) -> Option<Missed> {
         if self.interest == *interest {
             return None;
@@ -53,7 +52,7 @@ const fn is_all(interest: &Interest) -> bool {
     interest.prefixes.is_empty() && interest.types.is_empty()
 }
 
-/// Returns whether one who hears `one` hears all of `other`.
+/// Returns whether subscription `one` includes every event of `other`.
 fn covers(one: &Interest, other: &Interest) -> bool {
     let within = |prefix: &String| one.prefixes.iter().any(|wider| prefix.starts_with(wider));
     let prefixes = one.prefixes.is_empty()

@@ -1,4 +1,4 @@
-//! Which rows of a long list stand in the document: those that can be seen and a few around them.
+//! Virtual scrolling: only the visible rows and a few around them are in the DOM.
 
 /// Rows above and below those that can be seen.
 const AROUND: usize = 10;
@@ -11,7 +11,7 @@ pub struct List {
     pub rows: usize,
     /// Height of a row, pixels.
     pub row: f64,
-    /// Place of the opened row.
+    /// Index of the expanded row.
     pub open: Option<usize>,
     /// By how much the opened row is higher, pixels.
     pub more: f64,
@@ -21,7 +21,7 @@ pub struct List {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Part {
     pub first: usize,
-    /// One behind the last.
+    /// Exclusive end index.
     pub end: usize,
     /// Where the first of them stands, pixels from the top of the list.
     pub top: f64,

@@ -1,4 +1,4 @@
-//! What became of the cluster while the page's own node is lost or cut off.
+//! State of the rest of the cluster while the serving node is unreachable or cut off.
 
 use conclave_shared::NodeStatus;
 
@@ -8,7 +8,7 @@ use crate::model::{
     seats::{Seat, own_seat},
 };
 
-/// Returns the member that leads, by its own word to this browser.
+/// Returns the probed member that reports itself as confirmed leader.
 #[must_use]
 pub fn leader(probes: &[Probe]) -> Option<&Probe> {
     let leads = |probe: &&Probe| {
@@ -18,7 +18,7 @@ pub fn leader(probes: &[Probe]) -> Option<&Probe> {
     probes.iter().find(leads)
 }
 
-/// Returns the headline that takes the place of what the node said last; none where that still holds.
+/// Returns the headline that replaces the serving node's outdated one; none if that is still valid.
 #[must_use]
 pub fn headline(trouble: Trouble, status: &NodeStatus, probes: &[Probe]) -> Option<Headline> {
     let node = &status.node;

@@ -1,9 +1,7 @@
-//! What became of a write, and what to do until that is known.
+//! Retries a write and determines its outcome.
 //!
-//! A write carries an id under which the cluster applies it at most once. So it may be sent again
-//! whenever its answer was lost: the repetition gets the first outcome. Nothing here claims what is
-//! not certain: a write ends with an answer, with a refusal that excludes that it was or will be
-//! applied, or as unknown.
+//! The cluster applies a request id at most once, so a write whose response was lost can be resent and returns the
+//! first outcome. A write ends as applied, as refused (it was not and never will be applied), or as unknown.
 
 use conclave_shared::{ErrorCode, FirstOutcome, RequestOutcome, RequestStatus};
 
@@ -11,19 +9,19 @@ use crate::model::failure::Failure;
 
 /// How long a write is sent again after its first failure, milliseconds.
 pub const RETRY_FOR_MS: f64 = 5_000.0;
-/// How long after its first failure somebody is asked what became of it, milliseconds.
+/// How long after the first failure the outcome is still queried, milliseconds.
 pub const ASK_FOR_MS: f64 = 15_000.0;
 /// Wait before the next attempt, milliseconds.
 pub const PAUSE_MS: u32 = 300;
 
-/// What the reader is told while a write is on its way.
+/// The progress shown while a write is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// It was sent; no answer yet.
     Sent,
     /// Its answer was lost: it may have been applied, and the cluster is asked.
     Asking,
-    /// It was refused because of something that passes, and is sent again.
+    /// It was refused with a transient error and is being retried.
     Retrying,
 }
 
@@ -36,11 +34,11 @@ pub enum Step {
     Ask,
     /// Settle the id for good, after a pause: applied, or never.
     Settle { after_ms: u32 },
-    /// It was applied; the answer itself could not be had again.
+    /// It was applied, but the original response could not be retrieved.
     Applied(FirstOutcome),
     /// It was not applied and never will be.
     Refused,
-    /// Nobody answers: it may have been applied, or may still be.
+    /// No response: the write may have been applied, or may still be.
     Unknown,
 }
 
@@ -50,12 +48,12 @@ pub struct Fate {
     first_failure_ms: Option<f64>,
     /// An attempt may have been applied.
     is_open: bool,
-    /// What the cluster said of the id.
+    /// Result of the request id lookup.
     known: Option<RequestOutcome>,
 }
 
 impl Fate {
-    /// Returns what the reader is told now.
+    /// Returns the progress to show.
     #[must_use]
     pub const fn phase(&self) -> Phase {
         match (self.first_failure_ms, self.is_open) {
@@ -76,17 +74,17 @@ impl Fate {
             self.is_open = true;
             return if is_late { settle_now() } else { Step::Ask };
         }
-        match (self.is_open, passes(failure)) {
+        match (self.is_open, is_transient(failure)) {
             (_, true) if !is_late => Step::Send { after_ms: PAUSE_MS },
             (true, true) => settle_now(),
-            // Said before anybody looked at the id: it tells nothing of the attempt before.
+            // Refused before the request id was checked, so the earlier attempt's outcome is still unknown.
             (true, false) if is_before_the_log(failure) => settle_now(),
             // The state machine itself, or a rule that holds for every attempt, said no.
             (_, false) | (false, true) => Step::Refused,
         }
     }
 
-    /// Decides after the id was looked up; without an outcome nobody answered.
+    /// Decides after a lookup of the request id; `None` means no response.
     pub fn looked_up(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> Step {
         match said {
             Some(said) if said.status != RequestStatus::Unknown => {
@@ -98,10 +96,10 @@ impl Fate {
         }
     }
 
-    /// Decides after the id was to be settled; without an outcome nobody answered.
+    /// Decides after an attempt to settle the request id; `None` means no response.
     pub fn settled(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> Step {
         match said {
-            // The repetition has the first answer in full: the revision, the record in the way.
+            // A resend returns the full original response, with the revision or the conflicting record.
             Some(said) if said.outcome.is_some() => {
                 self.known = Some(said);
                 Step::Send { after_ms: 0 }
@@ -112,7 +110,7 @@ impl Fate {
         }
     }
 
-    /// What is left when the outcome is known, but its repetition failed.
+    /// Returns the next step when the outcome is known but the resend failed.
     fn as_known(&self, is_late: bool) -> Option<Step> {
         let known = self.known.as_ref()?;
         if !is_late {
@@ -133,8 +131,8 @@ const fn settle_now() -> Step {
     Step::Settle { after_ms: 0 }
 }
 
-/// Says whether a refusal is about this moment and this node, and not about the request.
-fn passes(failure: &Failure) -> bool {
+/// Returns whether a refusal is caused by a temporary state of the node.
+fn is_transient(failure: &Failure) -> bool {
     matches!(
         failure.code(),
         Some(
@@ -147,7 +145,7 @@ fn passes(failure: &Failure) -> bool {
     )
 }
 
-/// Says whether a request was refused because of the node that it came to, whatever it asks for.
+/// Returns whether the node refused the request before it reached the log, regardless of its content.
 fn is_before_the_log(failure: &Failure) -> bool {
     matches!(
         failure.code(),

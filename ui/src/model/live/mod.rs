@@ -1,4 +1,4 @@
-//! Pure logic of what the page hears from its node and what it writes to it.
+//! Pure logic of the event stream, connection health and write retries.
 
 pub mod elsewhere;
 pub mod fate;

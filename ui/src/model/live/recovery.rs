@@ -1,25 +1,24 @@
-//! What a node had to catch up after trouble, told once.
+//! Reports once how many entries a node caught up after an outage.
 
 use super::trouble::NEWS_FROM_MS;
 
-/// Words of the node after which its view of the leader is from after the trouble: the first may still
-/// carry a view of the cluster from before.
-const WORDS: u32 = 2;
+/// Heartbeats to wait for after an outage. The first may still carry a cluster view from before it.
+const HEARTBEATS: u32 = 2;
 
-/// A look at the node.
+/// One observation of the node.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Look {
     /// When, by the browser's steady clock, milliseconds.
     pub at_ms: f64,
-    /// The page says that something is wrong.
+    /// The page shows a problem.
     pub is_ill: bool,
-    /// The page hears its node.
+    /// The event stream is live.
     pub is_heard: bool,
-    /// Time of the node's last word by its own clock, milliseconds since 1970.
+    /// Time of the last heartbeat on the node's clock, milliseconds since 1970.
     pub said_ms: u64,
     /// Index of the last entry the node has applied.
     pub applied: u64,
-    /// What the leader has committed, as far as the node has heard from it.
+    /// The leader's commit index, as last reported to the node.
     pub goal: Option<u64>,
 }
 
@@ -27,7 +26,7 @@ pub struct Look {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Recovered {
     pub entries: u64,
-    /// Time between the end of the trouble and the word that told of the last entry, milliseconds.
+    /// Time from the end of the outage to the heartbeat that showed the node caught up, milliseconds.
     pub took_ms: f64,
 }
 
@@ -43,7 +42,7 @@ enum Course {
     Healing {
         from: Illness,
         healed_ms: f64,
-        words: u32,
+        heartbeats: u32,
         said_ms: u64,
     },
 }
@@ -51,13 +50,13 @@ enum Course {
 #[derive(Debug, Clone, Copy)]
 struct Illness {
     since_ms: f64,
-    /// What was applied when it began: nothing is missed before.
+    /// Applied index at the start of the outage.
     applied: u64,
 }
 
 impl Recovery {
-    /// Takes a look at the node, and says so when that completes a recovery. Looks may come more often
-    /// than the node speaks.
+    /// Records an observation and returns the recovery that it completes, if any. May be called several times per
+    /// heartbeat.
     pub fn look(&mut self, look: Look) -> Option<Recovered> {
         let (next, recovered) = self.0.after(look);
         self.0 = next;
@@ -82,7 +81,7 @@ impl Course {
         }
         match self {
             Self::Well => (Self::Well, None),
-            // Nobody has read that anything was wrong.
+            // Too short for the user to have noticed.
             Self::Ill(illness) if look.at_ms - illness.since_ms < NEWS_FROM_MS => {
                 (Self::Well, None)
             }
@@ -90,7 +89,7 @@ impl Course {
                 let healing = Self::Healing {
                     from,
                     healed_ms: look.at_ms,
-                    words: 1,
+                    heartbeats: 1,
                     said_ms: look.said_ms,
                 };
                 (healing, None)
@@ -98,11 +97,11 @@ impl Course {
             Self::Healing {
                 from,
                 healed_ms,
-                words,
+                heartbeats,
                 said_ms,
             } => {
-                let words = words + u32::from(said_ms != look.said_ms);
-                if words >= WORDS && look.goal.is_some_and(|goal| look.applied >= goal) {
+                let heartbeats = heartbeats + u32::from(said_ms != look.said_ms);
+                if heartbeats >= HEARTBEATS && look.goal.is_some_and(|goal| look.applied >= goal) {
                     let recovered = Recovered {
                         entries: look.applied.saturating_sub(from.applied),
                         took_ms: look.at_ms - healed_ms,
@@ -112,7 +111,7 @@ impl Course {
                 let healing = Self::Healing {
                     from,
                     healed_ms,
-                    words,
+                    heartbeats,
                     said_ms: look.said_ms,
                 };
                 (healing, None)

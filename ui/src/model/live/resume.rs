@@ -1,10 +1,9 @@
 //! One event stream over any number of connections: when to connect, and which changes are new.
 //!
-//! A machine without a clock or a network: inputs come with their time, and what is to be done is
-//! asked for afterwards. Its promise: each change comes out once and in the order of revisions, or a
-//! [`News::Gap`] says that changes are missing. It holds because all changes of a revision come
-//! together and only the last of them has an id: they are kept back until the id is there, and the
-//! next connection asks for what comes after the last id.
+//! A state machine without I/O: inputs carry their time, and the caller polls for actions. Each change is delivered
+//! once and in revision order, or a [`News::Gap`] reports the loss. All changes of a revision arrive together and
+//! only the last has an id. They are buffered until that id arrives, and the next connection resumes after the last
+//! id.
 
 use conclave_shared::api::events::{Heartbeat, Lagged, Progress};
 use serde::de::DeserializeOwned;
@@ -17,7 +16,7 @@ use crate::model::{
     news::{Interest, KeyEvent, News},
 };
 
-/// Waits between attempts, milliseconds; the last one is for all further.
+/// Delays between attempts, milliseconds; the last one repeats.
 const BACKOFF_MS: [f64; 6] = [500.0, 1_000.0, 2_000.0, 4_000.0, 8_000.0, 15_000.0];
 /// Age of a connection above which its end does not count as a failed attempt, milliseconds.
 const STEADY_MS: f64 = 2_000.0;
@@ -35,11 +34,11 @@ pub const HIDDEN_MS: f64 = 5_000.0;
 enum Stage {
     /// Nothing is open, until this time.
     Waiting(f64),
-    /// Asked for; nothing heard yet.
+    /// Requested; nothing received yet.
     Opening {
         since: f64,
     },
-    /// The node said hello.
+    /// The `hello` event has arrived.
     Open {
         since: f64,
     },
@@ -49,18 +48,18 @@ enum Stage {
 /// How a connection attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// It broke, ended, or never came to be.
+    /// The connection broke, closed, or could not be opened.
     Broken,
     /// The answer had this status, or was no event stream.
     Refused(u16),
-    /// What it was to resume from is no longer kept; the first revision that is, if it was said.
+    /// The resume point was compacted. Holds the oldest available revision, if the node reported it.
     Gone(Option<u64>),
 }
 
 /// What to do with the network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Ends the connection that there is, and opens one with this number at this target.
+    /// Closes the current connection and opens a new one.
     Open {
         number: u64,
         target: String,
@@ -68,7 +67,7 @@ pub enum Action {
     Close,
 }
 
-/// What the stream brought.
+/// Events and heartbeat received from the stream.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Brought {
     pub news: Vec<News>,
@@ -79,15 +78,15 @@ pub struct Brought {
 #[derive(Debug)]
 pub struct Resume {
     stage: Stage,
-    /// Number of the last connection; what others bring is late and means nothing.
+    /// Number of the current connection. Input from older connections is ignored.
     number: u64,
-    /// Revision up to which everything was told; none before the first word of the node.
+    /// Revision up to which all events were delivered; none before the first contact.
     told: Option<u64>,
-    /// The connection was asked for without a place to resume from: it begins at the present.
+    /// The connection has no resume point and starts at the current revision.
     is_from_present: bool,
     /// Where the first such connection began.
     greeted: Option<u64>,
-    /// A gap is to be said at the next hello: what follows this revision is lost.
+    /// Events after this revision were lost; a gap is reported at the next `hello`.
     lost_after: Option<u64>,
     /// Changes of the revision that has no id yet.
     held: Vec<News>,
@@ -136,13 +135,13 @@ impl Resume {
         self.action.take()
     }
 
-    /// How the page hears its node, for the reader.
+    /// The connection state to display.
     #[must_use]
     pub const fn connection(&self) -> Connection {
         self.shown
     }
 
-    /// When the node was last heard.
+    /// Time of the last contact with the node.
     #[must_use]
     pub const fn heard_ms(&self) -> f64 {
         self.heard_ms
@@ -154,14 +153,14 @@ impl Resume {
         self.refused
     }
 
-    /// Revision up to which everything wanted was told; none before the first connection.
+    /// Revision up to which all subscribed events were delivered; none before the first connection.
     #[must_use]
     pub const fn told(&self) -> Option<u64> {
         self.told
     }
 
-    /// Takes the revision of what the page began with, before any stream has told more: a hidden tab
-    /// listens only when it is looked at, perhaps much later.
+    /// Sets the resume point to the revision of the page's initial data, unless the stream has advanced. A hidden tab
+    /// may connect much later.
     pub fn begin_at(&mut self, now_ms: f64, revision: u64) {
         let is_later = |place| revision < place;
         if self.told.is_none() {
@@ -172,7 +171,7 @@ impl Resume {
         }
     }
 
-    /// Looks at the clock; to be called a few times a second.
+    /// Checks the timeouts; call it a few times a second.
     pub fn tick(&mut self, now_ms: f64, chance: f64) {
         if self
             .hidden_ms
@@ -186,7 +185,7 @@ impl Resume {
                 self.fail(now_ms, chance, End::Broken);
             }
             Stage::Open { .. } if now_ms - self.heard_ms >= SILENT_MS => {
-                // Nobody waits another second to say what is old already.
+                // Backdate the outage so that it is shown at once.
                 self.trouble_ms = Some(self.heard_ms);
                 self.fail(now_ms, chance, End::Broken);
             }
@@ -195,7 +194,7 @@ impl Resume {
         self.show(now_ms);
     }
 
-    /// A connection ended by itself, or was never one. `chance` is a random number from 0 to 1.
+    /// Handles a connection that closed or failed to open. `chance` is a random number from 0 to 1.
     pub fn ended(&mut self, now_ms: f64, chance: f64, number: u64, end: End) -> Brought {
         let mut brought = Brought::default();
         if number != self.number {
@@ -207,7 +206,7 @@ impl Resume {
                 self.open(now_ms);
             }
             (End::Gone(_), told) => {
-                // It does not say from where on: from the present on, then.
+                // No usable oldest revision: restart from the current one.
                 self.lost_after = self.lost_after.or(told);
                 self.told = None;
                 self.fail(now_ms, chance, end);
@@ -223,7 +222,7 @@ impl Resume {
         self.hidden_ms.get_or_insert(now_ms);
     }
 
-    /// The page is left, and perhaps kept for a return: a page that listens cannot be kept.
+    /// The user navigates away. An open stream would keep the page out of the back/forward cache.
     pub fn leave(&mut self, now_ms: f64) {
         self.hide(now_ms);
         self.pause();
@@ -246,13 +245,13 @@ impl Resume {
         self.show(now_ms);
     }
 
-    /// Somebody does not want to wait.
+    /// Reconnects at once, at the user's request.
     pub fn retry(&mut self, now_ms: f64) {
         self.hurry(now_ms, 0.0);
         self.show(now_ms);
     }
 
-    /// Other news are wanted from now on.
+    /// Changes the subscription.
     pub fn want(&mut self, now_ms: f64, interest: Interest) {
         if self.interest == interest {
             return;
@@ -267,7 +266,7 @@ impl Resume {
     pub fn receive(&mut self, now_ms: f64, number: u64, messages: Vec<Message>) -> Brought {
         let mut brought = Brought::default();
         for message in messages {
-            // A message may end the connection: what it brought behind that is not wanted.
+            // A message may end the connection; ignore the messages after it.
             if number != self.number
                 || !matches!(self.stage, Stage::Opening { .. } | Stage::Open { .. })
             {
@@ -291,7 +290,7 @@ impl Resume {
             "lagged" | "reset" => {
                 if let Some(Lagged { revision, oldest }) = parse(data) {
                     let told = self.told.unwrap_or_default();
-                    // A reset's revision is that of a state, which this page loads by itself.
+                    // A reset's revision refers to a state snapshot, which the page loads separately.
                     let is_told = message.event == "lagged";
                     let told = if is_told { told.max(revision) } else { told };
                     self.skip(told, oldest, brought);
@@ -318,7 +317,7 @@ impl Resume {
         if self.is_from_present {
             let place = place.unwrap_or(revision);
             if self.told.is_some_and(|told| told < place) {
-                // The page had begun before it.
+                // The page's data is older than the start of this stream: resume from the page's revision.
                 return self.open(now_ms);
             }
             self.told = Some(place);
@@ -330,7 +329,7 @@ impl Resume {
         }
     }
 
-    /// Another cluster at the same address: nothing told so far says anything about it.
+    /// Handles a heartbeat. A changed cluster id invalidates the resume point.
     fn heartbeat(&mut self, now_ms: f64, data: &str, brought: &mut Brought) {
         let Some(heartbeat) = parse::<Heartbeat>(data) else {
             return;
@@ -359,7 +358,7 @@ impl Resume {
         self.held.clear();
     }
 
-    /// Goes on from `oldest`: what was between is kept nowhere.
+    /// Skips to `oldest` and reports the gap.
     fn skip(&mut self, after: u64, oldest: u64, brought: &mut Brought) {
         self.told = Some(after.max(oldest.saturating_sub(1)));
         brought.news.push(News::Gap { after, oldest });
@@ -376,7 +375,7 @@ impl Resume {
         };
         let place = (self.attempts as usize).min(BACKOFF_MS.len() - 1);
         self.attempts += 1;
-        // Tabs that lost one node together do not come back together.
+        // Jitter keeps tabs from reconnecting all at once.
         let pause = BACKOFF_MS[place] * (0.75 + 0.25 * chance);
         self.close();
         self.stage = Stage::Waiting(now_ms + pause);
@@ -391,7 +390,7 @@ impl Resume {
         }
     }
 
-    /// Opens at once what is not open, or has been silent for this long.
+    /// Reconnects at once if the stream is closed or has been silent for `silent_ms`.
     fn hurry(&mut self, now_ms: f64, silent_ms: f64) {
         let is_heard = match self.stage {
             Stage::Open { .. } => now_ms - self.heard_ms < silent_ms,
@@ -431,7 +430,7 @@ impl Resume {
             target.push_str(&escape(prefix));
         }
         if !self.interest.types.is_empty() {
-            // The shell itself hears of leaders and members, whatever the screen wants.
+            // The shell needs leader and member events on every screen.
             let mut types: Vec<&str> = self.interest.types.iter().map(String::as_str).collect();
             types.extend(["leader", "member"]);
             sort(&mut types, Ord::cmp);
@@ -442,7 +441,7 @@ impl Resume {
         target
     }
 
-    /// Decides what the reader is shown. A short break changes nothing.
+    /// Decides what the user is shown. A short break changes nothing.
     fn show(&mut self, now_ms: f64) {
         let attempts = self.attempts;
         self.shown = match (self.stage, self.trouble_ms) {
@@ -458,13 +457,13 @@ impl Resume {
                     self.shown
                 }
             }
-            // Opened anew for other news: all is well.
+            // Reopened for a new subscription, not after a failure.
             (_, None) => self.shown,
         };
     }
 }
 
-/// Reads a change of the cluster; none for what is no change.
+/// Parses a change event; none for other messages.
 #[must_use]
 pub fn change(message: &Message) -> Option<News> {
     let data = message.data.as_str();
@@ -480,7 +479,7 @@ pub fn change(message: &Message) -> Option<News> {
 }
 
 fn parse<T: DeserializeOwned>(data: &str) -> Option<T> {
-    // As all JSON of the page: a second kind of reader would be all of serde's code once more.
+    // Use `from_slice` everywhere: a second reader type would duplicate serde's code in the wasm file.
     serde_json::from_slice(data.as_bytes()).ok()
 }
 

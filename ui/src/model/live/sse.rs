@@ -1,5 +1,4 @@
-//! Server-sent events out of a stream of bytes (WHATWG HTML §9.2.6), whatever the pieces are that the
-//! bytes come in.
+//! Incremental parser for server-sent events (WHATWG HTML §9.2.6).
 
 /// Longest line, bytes. A heartbeat of ten members has a few KiB.
 pub const LINE_LIMIT: usize = 4 << 20;
@@ -14,7 +13,7 @@ pub struct Message {
     pub id: Option<String>,
 }
 
-/// A line is longer than [`LINE_LIMIT`]: what sends it is no node.
+/// A line exceeds [`LINE_LIMIT`], which a Conclave node never sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TooLong;
 
@@ -80,13 +79,13 @@ impl Parser {
                 self.has_data = true;
             }
             "id" if !value.contains('\0') => self.message.id = Some(value.to_owned()),
-            // Comments, `retry` (this page has its own pace), and what nobody knows.
+            // Ignore comments, unknown fields and `retry` (the page has its own backoff).
             _ => {}
         }
         None
     }
 
-    /// An event without data is none.
+    /// Events without data are discarded.
     fn dispatch(&mut self) -> Option<Message> {
         let mut message = std::mem::take(&mut self.message);
         if !std::mem::take(&mut self.has_data) {

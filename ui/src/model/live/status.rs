@@ -1,5 +1,4 @@
-//! What a node's status means for the page: whether one can write, and what a change of leader makes
-//! of it before the node says so itself.
+//! Derives from a node's status whether writes are possible, and applies leader events ahead of the next heartbeat.
 
 use conclave_shared::{NodeStatus, Role, api::events::LeaderChange};
 
@@ -8,7 +7,7 @@ use crate::model::{
     seats::{Seat, UNREACHABLE_AFTER_MS, own_seat},
 };
 
-/// Says why nothing can be written at this moment; none when it can.
+/// Explains why nothing can be written at this moment; none when it can.
 #[must_use]
 pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option<String> {
     let Some(status) = status else {
@@ -41,7 +40,7 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option
     }
 }
 
-/// Says whether the node is without a majority: it has no leader, hears it no more, or leads
+/// Returns whether the node is without a majority: it has no leader, hears it no more, or leads
 /// unconfirmed.
 #[must_use]
 pub fn is_cut_off(status: &NodeStatus) -> bool {
@@ -55,7 +54,7 @@ pub fn is_cut_off(status: &NodeStatus) -> bool {
     }
 }
 
-/// Returns the status after a change of leader that the node told; none when it says nothing new.
+/// Applies a leader event to the status; none if the event is outdated or changes nothing.
 #[must_use]
 pub fn as_told(status: &NodeStatus, change: &LeaderChange) -> Option<NodeStatus> {
     if change.term < status.term || (change.term, &change.leader) == (status.term, &status.leader) {

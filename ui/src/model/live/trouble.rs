@@ -1,5 +1,4 @@
-//! What the whole page must know: that its node cannot be trusted to be current, where to look
-//! instead, and that it is well again.
+//! Page-wide problems: detects that the serving node's data may be stale, and provides the texts for the warning bar.
 
 use std::sync::Arc;
 
@@ -12,11 +11,10 @@ use crate::model::{
     text::{age, grouped},
 };
 
-/// How long a node without a majority is given to find one before the bar says so, milliseconds: an
-/// election takes about as long.
+/// Grace period before the bar reports a missing majority, milliseconds. About one election.
 pub const ELECTION_MS: u64 = 1_000;
 
-/// How long trouble must have been shown for its end to be news, milliseconds.
+/// Shortest outage whose recovery is announced, milliseconds.
 pub const NEWS_FROM_MS: f64 = 1_000.0;
 
 /// What is wrong.
@@ -24,7 +22,7 @@ pub const NEWS_FROM_MS: f64 = 1_000.0;
 pub enum Trouble {
     /// The browser has no network.
     NoNetwork,
-    /// The serving node is not heard.
+    /// The serving node is unreachable.
     Lost,
     /// The node answers, but not with a stream.
     Refused(u16),
@@ -36,7 +34,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// Returns the word on `data-kind`.
+    /// Returns the value of `data-kind`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -49,14 +47,14 @@ impl Trouble {
         }
     }
 
-    /// Says whether the page itself has lost its node, so that trying again may help.
+    /// Returns whether the page itself has lost its node, so that trying again may help.
     #[must_use]
     pub const fn is_of_connection(self) -> bool {
         matches!(self, Self::NoNetwork | Self::Lost | Self::Refused(_))
     }
 }
 
-/// What a member said to this browser itself.
+/// A member's response to a direct request from this browser.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
     pub node: String,
@@ -67,11 +65,11 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Says what the member is: `leader of term 9`, `follower`, `no response`.
+    /// Describes the member: `leader of term 9`, `follower`, `no response`.
     #[must_use]
     pub fn word(&self) -> String {
         let Some(status) = &self.status else {
-            // The node may be well: a browser is not told why it does not get an answer.
+            // The node may be healthy: browsers do not reveal why a request failed.
             return "no response".to_owned();
         };
         match own_seat(status) {
@@ -115,7 +113,7 @@ pub fn trouble(
         let status = probe.status.as_deref();
         status.is_some_and(|status| own_seat(status) == Seat::Leader)
     };
-    // Until all were asked, the others have the benefit of the doubt.
+    // Until all members are probed, assume that the others have a quorum.
     let are_asked = probes.len() + 1 >= status.members.len();
     if !are_asked || probes.iter().any(has_majority) {
         Some(Trouble::CutOff)
@@ -124,7 +122,7 @@ pub fn trouble(
     }
 }
 
-/// Says it. `old_ms` is the age of what the page shows, if that is known.
+/// Returns the bar's text. `old_ms` is the age of the displayed data, if known.
 #[must_use]
 pub fn sentence(
     trouble: Trouble,
@@ -166,7 +164,7 @@ pub fn sentence(
     format!("{what} Writing is disabled.")
 }
 
-/// Says the same without what changes every second, for those who listen to the page.
+/// Returns the text for screen readers, without the parts that change every second.
 #[must_use]
 pub fn announced(trouble: Trouble, node: &str) -> String {
     match trouble {
@@ -179,7 +177,7 @@ pub fn announced(trouble: Trouble, node: &str) -> String {
     }
 }
 
-/// Says that the node is well again: how many entries it had to catch up, in which time.
+/// Describes a recovery: how many entries the node caught up, and how fast.
 #[must_use]
 #[expect(
     clippy::cast_possible_truncation,
@@ -198,13 +196,13 @@ pub fn caught_up(node: &str, recovered: Recovered) -> String {
     }
 }
 
-/// Says that another node leads; nothing when the same one still does.
+/// Announces a leader change; none if the leader is the same.
 #[must_use]
 pub fn leads(last: &str, leader: &str, term: u64) -> Option<String> {
     (last != leader).then(|| format!("{leader} is leader, term {term} (was {last})."))
 }
 
-/// Age of the node's copy as the node itself knows it: the time since it last heard a majority.
+/// Age of the node's data: the time since its last contact with the leader or, on the leader, with a quorum.
 #[must_use]
 pub fn copy_age_ms(status: &NodeStatus) -> Option<u64> {
     match status.role {

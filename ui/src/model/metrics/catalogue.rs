@@ -1,4 +1,4 @@
-//! The charts: which series each of them shows, and under which words.
+//! The charts, with their series and labels.
 
 use std::borrow::Cow;
 
@@ -9,15 +9,15 @@ use super::unit::Unit;
 /// One chart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Chart {
-    /// The word in addresses.
+    /// Identifier in URLs.
     pub id: &'static str,
     pub title: &'static str,
     pub unit: Unit,
-    /// Series and the word that a reader sees.
+    /// Series and their labels.
     pub series: &'static [(SeriesName, &'static str)],
     /// Whether the followers' lag belongs to it, a line for each.
     pub followers: Followers,
-    /// What it means that there is nothing to draw.
+    /// Text shown when there is no data.
     pub empty: &'static str,
 }
 

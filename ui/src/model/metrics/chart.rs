@@ -1,5 +1,5 @@
-//! Geometry of line charts, in whole units of a frame of [`COLUMNS`] by [`ROWS`]: whatever draws it
-//! stretches the frame to its place. A value that is not there is never drawn over.
+//! Line chart geometry on an integer grid of [`COLUMNS`] by [`ROWS`], which the renderer scales. Missing values break
+//! the line.
 
 /// Width of the frame. A chart is about as many pixels wide, so a column is a pixel.
 pub const COLUMNS: usize = 320;
@@ -13,14 +13,14 @@ pub const ROWS: u32 = 1_000;
 pub fn path(points: &[Option<f64>], top: f64) -> String {
     let mut out = String::with_capacity(points.len() * 8);
     let last = points.len().saturating_sub(1).max(1);
-    let mut pen = Pen::new(&mut out);
+    let mut writer = Pen::new(&mut out);
     for (at, point) in points.iter().enumerate() {
         match point {
-            Some(value) => pen.point(small(at * COLUMNS / last), height(*value, top)),
-            None => pen.lift(),
+            Some(value) => writer.point(small(at * COLUMNS / last), height(*value, top)),
+            None => writer.end_segment(),
         }
     }
-    pen.lift();
+    writer.end_segment();
     out
 }
 
@@ -69,7 +69,7 @@ struct Pen<'a> {
     out: &'a mut String,
     /// The column that is being gathered: first and last of its lowest and highest point.
     column: Option<Column>,
-    /// Points written since the pen was lifted.
+    /// Points written in the current line segment.
     drawn: usize,
 }
 
@@ -132,7 +132,7 @@ impl<'a> Pen<'a> {
         self.drawn += 1;
     }
 
-    fn lift(&mut self) {
+    fn end_segment(&mut self) {
         self.flush();
         if self.drawn == 1 {
             self.out.push_str("h0");
@@ -153,7 +153,7 @@ fn height(value: f64, top: f64) -> u32 {
     ROWS - (share * rows).round().clamp(0.0, rows) as u32
 }
 
-/// Appends a number; several times as fast as formatting it, which counts at 26 lines a second.
+/// Appends a number without `format!`, which is too slow for every point of every redraw.
 fn digits(out: &mut String, number: u32) {
     if number >= 10 {
         digits(out, number / 10);

@@ -1,4 +1,4 @@
-//! Charts of a node's own figures: which there are, what is drawn of them, and their newest seconds.
+//! Pure logic of the Metrics screen: chart definitions, geometry, units and the sample window.
 
 pub mod catalogue;
 pub mod chart;

@@ -1,11 +1,11 @@
-//! A chart as a table: a row for some seconds, newest first.
+//! A chart as a table: one row per interval, newest first.
 
 use conclave_shared::api::metrics::Aggregation;
 
 /// Rows of a table, whatever the range.
 pub const ROWS: usize = 30;
 
-/// Returns what one row says: of `points`, the `row`-th block of `count` from the newest.
+/// Aggregates the `row`-th block of `count` points, counted from the newest.
 #[must_use]
 pub fn cell(
     points: &[Option<f64>],

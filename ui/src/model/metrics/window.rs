@@ -1,16 +1,14 @@
-//! The seconds that a page holds of a node's figures: the newest ones are appended to the rest, so that
-//! a chart costs a few numbers a second and not all of its range.
+//! Sliding window of metric samples, so that each poll fetches only the newest seconds.
 
 use std::collections::BTreeMap;
 
 use conclave_shared::api::metrics::{MetricsSeries, Points};
 
-/// Appends what `newer` has to `held` and keeps the newest `keep` points. Where both have a point, the
-/// newer one is right: the newest step was still growing. False when the two do not fit together, by
-/// node, step or time: all of it must then be asked for again.
+/// Appends `newer` to `held` and keeps the newest `keep` points. On overlap `newer` wins, because the last step was
+/// incomplete. Returns false if node, step or times do not match; the caller must then refetch the whole range.
 #[must_use]
 pub fn append(held: &mut MetricsSeries, newer: MetricsSeries, keep: usize) -> bool {
-    let Some(start) = place_of(held, &newer) else {
+    let Some(start) = start_index(held, &newer) else {
         return false;
     };
     let length = start + newer.times.len();
@@ -20,7 +18,7 @@ pub fn append(held: &mut MetricsSeries, newer: MetricsSeries, keep: usize) -> bo
     merge(&mut held.series, newer.series, start, length);
     merge(&mut held.follower_lag, newer.follower_lag, start, length);
     for mark in newer.marks {
-        // Times are counted back from a clock that is set now and then: one mark may come as two.
+        // Clock adjustments can give the same mark two slightly different times.
         let is_known = |known: &conclave_shared::api::metrics::Mark| {
             known.text == mark.text && known.time_ms.abs_diff(mark.time_ms) < held.step_ms
         };
@@ -43,7 +41,7 @@ pub fn index_of(held: &MetricsSeries, time_ms: u64) -> Option<usize> {
     (at < held.times.len()).then_some(at)
 }
 
-fn place_of(held: &MetricsSeries, newer: &MetricsSeries) -> Option<usize> {
+fn start_index(held: &MetricsSeries, newer: &MetricsSeries) -> Option<usize> {
     let (first, next) = (*held.times.first()?, *newer.times.first()?);
     if held.node != newer.node || held.step_ms != newer.step_ms || held.step_ms == 0 {
         return None;
@@ -53,7 +51,7 @@ fn place_of(held: &MetricsSeries, newer: &MetricsSeries) -> Option<usize> {
     (start <= held.times.len()).then_some(start)
 }
 
-/// Writes each of `newer` from `start` on; what is in one of the two only is null in the other's time.
+/// Copies each series of `newer` in at `start`. A series missing on either side is padded with nulls.
 fn merge(
     held: &mut BTreeMap<String, Points>,
     newer: BTreeMap<String, Points>,

@@ -1,4 +1,4 @@
-//! What a reader can do with a member, and the words around it.
+//! Membership actions and their texts.
 
 use conclave_shared::{
     ErrorCode,
@@ -13,7 +13,7 @@ use crate::model::seats::Seat;
 pub enum Action {
     Remove,
     Promote,
-    /// Another voter is to lead.
+    /// Transfer leadership to this voter.
     Hand,
     /// The leader hands over to whoever can take over soonest.
     StepDown,
@@ -33,7 +33,7 @@ impl Action {
         vec![first, Self::Remove]
     }
 
-    /// Returns the word in test ids.
+    /// Returns the identifier in test ids.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -45,7 +45,7 @@ impl Action {
         }
     }
 
-    /// Returns the words on its button.
+    /// Returns the button label.
     #[must_use]
     pub fn words(self, node: &str) -> String {
         match self {
@@ -57,7 +57,7 @@ impl Action {
         }
     }
 
-    /// Returns what it means, before it is done.
+    /// Returns the explanation in the confirmation dialog.
     #[must_use]
     pub fn meaning(self, node: &str) -> String {
         match self {
@@ -93,7 +93,7 @@ pub fn no_leader_hint(serving: &str, leader: Option<&str>) -> String {
     }
 }
 
-/// Says how a quorum stands: `3 of 3 voters up, 1 may fail`.
+/// Describes a quorum: `3 of 3 voters up, 1 may fail`.
 #[must_use]
 pub fn quorum(quorum: &QuorumStatus) -> String {
     let QuorumStatus {
@@ -115,7 +115,7 @@ pub fn quorum(quorum: &QuorumStatus) -> String {
     }
 }
 
-/// Says why a planned change is refused; none when it is not.
+/// Explains why a planned change is refused; none when it is not.
 #[must_use]
 pub fn refusal(plan: &MemberPlan) -> Option<String> {
     let node = &plan.node;

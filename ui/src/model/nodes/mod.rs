@@ -1,7 +1,7 @@
-//! Logic of the screen Nodes: two sources of evidence about each member, put side by side.
+//! Pure logic of the Nodes screen.
 //!
-//! The serving node says what it hears of the others; this browser asks each member itself. Neither
-//! is taken for the truth: a row says what each of them saw, and in words where they differ.
+//! Each row shows two views of a member: the serving node's, and the result of a direct probe from this browser.
+//! Neither is authoritative; a note explains any difference.
 
 pub mod change;
 pub mod position;

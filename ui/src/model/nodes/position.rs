@@ -1,4 +1,4 @@
-//! Where a node's log stands among the newest entries of the cluster, as parts of a bar.
+//! A node's log position relative to the cluster's newest entries, as segments of a bar.
 
 use conclave_shared::NodeStatus;
 
@@ -19,7 +19,7 @@ pub enum Part {
 }
 
 impl Part {
-    /// Returns the word on `data-part`.
+    /// Returns the value of `data-part`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// Lays out a node's log against the newest entry that any member told.
+    /// Lays out a node's log against the newest index that any member reported.
     #[must_use]
     pub fn of(status: &NodeStatus, newest: u64) -> Self {
         let newest = newest.max(status.last_log_index);
@@ -72,7 +72,7 @@ impl Position {
         }
     }
 
-    /// Says it in words, for those who do not see the bar.
+    /// Returns the text alternative of the bar.
     #[must_use]
     pub fn sentence(&self) -> String {
         let of = |part: Part| {

@@ -1,4 +1,4 @@
-//! What a member answers this browser when it is asked directly.
+//! Probes: direct status requests from this browser to a member.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -6,45 +6,44 @@ use crate::model::order::sort;
 
 use conclave_shared::NodeStatus;
 
-/// Time between two questions to the same member while the screen is visible, milliseconds.
+/// Interval between probes of a member while the screen is visible, milliseconds.
 pub const EVERY_MS: u64 = 5_000;
 /// Longest wait for a member's answer to this browser, milliseconds.
 pub const LIMIT_MS: u32 = 2_000;
-/// Questions without an answer, one after the other, from which on a member that its cluster misses too counts as
-/// unreachable from the browser. One late answer means nothing.
+/// Consecutive failed probes after which a member counts as unreachable, if the cluster cannot reach it either.
 pub const MISSES: u32 = 3;
 /// Difference of two wall clocks above which a node is marked, milliseconds.
 pub const SKEW_MS: u64 = 2_000;
 
-/// What came of asking a member.
+/// Result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Word {
     /// Its own view.
     Answered(Arc<NodeStatus>),
-    /// No answer that could be used, in words.
+    /// No usable response, with the reason.
     Silent(String),
-    /// It joined after this page was opened: the page's policy does not know its address.
+    /// The member joined after the page was loaded, so the content security policy blocks its address.
     NotAllowed,
 }
 
-/// One question to one member and what came of it.
+/// One probe of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
     pub word: Word,
-    /// Questions without an answer up to this one.
+    /// Consecutive failed probes, including this one.
     pub misses: u32,
     /// The page's time when it came, milliseconds since 1970.
     pub at_ms: u64,
-    /// Time from the question to the answer, microseconds.
+    /// Round-trip time, microseconds.
     pub took_us: u64,
-    /// The node's wall clock less this browser's at the middle of the question, milliseconds.
+    /// The node's wall clock minus this browser's at the midpoint of the request, milliseconds.
     pub offset_ms: i64,
-    /// The answer as it came.
+    /// The raw response body.
     pub raw: Arc<str>,
 }
 
 impl Probe {
-    /// Adds the questions before this one that had no answer either.
+    /// Carries over the count of consecutive failures.
     #[must_use]
     pub fn after(mut self, before: Option<&Self>) -> Self {
         if self.misses > 0 {

@@ -1,5 +1,4 @@
-//! The rows of the members table: each made of what is known of that member alone, so that one
-//! that is dead never hides another.
+//! Rows of the members table. Each is built independently, so a dead member never blocks another row.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,17 +16,17 @@ use crate::model::{
     text::{age, grouped},
 };
 
-/// Age above which a word is said to be old, milliseconds: a heartbeat that did not come.
+/// Age above which a status is shown as old, milliseconds.
 const OLD_MS: u64 = 4_000;
-/// What stands where nothing is known.
+/// Placeholder for an unknown value.
 pub const NOTHING: &str = "–";
 
 /// What the rows are made of.
 #[derive(Debug, Clone, Copy)]
 pub struct Sources<'a> {
-    /// The serving node's last word about itself.
+    /// The serving node's latest status.
     pub status: &'a NodeStatus,
-    /// Its last word about the others.
+    /// The serving node's latest view of the other members.
     pub cluster: Option<&'a ClusterStatus>,
     /// What each member answered this browser.
     pub probes: &'a BTreeMap<String, Probe>,
@@ -36,7 +35,7 @@ pub struct Sources<'a> {
     pub now_ms: u64,
 }
 
-/// What one of the two observers saw of a member.
+/// A view of a member, from the serving node or from the browser.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evidence {
     pub seat: Seat,
@@ -45,7 +44,7 @@ pub struct Evidence {
     pub more: String,
 }
 
-/// One member, in words.
+/// One member, formatted for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     pub name: String,
@@ -61,7 +60,7 @@ pub struct Row {
     pub here: Evidence,
     /// As this browser sees it.
     pub browser: Evidence,
-    /// Time since the leader heard it.
+    /// Time since the leader's last contact with the member.
     pub heard: String,
     pub term: String,
     pub last_log: String,
@@ -70,9 +69,9 @@ pub struct Row {
     pub behind: String,
     pub version: String,
     pub uptime: String,
-    /// Its own figures are old: no word of it came lately.
+    /// The member's last status is old.
     pub is_old: bool,
-    /// What a reader should know of it, in sentences.
+    /// Notes shown below the row.
     pub notes: Vec<String>,
 }
 
@@ -169,8 +168,7 @@ fn seen_by_serving<'a>(sources: Sources<'a>, member: &MemberAddress) -> Option<&
     members.find(|seen| seen.address.node == member.node && seen.address.id == member.id)
 }
 
-/// Returns the newer of a member's own words: the one that the serving node passed on, or the last
-/// that was heard of it by whatever way.
+/// Returns a member's latest recorded status, or else the one that the serving node relayed.
 fn newer(
     passed_on: Option<&NodeStatus>,
     last: Option<&(Arc<NodeStatus>, u64)>,
@@ -182,7 +180,7 @@ fn newer(
     }
 }
 
-/// Returns what a node is by its own word; of two that lead, only the one of the newer term does.
+/// Returns a node's self-reported state. Of two leaders, the one with the older term is unconfirmed.
 fn seat_of(sources: Sources<'_>, own: &NodeStatus) -> Seat {
     let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
     let passed_on = passed_on.filter_map(|member| member.status.as_ref());
@@ -278,7 +276,7 @@ fn unknown(word: &str, more: String) -> Evidence {
     }
 }
 
-/// Returns how long ago the leader heard a member, by the leader's own word.
+/// Returns the time since the leader's last contact with a member, as reported by the leader.
 fn heard(sources: Sources<'_>, member: &MemberAddress) -> String {
     let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
     let passed_on = passed_on.filter_map(|seen| seen.status.as_ref());
@@ -300,7 +298,7 @@ fn heard(sources: Sources<'_>, member: &MemberAddress) -> String {
         .map_or_else(|| "never".to_owned(), |ms| format!("{} ago", age(ms)))
 }
 
-/// Says how far a node is behind: `0`, `12 entries, 0.4 s`.
+/// Describes how far a node is behind: `0`, `12 entries, 0.4 s`.
 fn behind(story: &Story, applied: u64, now_ms: u64) -> String {
     let entries = story.newest().saturating_sub(applied);
     match (entries, story.behind_ms(applied, now_ms)) {
@@ -330,7 +328,7 @@ fn notes(
     notes
 }
 
-/// Says in a sentence where the two observers differ; nothing where they agree.
+/// Describes how the serving node's view and the browser's differ; none if they agree.
 fn difference(
     sources: Sources<'_>,
     member: &MemberAddress,

@@ -1,5 +1,4 @@
-//! What this page has heard of the members since it was opened: their last words, how their parts
-//! changed, and which of them came back under a new id.
+//! Member history since the page was opened: latest status, role changes, and rejoins under a new id.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -10,12 +9,12 @@ use conclave_shared::{ClusterStatus, NodeStatus, api::cluster::Role, api::events
 
 /// Changes kept of each member.
 pub const CHANGES: usize = 20;
-/// Moments kept at which the newest commit index rose: minutes of a busy cluster.
+/// Number of commit index samples kept.
 const COMMITS: usize = 240;
-/// By how much a word may come late, milliseconds.
+/// Longest expected delay of a status, milliseconds.
 const LATE_MS: u64 = 5_000;
 
-/// One change of a member's part.
+/// One entry in a member's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// The serving node's wall clock, milliseconds since 1970.
@@ -29,22 +28,22 @@ struct Member {
     id: u64,
     replaced: Option<u64>,
     part: Option<(Role, u64)>,
-    heard: Option<bool>,
+    reachable: Option<bool>,
     last: Option<(Arc<NodeStatus>, u64)>,
     changes: VecDeque<Change>,
 }
 
-/// What this page has heard of the members.
+/// The history of all members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Story {
     members: BTreeMap<String, Member>,
-    /// HTTP addresses of the first membership: the page's policy was made of these.
+    /// HTTP addresses of the membership at page load: those that the content security policy allows.
     first: Option<Vec<String>>,
     commits: VecDeque<(u64, u64)>,
 }
 
 impl Story {
-    /// Takes what the serving node says of itself and of the others.
+    /// Records the serving node's status and its view of the other members.
     pub fn see(&mut self, status: &NodeStatus, cluster: Option<&ClusterStatus>) {
         let now_ms = status.now_ms;
         if self.first.is_none() {
@@ -60,12 +59,12 @@ impl Story {
                 self.see_own(&Arc::new(own.clone()), now_ms);
             }
             if *name != status.node {
-                self.see_heard(&status.node, name, member.reachable, now_ms);
+                self.record_reachability(&status.node, name, member.reachable, now_ms);
             }
         }
     }
 
-    /// Takes what a member says of itself, to whomever.
+    /// Records a member's own status, whether probed or relayed.
     pub fn see_own(&mut self, own: &Arc<NodeStatus>, now_ms: u64) {
         let newest = self.commits.back().map_or(0, |(_, commit)| *commit);
         if own.commit_index > newest {
@@ -93,7 +92,7 @@ impl Story {
         }
     }
 
-    /// Takes a change of the membership.
+    /// Records a membership change.
     pub fn hear(&mut self, change: &MemberChange) {
         for one in &change.changes {
             let text = match one.change.as_str() {
@@ -125,11 +124,11 @@ impl Story {
         member.id = member.id.max(id);
     }
 
-    fn see_heard(&mut self, serving: &str, node: &str, is_heard: bool, now_ms: u64) {
+    fn record_reachability(&mut self, serving: &str, node: &str, is_reachable: bool, now_ms: u64) {
         let member = self.member(node);
-        let known = member.heard.replace(is_heard);
-        if known.is_some_and(|known| known != is_heard) {
-            let text = match is_heard {
+        let known = member.reachable.replace(is_reachable);
+        if known.is_some_and(|known| known != is_reachable) {
+            let text = match is_reachable {
                 true => format!("Reachable from {serving} again."),
                 false => format!("Unreachable from {serving}."),
             };
@@ -141,7 +140,7 @@ impl Story {
         self.members.entry(node.to_owned()).or_default()
     }
 
-    /// Says whether the page's policy lets it ask this HTTP address.
+    /// Returns whether the content security policy allows requests to this address.
     #[must_use]
     pub fn may_ask(&self, http: &str) -> bool {
         let first = self.first.as_ref();
@@ -154,7 +153,7 @@ impl Story {
         self.members.get(node)?.replaced
     }
 
-    /// Returns the last that a member said of itself, and when.
+    /// Returns a member's latest status and when it was received.
     #[must_use]
     pub fn last(&self, node: &str) -> Option<&(Arc<NodeStatus>, u64)> {
         self.members.get(node)?.last.as_ref()
@@ -168,24 +167,23 @@ impl Story {
         changes.unwrap_or_default()
     }
 
-    /// Returns for how long a node that has applied this far has missed something, milliseconds; none
-    /// when it has everything that was heard of.
+    /// Returns how long a node at this applied index has been behind, milliseconds; none if it is up to date.
     #[must_use]
     pub fn behind_ms(&self, applied: u64, now_ms: u64) -> Option<u64> {
         let mut later = self.commits.iter().filter(|(_, commit)| *commit > applied);
         later.next().map(|(at, _)| now_ms.saturating_sub(*at))
     }
 
-    /// Returns the newest commit index that any member told.
+    /// Returns the highest commit index that any member reported.
     #[must_use]
     pub fn newest(&self) -> u64 {
         self.commits.back().map_or(0, |(_, commit)| *commit)
     }
 }
 
-/// Says whether a word is older than another of the same member: it came by a longer way.
+/// Returns whether a member's status arrived out of order.
 fn is_older(own: &NodeStatus, last: &NodeStatus) -> bool {
-    // By the member's own clock; one that was set back is believed after a while.
+    // A jump back by `LATE_MS` or more is treated as a clock adjustment.
     let is_late = last.now_ms > own.now_ms && last.now_ms - own.now_ms < LATE_MS;
     own.id == last.id && (own.term < last.term || (own.term == last.term && is_late))
 }

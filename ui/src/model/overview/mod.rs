@@ -1,5 +1,4 @@
-//! Pure logic of the screen Overview: what the page has seen of the cluster, where it is drawn, and
-//! the words for it.
+//! Pure logic of the Overview screen: cluster state, layout and texts.
 
 pub mod recent;
 pub mod ribbon;

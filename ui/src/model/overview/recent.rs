@@ -11,20 +11,20 @@ pub const SHOWN: usize = 8;
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// Tells it from all others.
+    /// Unique id.
     pub number: u64,
     pub revision: Option<u64>,
     /// What happened, one word.
     pub kind: String,
-    /// To what.
+    /// The affected key, lock or node.
     pub what: String,
-    /// Size, holder, or whatever else is worth a word.
+    /// Detail, such as size or holder.
     pub more: String,
     /// Where the dashboard shows it.
     pub to: Address,
 }
 
-/// Puts a piece of news into one line; `number` tells it from all others.
+/// Formats an event as one line with the unique id `number`.
 #[must_use]
 pub fn line(number: u64, news: &News) -> Line {
     let (kind, what, more, to) = match news {

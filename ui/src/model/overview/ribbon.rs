@@ -15,7 +15,7 @@ pub struct Extent {
     pub applied: u64,
     /// Columns up to the end of its log.
     pub stored: u64,
-    /// The snapshot's last index, when it is in sight.
+    /// Column of the snapshot's last index, if visible.
     pub post: Option<u64>,
 }
 

@@ -1,9 +1,8 @@
-//! What this page has seen of the cluster: the last word of every member, and of the time before only
-//! what a reader asks for: how fast the log grows, since when the leader leads, when a term began.
+//! The Overview's cluster state: each member's latest status, plus enough history for the write rate, the leader's
+//! tenure and term boundaries.
 //!
-//! Nothing is made up between two words. A member that says nothing more keeps its last word and the
-//! moment of it. Moments are those of the serving node's clock, milliseconds since 1970; other
-//! members' clocks only measure their own durations.
+//! An unreachable member keeps its last status and the time of that status. Times are on the serving node's clock,
+//! milliseconds since 1970; other members' clocks measure only their own durations.
 
 use std::collections::VecDeque;
 
@@ -16,13 +15,13 @@ use conclave_shared::{
 use crate::model::order::sort;
 use crate::model::seats::{Seat, UNREACHABLE_AFTER_MS, own_seat};
 
-/// Commit indexes that are remembered, one per word: two minutes.
+/// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
 /// Time over which the rate of writes is taken.
 const RATE_MS: u64 = 5_000;
-/// Acknowledgements nearer than this are one: two clocks measure them.
+/// Acknowledgements closer than this count as one, because their time is derived from two clocks.
 const SAME_ACK_MS: u64 = 30;
-/// Begins of terms that are remembered.
+/// Number of term boundaries kept.
 const TERMS: usize = 4;
 
 /// How far a member's log goes.
@@ -34,7 +33,7 @@ pub struct Log {
     pub snapshot: u64,
 }
 
-/// A time that is exact, or of which only the least is known.
+/// A duration, exact or a lower bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     pub ms: u64,
@@ -46,15 +45,15 @@ pub struct Span {
 pub struct Place {
     pub node: String,
     pub http: String,
-    /// Its number in the order of the names, of how many.
+    /// Index in name order, out of `of` members.
     pub at: usize,
     pub of: usize,
     pub seat: Seat,
     pub voter: bool,
     pub serving: bool,
-    /// None when nobody ever said.
+    /// None if never reported.
     pub log: Option<Log>,
-    /// Moment of its last word; none before the first.
+    /// Time of the last contact, if any.
     pub heard: Option<u64>,
     /// Acknowledgements to the leader that this page saw.
     pub beats: u32,
@@ -66,18 +65,18 @@ pub struct Place {
     ack: Option<u64>,
 }
 
-/// Since when a leader leads.
+/// The current leader's tenure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reign {
     pub leader: String,
     pub term: u64,
     /// It leads at least since then.
     pub since: u64,
-    /// False when it has begun at that moment.
+    /// True if `since` is only a bound and the tenure may have begun earlier.
     pub at_least: bool,
 }
 
-/// What the page has seen.
+/// The cluster state observed by this page.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Seen {
     /// In the order of the names.
@@ -86,22 +85,22 @@ pub struct Seen {
     pub term: u64,
     /// Last index of any log that is known: the ribbon's end.
     pub head: u64,
-    /// Highest commit index that is known: the serving node's own word is newer than the others'.
+    /// Highest known commit index, including the serving node's own, more recent status.
     pub commit: u64,
     /// None while the serving node knows no leader.
-    pub reign: Option<Reign>,
-    /// Moment since which it knows none.
+    pub tenure: Option<Reign>,
+    /// Since when the serving node has had no leader.
     pub leaderless: Option<u64>,
-    /// First index of each term that began meanwhile, as near as two words tell, and the term.
+    /// Approximate first index and number of each term that began while the page was open.
     pub terms: Vec<(u64, u64)>,
-    /// Moment of the last word.
+    /// Time of the last heartbeat.
     pub heard: u64,
-    /// When all members were last asked, and the highest commit index that they said.
+    /// Time of each poll of the members, and the highest commit index reported.
     samples: VecDeque<(u64, u64)>,
 }
 
 impl Seen {
-    /// Takes in what the serving node says at the moment `now`.
+    /// Records a heartbeat received at `now`.
     pub fn hear(&mut self, status: &NodeStatus, cluster: &ClusterStatus, now: u64) {
         let term = cluster.term.max(status.term);
         if term > self.term && self.term > 0 {
@@ -114,9 +113,9 @@ impl Seen {
         let is_new = self.heard == 0;
         self.heard = now;
         match status.role {
-            // It hears of no election any more.
-            Role::Removed => (self.reign, self.leaderless) = (None, None),
-            _ => self.hear_leader(status.leader.as_deref(), now, is_new),
+            // A removed node takes no part in elections.
+            Role::Removed => (self.tenure, self.leaderless) = (None, None),
+            _ => self.update_leader(status.leader.as_deref(), now, is_new),
         }
         let leading = leading(status, cluster);
         let asked = asked(status, cluster).unwrap_or(now).min(now);
@@ -135,39 +134,39 @@ impl Seen {
         self.commit = self.commit.max(status.commit_index);
     }
 
-    /// Takes over from the metrics since when the leader leads, if this page does not know it.
+    /// Takes the start of the leader's tenure from the metrics, unless it is already known.
     pub fn learn(&mut self, marks: &[Mark], oldest: Option<u64>) {
-        let Some(reign) = self.reign.as_mut().filter(|reign| reign.at_least) else {
+        let Some(tenure) = self.tenure.as_mut().filter(|tenure| tenure.at_least) else {
             return;
         };
         let found = marks.iter().rfind(|mark| mark.kind == MarkKind::Leader);
         if let Some(mark) = found {
-            reign.since = mark.time_ms;
-            reign.at_least = false;
+            tenure.since = mark.time_ms;
+            tenure.at_least = false;
         } else if let Some(oldest) = oldest {
-            reign.since = reign.since.min(oldest);
+            tenure.since = tenure.since.min(oldest);
         }
     }
 
-    /// Returns committed entries per second over the last moments; none before two words.
+    /// Returns the recent rate of committed entries per second; none without a leader or two samples.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "a rate of a few seconds")]
     pub fn rate(&self) -> Option<f64> {
-        self.reign.as_ref()?;
+        self.tenure.as_ref()?;
         let (end, commit) = *self.samples.back()?;
         let recent = |sample: &&(u64, u64)| end - sample.0 <= RATE_MS;
         let (begin, before) = *self.samples.iter().find(recent)?;
         (end > begin).then(|| (commit - before) as f64 * 1_000.0 / (end - begin) as f64)
     }
 
-    /// Returns the leader's place.
+    /// Returns the member that is leader.
     #[must_use]
     pub fn leader(&self) -> Option<&Place> {
-        let reign = self.reign.as_ref()?;
-        self.places.iter().find(|place| place.node == reign.leader)
+        let tenure = self.tenure.as_ref()?;
+        self.places.iter().find(|place| place.node == tenure.leader)
     }
 
-    /// Says whether a majority of the voters can be heard, by the serving node or by its leader.
+    /// Returns whether a majority of the voters is reachable from the serving node or its leader.
     #[must_use]
     pub fn has_majority(&self) -> bool {
         let voters = self.places.iter().filter(|place| place.voter);
@@ -179,17 +178,18 @@ impl Seen {
         here > all / 2
     }
 
-    fn hear_leader(&mut self, leader: Option<&str>, now: u64, is_new: bool) {
+    fn update_leader(&mut self, leader: Option<&str>, now: u64, is_new: bool) {
         let Some(leader) = leader else {
-            self.reign = None;
+            self.tenure = None;
             self.leaderless = self.leaderless.or(Some(now));
             return;
         };
         self.leaderless = None;
-        let same =
-            |reign: &Reign| reign.leader == leader && (reign.term == self.term || reign.term == 0);
-        if !self.reign.as_ref().is_some_and(same) {
-            self.reign = Some(Reign {
+        let same = |tenure: &Reign| {
+            tenure.leader == leader && (tenure.term == self.term || tenure.term == 0)
+        };
+        if !self.tenure.as_ref().is_some_and(same) {
+            self.tenure = Some(Reign {
                 leader: leader.to_owned(),
                 term: self.term,
                 since: now,
@@ -198,7 +198,7 @@ impl Seen {
         }
     }
 
-    /// Counts what lies between the members' logs.
+    /// Computes each member's lag.
     fn measure(&mut self, asked: u64) {
         let known = |pick: fn(&Log) -> u64| {
             let logs = self.places.iter().filter_map(|place| place.log.as_ref());
@@ -206,14 +206,14 @@ impl Seen {
         };
         self.head = known(|log| log.last);
         self.commit = known(|log| log.commit);
-        // A commit index never falls, but a page may hear of it from two nodes.
+        // Reports from different nodes can make the commit index appear to fall.
         let last = self.samples.back().copied().unwrap_or_default();
         if asked > last.0 {
             self.samples.push_back((asked, self.commit.max(last.1)));
             let surplus = self.samples.len().saturating_sub(SAMPLES);
             self.samples.drain(..surplus);
         }
-        let leads = self.reign.as_ref().map(|reign| reign.leader.as_str());
+        let leads = self.tenure.as_ref().map(|tenure| tenure.leader.as_str());
         for place in &mut self.places {
             // Without a leader nobody knows what is committed meanwhile.
             let applied = place.log.map(|log| log.applied);
@@ -244,8 +244,8 @@ fn asked(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
     Some(statuses.find(|own| own.node == status.node)?.now_ms)
 }
 
-/// Puts together what is known of a member. Logs are those of one moment, at which all were asked: the
-/// serving node's newest word would make the others look late.
+/// Builds the view of a member. All log positions come from the same poll: the serving node's newer status would make
+/// the others appear to lag.
 fn place(
     old: Option<&Place>,
     (at, of): (usize, usize),
@@ -318,9 +318,8 @@ fn place(
     }
 }
 
-/// What is known of a member's log: its own word, or its last one and what its leader knows. What a
-/// silent member has stored and the leader has committed counts as applied: nobody knows better, and
-/// it will be when the member runs.
+/// Returns a member's log position: as reported, or else its last position advanced by the leader's match index. For
+/// an unreachable member, stored and committed entries count as applied, as they will be once it runs.
 fn log(
     old: Option<Log>,
     said: Option<&NodeStatus>,
@@ -346,8 +345,7 @@ fn log(
     Some(log)
 }
 
-/// For how long the entry behind `applied` has been committed: the moment lies between two words, at
-/// the same share of the time as of the indexes.
+/// Returns how long the entry after `applied` has been committed, interpolated between two samples.
 fn behind(samples: &VecDeque<(u64, u64)>, applied: u64, now: u64) -> Option<Span> {
     let at = samples.iter().position(|(_, commit)| *commit > applied)?;
     let (time, commit) = samples[at];
@@ -555,28 +553,28 @@ pub(crate) mod tests {
         (removed.role, removed.leader) = (Role::Removed, None);
         let mut seen = Seen::default();
         hear(&mut seen, &removed);
-        assert_eq!((seen.reign, seen.leaderless), (None, None));
+        assert_eq!((seen.tenure, seen.leaderless), (None, None));
     }
 
     #[test]
     fn a_reign_that_began_before_the_page_is_learned_or_a_least() {
         let mut seen = Seen::default();
         hear(&mut seen, &at(100_000, 41));
-        let reign = |seen: &Seen| {
-            seen.reign
+        let tenure = |seen: &Seen| {
+            seen.tenure
                 .clone()
-                .map(|reign| (reign.since, reign.at_least))
+                .map(|tenure| (tenure.since, tenure.at_least))
         };
-        assert_eq!(reign(&seen), Some((100_000, true)));
+        assert_eq!(tenure(&seen), Some((100_000, true)));
         seen.learn(&[], Some(40_000));
-        assert_eq!(reign(&seen), Some((40_000, true)));
+        assert_eq!(tenure(&seen), Some((40_000, true)));
         let mark = Mark {
             time_ms: 50_000,
             kind: MarkKind::Leader,
             text: String::new(),
         };
         seen.learn(&[mark], Some(40_000));
-        assert_eq!(reign(&seen), Some((50_000, false)));
+        assert_eq!(tenure(&seen), Some((50_000, false)));
     }
 
     #[test]
@@ -588,14 +586,20 @@ pub(crate) mod tests {
         without.role = Role::Candidate;
         without.term = 9;
         hear(&mut seen, &without);
-        assert_eq!((seen.reign.is_none(), seen.leaderless), (true, Some(2_000)));
+        assert_eq!(
+            (seen.tenure.is_none(), seen.leaderless),
+            (true, Some(2_000))
+        );
         assert_eq!(seen.places[0].lag, None, "nobody knows what is committed");
         let mut after = at(4_000, 42);
         after.term = 9;
         hear(&mut seen, &after);
         assert_eq!(seen.leaderless, None);
-        let reign = seen.reign.clone().unwrap();
-        assert_eq!((reign.since, reign.at_least, reign.term), (4_000, false, 9));
+        let tenure = seen.tenure.clone().unwrap();
+        assert_eq!(
+            (tenure.since, tenure.at_least, tenure.term),
+            (4_000, false, 9)
+        );
         assert_eq!(seen.terms, [(42, 9)]);
     }
 }

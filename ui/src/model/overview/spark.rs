@@ -18,19 +18,19 @@ pub fn path(points: &[Option<f64>], width: f64, height: f64) -> (String, f64) {
     };
     let floor = height - 1.0;
     let mut path = String::new();
-    let mut pen = 'M';
+    let mut command = 'M';
     for (at, point) in points.iter().enumerate() {
         let Some(value) = point else {
-            pen = 'M';
+            command = 'M';
             continue;
         };
         let (x, y) = (at as f64 * step, value.mul_add(-scale, floor));
-        path.push_str(&format!("{pen}{x:.1} {y:.1}"));
-        if pen == 'M' {
+        path.push_str(&format!("{command}{x:.1} {y:.1}"));
+        if command == 'M' {
             // A lone point is a dot: a line with round ends and no length.
             path.push_str("h0");
         }
-        pen = 'L';
+        command = 'L';
     }
     (path, most)
 }

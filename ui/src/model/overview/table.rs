@@ -1,4 +1,5 @@
-//! Where the round table's seats and labels are: pure geometry, in pixels from the picture's corner.
+//! Geometry of the cluster diagram (the "round table"), in pixels from its top left corner. A seat is a member's
+//! position.
 //!
 //! Seats stand on a circle in the order of the names, the first one at the top, and go clockwise. No
 //! seat and no label overlaps another for up to eleven seats in at least [`MIN_WIDTH`].

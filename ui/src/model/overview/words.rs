@@ -1,4 +1,4 @@
-//! The screen's words.
+//! Texts of the Overview screen.
 
 use super::seen::{Place, Seen, Span};
 use crate::model::{
@@ -6,12 +6,12 @@ use crate::model::{
     text::{age, grouped},
 };
 
-/// Age above which a word is old.
+/// Age above which a status is shown as old.
 pub const OLD_MS: u64 = 5_000;
-/// Age above which it may mean nothing any more.
+/// Age above which a status is shown as very old.
 pub const VERY_OLD_MS: u64 = 30_000;
 
-/// Returns the value of `data-age`, if a word of this moment is old by now.
+/// Returns the value of `data-age`; none while the last contact is recent.
 #[must_use]
 pub const fn freshness(heard: Option<u64>, now: u64) -> Option<&'static str> {
     let Some(heard) = heard else {
@@ -34,7 +34,7 @@ pub fn role(place: &Place, now: u64) -> String {
     }
 }
 
-/// Says how far a member is behind: `3 behind, 0.4 s`. Empty for the leader.
+/// Describes how far a member is behind: `3 behind, 0.4 s`. Empty for the leader.
 #[must_use]
 pub fn lag(place: &Place) -> String {
     match (place.seat, place.lag) {
@@ -42,8 +42,7 @@ pub fn lag(place: &Place) -> String {
         (_, None) => "Lag unknown".to_owned(),
         (_, Some(0)) => "Up to date".to_owned(),
         (seat, Some(lag)) => match place.behind {
-            // How long an unreachable one is silent stands beside it; and that it is behind since
-            // before a moment ago says nothing.
+            // Omit the time if the role label already shows one, or if it is a lower bound under a second.
             Some(behind)
                 if seat != Seat::Unreachable && !(behind.at_least && behind.ms < 1_000) =>
             {
@@ -75,7 +74,7 @@ fn span(span: Span) -> String {
     }
 }
 
-/// Says how many entries are committed per second.
+/// Describes how many entries are committed per second.
 #[must_use]
 pub fn rate(rate: Option<f64>) -> String {
     rate.map_or_else(|| "–".to_owned(), number) + " writes/s"
@@ -100,24 +99,24 @@ fn whole(number: f64) -> u64 {
     number.round() as u64
 }
 
-/// Says how far the log is committed.
+/// Describes how far the log is committed.
 #[must_use]
 pub fn commit(seen: &Seen) -> String {
     let commit = grouped(seen.commit);
-    match seen.reign {
+    match seen.tenure {
         Some(_) => format!("{commit} committed"),
         // What a majority elsewhere commits is not known here.
         None => format!("Commit {commit} or later"),
     }
 }
 
-/// Says who leads and for how long, or for how long nobody does.
+/// Describes the leader's tenure, or how long there has been no leader.
 #[must_use]
-pub fn reign(seen: &Seen, now: u64) -> String {
-    if let Some(reign) = &seen.reign {
-        let time = age(now.saturating_sub(reign.since));
-        let over = if reign.at_least { "over " } else { "" };
-        return format!("{} leader for {over}{time}", reign.leader);
+pub fn tenure(seen: &Seen, now: u64) -> String {
+    if let Some(tenure) = &seen.tenure {
+        let time = age(now.saturating_sub(tenure.since));
+        let over = if tenure.at_least { "over " } else { "" };
+        return format!("{} leader for {over}{time}", tenure.leader);
     }
     let Some(since) = seen.leaderless else {
         return String::new();
@@ -211,19 +210,19 @@ mod tests {
     #[test]
     fn a_reign_is_as_long_as_is_known() {
         let mut seen = seen(Role::Leader);
-        assert_eq!(reign(&seen, 22_000), "node0 leader for over 12 s");
+        assert_eq!(tenure(&seen, 22_000), "node0 leader for over 12 s");
         seen.learn(&[], Some(1_000));
-        assert_eq!(reign(&seen, 22_000), "node0 leader for over 21 s");
+        assert_eq!(tenure(&seen, 22_000), "node0 leader for over 21 s");
     }
 
     #[test]
     fn an_election_is_told_from_a_lost_majority() {
         let mut seen = seen(Role::Candidate);
-        assert_eq!(reign(&seen, 11_200), "Electing, 1.2 s");
+        assert_eq!(tenure(&seen, 11_200), "Electing, 1.2 s");
         for place in &mut seen.places[1..] {
             place.seat = Seat::Unreachable;
         }
-        assert_eq!(reign(&seen, 11_200), "No majority, 1.2 s");
+        assert_eq!(tenure(&seen, 11_200), "No majority, 1.2 s");
     }
 
     #[test]

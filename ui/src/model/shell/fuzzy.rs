@@ -11,8 +11,8 @@ const FOUND: u32 = 1;
 /// For a query that is the beginning of the text.
 const PREFIX: u32 = 12;
 
-/// Says how well a text fits a query, the more the better; none when it does not contain its letters in
-/// order. Spaces of the query are only for its reader, and case does not matter.
+/// Scores a match, higher is better; none unless the text contains the query's letters in order. Ignores case and
+/// spaces in the query.
 #[must_use]
 pub fn score(query: &str, text: &str) -> Option<u32> {
     let text: Vec<char> = text.chars().flat_map(char::to_lowercase).collect();
@@ -31,7 +31,7 @@ pub fn score(query: &str, text: &str) -> Option<u32> {
     }
 }
 
-/// Returns the places of the texts that fit, the best first and equals in their order.
+/// Returns the indexes of the matching texts, best first; ties keep their order.
 #[must_use]
 pub fn rank(query: &str, texts: &[String]) -> Vec<usize> {
     let scored = texts.iter().enumerate();
@@ -41,8 +41,8 @@ pub fn rank(query: &str, texts: &[String]) -> Vec<usize> {
     scored.into_iter().map(|(place, _)| place).collect()
 }
 
-/// Takes each letter right behind the one before, else at the beginning of a word that leaves enough for
-/// the rest, else at its first place.
+/// Matches each letter directly after the previous one, else at a word start from which the rest still matches, else
+/// at its first occurrence.
 fn score_from(query: &[char], text: &[char], start: usize) -> Option<u32> {
     let mut score = if start == 0 { PREFIX } else { 0 };
     let mut at = start;

@@ -48,8 +48,7 @@ fn shown(before: Result<String, Failure>, after: Result<String, Failure>) -> Vie
     }
 }
 
-/// Reads a key's value as it was at a revision; no revision is no value. What cannot be compared is
-/// said in its place.
+/// Reads a key's value at a revision; empty without a revision. Binary and oversized values yield a placeholder.
 async fn value(key: &str, revision: Option<u64>) -> Result<String, Failure> {
     let Some(revision) = revision else {
         return Ok(String::new());

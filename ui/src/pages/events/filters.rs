@@ -1,4 +1,4 @@
-//! The filters, which stand in the address.
+//! The event filters, stored in the URL.
 
 use leptos::prelude::{With, WithUntracked};
 
@@ -12,7 +12,7 @@ use crate::{
     route::Route,
 };
 
-/// Time after the last letter before the node is asked for something else, milliseconds.
+/// Debounce delay of the text fields, milliseconds.
 const TYPED_MS: u32 = 300;
 
 /// Shows the filters.

@@ -1,4 +1,4 @@
-//! The log itself: a window of rows over all that are kept, which follows the newest.
+//! The event log: a virtual list that follows the newest event.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -22,7 +22,7 @@ const ROW: f64 = 32.0;
 const NARROW_ROW: f64 = 56.0;
 /// How much higher an opened row is, pixels. The style sheet has the same.
 const MORE: f64 = 240.0;
-/// In the list of rows that are shown: what belongs to the opened row `id` is `OPENED + id`.
+/// Id offset: the detail panel of row `id` is listed as `OPENED + id`.
 const OPENED: u64 = 1 << 62;
 
 /// What the log shows now.
@@ -32,7 +32,7 @@ struct Log {
     feed: Feed,
     /// The rows in the document.
     shown: RwSignal<Vec<u64>>,
-    /// The newest row when the reader left the end; none while the log follows.
+    /// The newest row when the user left the end; none while the log follows.
     left_at: RwSignal<Option<u64>>,
     /// Rows that came since the log stopped following.
     below: RwSignal<usize>,
@@ -52,8 +52,7 @@ struct Last {
     rows: Vec<Rc<Row>>,
 }
 
-/// The elements that are moved: the view that scrolls, the space of all rows in it, and in that the
-/// rows that are there.
+/// The scroll container, its full-height spacer, and the rendered rows inside that.
 #[derive(Debug, Clone)]
 struct Frame {
     view: Element,
@@ -182,7 +181,7 @@ fn below(log: &Log) -> El {
 }
 
 impl Log {
-    /// Notes that the view was moved: up stops following, the end starts it again.
+    /// Handles a scroll: scrolling up stops following, reaching the end resumes it.
     fn scrolled(&self, view: &Element) {
         let top = f64::from(view.scroll_top());
         let bottom = top + f64::from(view.client_height());
@@ -214,7 +213,7 @@ impl Log {
         let (paused, cleared) = (choice.paused.get(), choice.cleared.get());
         let (open, left_at) = (choice.open.get(), self.left_at.get());
         if open.is_some() && left_at.is_none() {
-            // What is being read must not run away.
+            // Stop following while a row is expanded.
             self.left_at.set(Some(self.feed.look(Ring::newest)));
         }
         let stopped_at = paused.or(left_at);
@@ -238,7 +237,7 @@ impl Log {
             let last = self.last.borrow();
             let top = last.top - list.row * gone(&last.rows, &rows);
             match list.open {
-                // What has just been opened is moved into sight as a whole.
+                // Scroll a newly expanded row fully into view.
                 Some(place) if last.open != open => top.max(list.top(place + 1) - height),
                 _ => top,
             }
@@ -265,7 +264,7 @@ impl Log {
 impl Frame {
     /// Gives the space its height, the rows their place, and moves the view; all in pixels.
     fn place(&self, height: f64, rows: f64, top: f64) {
-        // Fails for read-only styles only.
+        // Fails only for read-only styles.
         drop(
             self.space
                 .style()
@@ -286,7 +285,7 @@ fn change(signal: RwSignal<usize>, now: usize) {
     }
 }
 
-/// How many rows have gone at the top of the list between two looks.
+/// Number of rows evicted from the top between two draws.
 #[expect(clippy::cast_precision_loss, reason = "thousands of rows")]
 fn gone(before: &[Rc<Row>], now: &[Rc<Row>]) -> f64 {
     let Some(first) = now.first() else { return 0.0 };

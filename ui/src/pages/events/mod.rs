@@ -1,4 +1,4 @@
-//! The screen Events: the log of changes as this tab has heard them, newest at the bottom.
+//! The Events screen: the changes that this tab received, newest at the bottom.
 
 mod detail;
 mod filters;
@@ -21,7 +21,7 @@ use crate::{
 /// Over which time the rate of matching rows is taken, milliseconds.
 const RATE_MS: f64 = 3_000.0;
 
-/// What the reader has chosen on this screen.
+/// What the user has chosen on this screen.
 #[derive(Debug, Clone, Copy)]
 struct Choice {
     filter: Memo<Filter>,
@@ -149,7 +149,7 @@ fn numbers(choice: Choice) -> El {
         .child(el("span").testid("events-kept").text_of(kept))
 }
 
-/// How many revisions the node applies in a second: what all changes of the cluster come to.
+/// Revisions applied per second, used as the unfiltered event rate.
 fn rate_of_all(live: Live) -> RwSignal<u64> {
     let rate = RwSignal::new(0);
     let mut last = None;

@@ -1,5 +1,4 @@
-//! A chart: its legend, its picture, its table. Everything is made once; a tick changes what it must and
-//! makes nothing.
+//! A chart with its legend, plot and table. Elements are created once and updated in place.
 
 use std::{
     cell::{Cell, RefCell},
@@ -36,7 +35,7 @@ pub(super) fn charts(state: State) -> Vec<El> {
     shown
 }
 
-/// Keeps all charts by one effect for the values and one for the pictures, which change less often.
+/// Updates all charts with two effects: one for the legends, one for the plots, which change less often.
 fn follow(state: State, panels: Vec<Panel>) {
     let panels = Rc::new(panels);
     let legends = Rc::clone(&panels);
@@ -115,7 +114,7 @@ impl Panel {
     }
 }
 
-/// The picture with what it does below the pointer, and its times.
+/// The plot with its pointer handlers, and its time axis.
 fn picture(state: State, chart: &Chart, plot: &Plot) -> [El; 2] {
     let element = plot.frame.element();
     let place = move |event: &Event| place_of(state, &element, event);

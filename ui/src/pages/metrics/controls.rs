@@ -1,4 +1,4 @@
-//! What stands above the charts: the range, where the figures come from, and the crosshair's moment.
+//! Controls above the charts: range, data source and crosshair time.
 
 use leptos::prelude::{Get, GetUntracked, Set, window};
 use wasm_bindgen::JsCast;
@@ -35,7 +35,7 @@ pub(super) fn ranges(state: State) -> View {
         .into()
 }
 
-/// Whose figures these are, and where else they are to be had.
+/// Names the measuring node and links to its Prometheus endpoint.
 pub(super) fn sources(state: State) -> View {
     let node = move || {
         state.tick.get();
@@ -69,7 +69,7 @@ pub(super) fn sources(state: State) -> View {
         .into()
 }
 
-/// Which moment the legends speak of.
+/// Shows the time that the legend values refer to.
 pub(super) fn moment(state: State) -> View {
     let release = when(
         move || state.held.get().is_some(),
@@ -125,7 +125,7 @@ pub(super) fn clock_of(time_ms: u64) -> String {
     text.get(11..19).unwrap_or(&text).to_owned()
 }
 
-/// Moves the crosshair, holds it and lets it go.
+/// Handles the keys that move the crosshair and pause or resume the charts.
 pub(super) fn press(state: State, event: &Event) {
     let Some(key) = event.dyn_ref::<KeyboardEvent>() else {
         return;
@@ -166,7 +166,7 @@ pub(super) fn table_button(state: State, id: &'static str) -> El {
         .on_click(move || turn(state, id))
 }
 
-/// Says whether a chart is shown as a table, tracked.
+/// Returns whether a chart is shown as a table, tracked.
 pub(super) fn is_table(state: State, id: &str) -> bool {
     let tables = state.tables.get().unwrap_or_default();
     tables.split(',').any(|table| table == id)

@@ -1,4 +1,4 @@
-//! The screen Metrics: the serving node's own figures of the last minutes, as charts with one crosshair.
+//! The Metrics screen: the serving node's recent metrics, as charts with a shared crosshair.
 
 mod chart;
 mod controls;

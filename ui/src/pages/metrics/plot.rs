@@ -1,4 +1,4 @@
-//! A chart's picture: elements that are made once, and changed only where another tick looks different.
+//! A chart's plot. Elements are created once and touched only when their value changes.
 
 use std::cell::RefCell;
 
@@ -173,7 +173,7 @@ pub(super) struct Frame {
     to: String,
 }
 
-/// A time without figures: its label and its place; none is without a word and without a width.
+/// Label and position of an interval without data. An unused gap has no label and zero width.
 #[derive(Default)]
 struct Gap {
     word: String,
@@ -238,7 +238,7 @@ fn gaps(data: &MetricsSeries) -> [Gap; GAPS] {
     })
 }
 
-/// Says whether a line is the one that is shown alone; none when no line of this chart is.
+/// Returns whether a line is the one that is shown alone; none when no line of this chart is.
 pub(super) fn is_only(chart: &Chart, name: &str, only: Option<&str>) -> Option<bool> {
     let (id, line) = only?.split_once(':')?;
     (id == chart.id).then_some(line == name)
@@ -251,7 +251,7 @@ pub(super) fn line(place: usize) -> El {
         .attr("data-line", &(place % STYLES).to_string())
 }
 
-/// One text, attribute or property of style of an element, changed only when it is another one.
+/// A text, attribute or style property that is written only when it changes.
 pub(super) struct Slot {
     element: Element,
     last: RefCell<String>,
@@ -278,7 +278,7 @@ impl Slot {
             return;
         }
         match self.element.first_child() {
-            // Cheaper than another text in its place.
+            // Cheaper than replacing the text node.
             Some(node) => node.set_node_value(Some(text)),
             None => self.element.set_text_content(Some(text)),
         }
@@ -293,7 +293,7 @@ impl Slot {
     fn style(&self, name: &str, value: &str) {
         if self.is_new(value) {
             let style = self.element.unchecked_ref::<HtmlElement>().style();
-            // Fails for a read-only style only.
+            // Fails only for a read-only style.
             drop(style.set_property(name, value));
         }
     }
@@ -301,6 +301,6 @@ impl Slot {
 
 /// Sets an attribute.
 pub(super) fn put(element: &Element, name: &str, value: &str) {
-    // Fails for an invalid name only.
+    // Fails only for an invalid name.
     drop(element.set_attribute(name, value));
 }

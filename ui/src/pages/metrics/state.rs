@@ -1,4 +1,4 @@
-//! What the charts share: the figures, the crosshair, and asking for more once a second.
+//! State shared by the charts: samples, crosshair, and polling once a second.
 
 use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
 use leptos::prelude::{
@@ -22,7 +22,7 @@ use crate::{
 
 /// The shorter range, seconds; the longer one is all that a node keeps.
 const SHORT_S: u64 = 5 * 60;
-/// Seconds that an answer overlaps what is held: the newest one was still growing.
+/// Seconds refetched in each poll, because the newest sample was incomplete.
 const OVERLAP_S: u64 = 2;
 
 /// The screen's state. Cheap to copy.
@@ -30,7 +30,7 @@ const OVERLAP_S: u64 = 2;
 pub(super) struct State {
     data: StoredValue<Option<MetricsSeries>, LocalStorage>,
     /// When the newest figures came, by a clock that never jumps, milliseconds.
-    heard_ms: StoredValue<f64, LocalStorage>,
+    received_ms: StoredValue<f64, LocalStorage>,
     /// Counts the changes of the figures.
     pub(super) tick: RwSignal<u64>,
     /// The count at which the pictures were drawn last.
@@ -53,7 +53,7 @@ impl State {
         let route = Route::here();
         Self {
             data: StoredValue::new_local(None),
-            heard_ms: StoredValue::new_local(0.0),
+            received_ms: StoredValue::new_local(0.0),
             tick: RwSignal::new(0),
             drawn: RwSignal::new(0),
             cursor: RwSignal::new(None),
@@ -72,7 +72,7 @@ impl State {
         if is_long { RANGE_S } else { SHORT_S }
     }
 
-    /// Changes what the address says under a name.
+    /// Sets a query parameter of the URL.
     pub(super) fn say(self, name: &str, value: Option<&str>) {
         self.route.replace(self.route.current().with(name, value));
     }
@@ -95,7 +95,7 @@ impl State {
         self.cursor.set(None);
     }
 
-    /// Asks once a second while the tab is seen and the charts are not held, until the task is dropped.
+    /// Polls once a second while the tab is visible and the charts are not paused, until the task is dropped.
     pub(super) async fn follow(self, range_s: u64) {
         loop {
             let begun = monotonic_ms();
@@ -113,7 +113,7 @@ impl State {
         }
     }
 
-    /// Asks now, for the reader who pressed a button.
+    /// Polls at once, for the retry button.
     pub(super) async fn ask_again(self) {
         self.ask(self.range_s()).await;
     }
@@ -123,7 +123,7 @@ impl State {
         let target = |seconds| format!("/api/metrics/series?range={seconds}s&step=1s");
         let first = Request::get(target(newest.unwrap_or(range_s)));
         let answer = match first.json::<MetricsSeries>().await {
-            // What does not fit to the rest, because the node was started anew, is asked for as a whole.
+            // Refetch the whole range if the new samples do not line up, as after a node restart.
             Ok(newer) if newest.is_some() => {
                 if self.append(newer, range_s) {
                     return;
@@ -141,7 +141,7 @@ impl State {
     /// How many of the newest seconds are wanted; none when all are.
     fn missing_s(self) -> Option<u64> {
         self.read(|_| ())?;
-        let since_ms = monotonic_ms() - self.heard_ms.try_get_value()?;
+        let since_ms = monotonic_ms() - self.received_ms.try_get_value()?;
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
@@ -181,7 +181,7 @@ impl State {
     }
 
     fn changed(self) {
-        self.heard_ms.try_set_value(monotonic_ms());
+        self.received_ms.try_set_value(monotonic_ms());
         self.failure.update(|failure| *failure = None);
         self.tick.update(|tick| *tick += 1);
         let (tick, drawn) = (self.tick.get_untracked(), self.drawn.get_untracked());

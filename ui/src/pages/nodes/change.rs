@@ -1,5 +1,4 @@
-//! Dialogs that change the membership: what a change does is asked of the leader first, then said,
-//! then done.
+//! Membership dialogs. Removal and promotion show the leader's dry run before the user confirms.
 
 use std::sync::Arc;
 
@@ -18,7 +17,7 @@ use crate::{
 
 use super::{Ask, Nodes, detail::leader_hint};
 
-/// What a dialog knows while it is open.
+/// State of an open dialog.
 #[derive(Debug, Clone, Copy)]
 struct State {
     nodes: Nodes,
@@ -26,7 +25,7 @@ struct State {
     /// Why the last attempt did not succeed.
     problem: RwSignal<String>,
     is_busy: RwSignal<bool>,
-    /// The reader wants it although no majority would answer.
+    /// The user chose to proceed despite the loss of quorum.
     is_forced: RwSignal<bool>,
     /// Force is needed, and would help.
     needs_force: RwSignal<bool>,
@@ -64,7 +63,7 @@ impl State {
     }
 }
 
-/// Says a refusal in the server's words, and what is not known.
+/// Returns the error text, with a hint if the outcome is unknown.
 fn reason(failure: &Failure) -> String {
     let sentence = failure.sentence();
     match failure.may_be_applied() {
@@ -151,7 +150,7 @@ fn done_sentence(plan: &MemberPlan) -> String {
     format!("{} {verb}: {}.", plan.node, change::quorum(&plan.after))
 }
 
-/// What the leader says that the change does: before and after.
+/// Shows the dry run: the quorum before and after.
 fn quorums(state: State) -> View {
     let of = move |of: fn(&MemberPlan) -> String| {
         move || {
@@ -203,7 +202,7 @@ fn quorums(state: State) -> View {
     ])
 }
 
-/// The one refusal that a reader may overrule.
+/// The one refusal that a user may overrule.
 fn force(state: State, node: &str) -> View {
     let label = format!("Remove {node} anyway");
     when(
@@ -334,7 +333,7 @@ fn frame(state: State, heading: &str, meaning: &str) -> El {
         )
 }
 
-/// Why it did not succeed, with a way to ask again where something was asked first.
+/// Shows the error, with a retry button if the dry run failed.
 fn problem(state: State, again: Option<impl FnMut() + Clone + 'static>) -> View {
     when(
         move || state.problem.with(|problem| !problem.is_empty()),
@@ -372,7 +371,7 @@ fn buttons(
         Action::Remove => "danger-button",
         _ => "primary",
     };
-    // Disabled twice: by what the page cannot do, and by what is still missing here.
+    // The button is disabled while writes are; the fieldset while the form is incomplete.
     let confirm = writing_button(words)
         .class(class)
         .testid("confirm")

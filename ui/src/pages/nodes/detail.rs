@@ -1,4 +1,4 @@
-//! One member: its facts, where its log stands, what became of it, and what can be done with it.
+//! Details of one member: status, log position, history and actions.
 
 use std::sync::Arc;
 
@@ -80,7 +80,7 @@ fn facts_and_actions(nodes: Nodes, name: &str) -> View {
     ])
 }
 
-/// The member's newest own word that this page knows.
+/// The member's latest known status.
 fn own(nodes: Nodes, name: &str) -> Memo<Option<Arc<NodeStatus>>> {
     let name = name.to_owned();
     Memo::new(move |_| {
@@ -127,7 +127,7 @@ fn actions(nodes: Nodes, name: &str) -> View {
         .into()
 }
 
-/// Says which node makes changes of the membership.
+/// Returns the hint shown while there is no leader; otherwise empty.
 pub(super) fn leader_hint(nodes: Nodes) -> String {
     nodes.live.status.with(|status| {
         status.as_ref().map_or_else(String::new, |status| {
@@ -313,7 +313,7 @@ fn indented(text: &str) -> String {
         .map_or_else(|_| text.to_owned(), String::from)
 }
 
-/// What became of the member: what this page heard, and what the member itself has marked.
+/// The member's history: changes observed by this page, and the marks in the member's metrics.
 fn history(nodes: Nodes, name: &str) -> View {
     let heard = {
         let name = name.to_owned();
@@ -372,7 +372,7 @@ fn list(
         )
 }
 
-/// Asks the member for its marks again and again, until the details are closed.
+/// Asks the member for its marks repeatedly, until the details are closed.
 async fn keep_marks(
     nodes: Nodes,
     name: String,

@@ -1,5 +1,4 @@
-//! The screen Nodes: a row per member, with what the serving node sees of it beside what this browser
-//! sees; the details of one; and the changes of the membership.
+//! The Nodes screen: the members table, the details of one member, and membership changes.
 
 mod change;
 mod detail;
@@ -21,7 +20,7 @@ use crate::{
     route::Route,
 };
 
-/// How often a row looks whether its member is to be asked, milliseconds.
+/// How often a row checks whether a probe is due, milliseconds.
 const LOOK_MS: u32 = 250;
 
 /// What the parts of this screen share.
@@ -85,12 +84,12 @@ impl Nodes {
             .with(|rows| rows.iter().find(|row| row.name == name).map(of))
     }
 
-    /// Whose address a member is asked at: none for the serving node itself.
+    /// The address to probe: `Some(None)` for the serving node, `None` for an unknown member.
     fn address(self, name: &str) -> Option<Option<String>> {
         self.row(name, |row| (!row.serving).then(|| row.http.clone()))
     }
 
-    /// Asks a member again and again while the page is visible, until its row ends.
+    /// Probes a member periodically while the page is visible, until its row is removed.
     async fn keep_asking(self, name: String) {
         let mut asked = None::<f64>;
         loop {

@@ -1,4 +1,4 @@
-//! The table of the members. Each row asks its member itself and is made of its own answers.
+//! The members table. Each row probes its member independently.
 
 use leptos::prelude::{Get, Memo, With};
 
@@ -155,7 +155,7 @@ fn figures(nodes: Nodes, name: &str) -> [El; 6] {
     ]
 }
 
-/// What a reader should know of the member, below its row.
+/// What a user should know of the member, below its row.
 fn note(nodes: Nodes, name: &str) -> El {
     let notes = nodes.text(name, |row| row.notes.join(" "));
     let shown = notes.clone();

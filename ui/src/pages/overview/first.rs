@@ -36,7 +36,7 @@ fn lines() -> El {
             busy.set(true);
             failure.set(String::new());
             spawn(async move {
-                // Somebody may have written it since the page heard of no keys.
+                // Another client may have created the key since the last heartbeat.
                 let write = Write::put(KEY).cas(0);
                 let write = write.content_type("text/plain").body_text(VALUE);
                 let done = write.send(|_| {}).await;
@@ -56,7 +56,7 @@ fn lines() -> El {
             el("ol")
                 .child(el("li").text(
                     "Write a key, here or with the command below: it is \
-                 replicated to every node and shows up here.",
+                     replicated to every node and shows up here.",
                 ))
                 .child(
                     el("li")

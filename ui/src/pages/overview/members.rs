@@ -1,5 +1,4 @@
-//! The members as a table: what the picture shows, for whoever reads it otherwise, and the list that
-//! stands for the picture on a narrow screen.
+//! The members as a table: the alternative to the diagram, also for screen readers and narrow screens.
 
 use leptos::prelude::{Get, RwSignal, With};
 
@@ -104,7 +103,7 @@ fn row(shared: Shared, place: RwSignal<Place>) -> El {
         .child(
             el("td").class("ov-address mono").child(
                 el("a")
-                    // Beside the picture nobody sees where the focus would be.
+                    // No link while the table is visually hidden: its focus would be invisible.
                     .attr_of("href", move || {
                         let href = place.with(|p| format!("http://{}/ui/", p.http));
                         shared.is_table.get().then_some(href)

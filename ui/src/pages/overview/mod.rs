@@ -1,5 +1,4 @@
-//! The screen Overview: how the cluster is in one sentence, the round table, the log ribbon, and what
-//! happened last.
+//! The Overview screen: health headline, cluster diagram, log ribbon and recent events.
 
 mod first;
 mod members;
@@ -23,7 +22,7 @@ use crate::{
     route::Route,
 };
 
-/// How often the time of an election is told anew, milliseconds.
+/// Refresh interval of the election timer, milliseconds.
 const ELECTION_MS: u32 = 200;
 
 /// What the parts of the screen share.
@@ -134,7 +133,7 @@ fn head(shared: Shared, toggle: El) -> El {
         )
 }
 
-/// Leads to the same page of the member that leads, while this node is lost or cut off.
+/// Links to the same page on the leader while this node is unreachable or cut off.
 fn go_on(elsewhere: Elsewhere, route: Route) -> El {
     let goal = Memo::new(move |_| {
         elsewhere.trouble.get()?;
@@ -179,9 +178,9 @@ fn say(live: Live, elsewhere: Elsewhere) -> Headline {
     }
 }
 
-/// Takes in each word of the node, and keeps the clock.
+/// Records each heartbeat and keeps the screen's clock running.
 fn listen(live: Live, shared: Shared) {
-    // Between the node's clock and the browser's monotonic one, at the last word.
+    // The node's clock minus the browser's monotonic clock, at the last heartbeat.
     let offset = Rc::new(Cell::new(0.0));
     let kept = Rc::clone(&offset);
     effect(move || {

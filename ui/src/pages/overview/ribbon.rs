@@ -1,5 +1,5 @@
-//! The log ribbon: a row per member over the last entries of the log. It grows at its right edge;
-//! who is cut off stays behind there.
+//! The log ribbon: one row per member over the last log entries. New entries appear on the right, where a lagging
+//! member shows a gap.
 
 use leptos::prelude::{Get, RwSignal, Set, With, WithUntracked};
 use wasm_bindgen::JsCast;
@@ -23,11 +23,11 @@ use crate::{
     route::Route,
 };
 
-/// Marks of the axis that are there at most; as many as 256 columns can have.
+/// Maximum number of axis ticks.
 const TICKS: usize = 5;
-/// Events among which that of a column is looked for: an index may have several.
+/// Number of recent events searched for a column's event. One index may have several.
 const NAMED: usize = 1_000;
-/// Begins of terms that are drawn at most.
+/// Maximum number of term boundaries drawn.
 const RULES: usize = 4;
 
 /// Draws the ribbon.
@@ -202,7 +202,7 @@ fn axis(shared: Shared) -> El {
         )
 }
 
-/// A mark on the axis at an index, while that is in sight.
+/// An axis mark at a log index, shown while the index is in range.
 fn mark_at(
     class: &str,
     shared: Shared,

@@ -1,4 +1,4 @@
-//! The right column: the last events, and how four figures went.
+//! The right column: recent events and four sparklines.
 
 use std::sync::Arc;
 
@@ -140,7 +140,7 @@ fn figures(shared: Shared) -> El {
         )
 }
 
-/// One figure: its last value, and how it went.
+/// One metric: its latest value and sparkline.
 fn figure(series: Series, word: &str, name: SeriesName, unit: &'static str) -> El {
     let points = move || {
         series.with(|series| {
@@ -167,7 +167,7 @@ fn figure(series: Series, word: &str, name: SeriesName, unit: &'static str) -> E
 
 /// Finds out since when the leader leads.
 async fn learn(shared: Shared) {
-    // The table must know a leader before it can be told since when.
+    // Wait for the first heartbeat, which names the leader.
     while shared.seen.try_with_untracked(|seen| seen.heard == 0) == Some(true) {
         pause(100).await;
     }

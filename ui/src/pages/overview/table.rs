@@ -1,5 +1,4 @@
-//! The round table. Seats never move; all that moves is an acknowledgement that came, and the seal
-//! when another node leads.
+//! The cluster diagram. Members keep their position; only acknowledgements and the leader's ring are animated.
 
 use std::cell::Cell;
 
@@ -63,11 +62,11 @@ pub(super) fn picture(shared: Shared) -> El {
             .child(chords(shared, layout))
             .child(centre(shared, layout))
             .child(seats(shared, layout))
-            .child(seal(shared, layout)),
+            .child(leader_ring(shared, layout)),
     )
 }
 
-/// A chord from the leader to each other member, along which acknowledgements are told.
+/// A line from the leader to each other member, on which acknowledgements are animated.
 fn chords(shared: Shared, layout: Memo<Layout>) -> View {
     let led = move || {
         shared.seen.with(|seen| {
@@ -122,7 +121,7 @@ fn chords(shared: Shared, layout: Memo<Layout>) -> View {
                         .attr("height", "3")
                         .attr("rx", "1.5")
                         .style_of("--length", move || format!("{:.1}px", chord.get()[3]))
-                        // Two animations that are alike: a change from one to the other starts anew.
+                        // Alternating between two identical animations restarts the animation.
                         .attr_of("data-beat", move || {
                             let beats = place.with(|p| p.beats);
                             (beats > 0)
@@ -196,7 +195,7 @@ fn seat(place: RwSignal<Place>, spot: impl Fn() -> Option<Spot> + Copy + 'static
                 .attr("width", &size)
                 .attr("height", &size)
                 .attr_of("href", move || {
-                    // The leader's ring is the seal, which travels.
+                    // The leader's ring is drawn separately, so that it can move.
                     let mark = match place.with(|p| p.seat) {
                         Seat::Leader => Seat::Follower,
                         seat => seat,
@@ -255,10 +254,10 @@ fn label(
         )
 }
 
-/// The gilt ring of whoever leads. It travels along the table's edge to a new leader.
-fn seal(shared: Shared, layout: Memo<Layout>) -> El {
+/// The leader's gold ring. It moves along the circle to a new leader.
+fn leader_ring(shared: Shared, layout: Memo<Layout>) -> El {
     let last = Cell::new(0.0_f64);
-    let is_sealed = |seen: &Seen| {
+    let has_leader = |seen: &Seen| {
         seen.leader()
             .is_some_and(|leader| leader.seat == Seat::Leader)
     };
@@ -271,7 +270,7 @@ fn seal(shared: Shared, layout: Memo<Layout>) -> El {
                 .class("ov-seal")
                 .testid("seal")
                 .attr_of("data-shown", move || {
-                    Some(shared.seen.with(is_sealed).to_string())
+                    Some(shared.seen.with(has_leader).to_string())
                 })
                 .style_of("transform", move || {
                     let at = shared
@@ -297,7 +296,7 @@ fn seal(shared: Shared, layout: Memo<Layout>) -> El {
         )
 }
 
-/// What the whole table knows: term, commit index, rate, and who leads.
+/// The centre of the diagram: term, commit index, write rate and leader.
 fn centre(shared: Shared, layout: Memo<Layout>) -> El {
     let is_roomy = move || layout.with(|l| l.radius >= ROOMY);
     let line = move |class: &str, down: f64, closer: f64| {
@@ -334,11 +333,11 @@ fn centre(shared: Shared, layout: Memo<Layout>) -> El {
             line("ov-centre-reign", 80.0, 58.0)
                 .testid("reign")
                 .attr_of("data-leads", move || {
-                    Some(shared.seen.with(|seen| seen.reign.is_some()).to_string())
+                    Some(shared.seen.with(|seen| seen.tenure.is_some()).to_string())
                 })
                 .text_of(move || {
                     let now = shared.now.get();
-                    let said = shared.seen.with(|seen| words::reign(seen, now));
+                    let said = shared.seen.with(|seen| words::tenure(seen, now));
                     match said.split_once(" leader ") {
                         Some((_, time)) if !is_roomy() => time.to_owned(),
                         _ => said,
