@@ -40,8 +40,7 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option
     }
 }
 
-/// Returns whether the node is without a majority: it has no leader, hears it no more, or leads
-/// unconfirmed.
+/// Returns whether the node has no leader, has lost contact with the leader, or is a leader without a quorum.
 #[must_use]
 pub fn is_cut_off(status: &NodeStatus) -> bool {
     match (status.role, &status.leader) {

@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{
-    NodeStatus,
-    api::metrics::{Mark, MarkKind},
-};
+use conclave_shared::{NodeStatus, api::metrics::Mark};
 use leptos::prelude::{Memo, RwSignal, Set, With, document, untrack};
 
 use crate::{
@@ -403,10 +400,5 @@ async fn keep_marks(
 }
 
 fn marked(mark: &Mark) -> String {
-    let kind = match mark.kind {
-        MarkKind::Leader => "Leader: ",
-        MarkKind::Member => "Member: ",
-        MarkKind::Other => "",
-    };
-    format!("{} {kind}{}", mark.time_ms, mark.text)
+    format!("{} {}", mark.time_ms, mark.text)
 }
