@@ -158,7 +158,7 @@ test('KV-3 the scope is said, and the search asks the node', async () => {
   await page.getByTestId('key-search').fill('nowhere/');
   const empty = page.getByTestId('keys-empty');
   await empty.waitFor();
-  assert.match(await empty.textContent(), /No key starts with nowhere\/.*Looked through all of the \d+ keys that node0 has at revision [\d,]+\./);
+  assert.match(await empty.textContent(), /No key starts with nowhere\/.*No match among \d+ keys \(node0, revision [\d,]+\)\./);
   await page.keyboard.press('Escape');
   await key('lone').waitFor();
   assert.equal(query(page).get('prefix'), null);
@@ -273,7 +273,7 @@ test('KV-16 a new key is completed and checked while it is typed, and created on
   assert.equal(await page.getByTestId('key-create').isDisabled(), true);
 
   await name.fill('app/config/born');
-  await page.waitForFunction(() => /no such key/.test(document.querySelector('[data-testid="key-name-said"]').textContent));
+  await page.waitForFunction(() => /This name is free/.test(document.querySelector('[data-testid="key-name-said"]').textContent));
   await page.getByTestId('key-value').fill('{"big":9007199254740993}');
   await page.getByTestId('key-ttl').fill('2h');
   await page.screenshot({ path: join(artefacts, 'keys-create.png') });

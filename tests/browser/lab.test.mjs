@@ -74,7 +74,7 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
     assert.match(await cell(page, id, 'stale').textContent(), /at most .* old/);
   }
   assert.deepEqual([...chips].map((letters) => letters.length), [3], 'equal values have equal letters');
-  await says(page.getByTestId('lab-verdict'), /All 3 nodes that answered give the newest value at every level/);
+  await says(page.getByTestId('lab-verdict'), /All 3 nodes that responded return the newest value at every level/);
   await page.screenshot({ path: join(artefacts, 'lab-light.png') });
   assert.deepEqual(complaints, []);
   await close();
@@ -115,7 +115,7 @@ test('LAB-2 a value that is no counter is not overwritten', async () => {
   await cluster.api('PUT', '/api/keys/app/mine', 'precious');
   const { page, close } = await screen(leader, 'app/mine');
   await page.getByTestId('lab-write').click();
-  await says(page.getByTestId('lab-said'), /is no counter, and is not overwritten/);
+  await says(page.getByTestId('lab-said'), /is not a counter, so it was not overwritten/);
   const stored = await fetch(`${cluster.node(leader).url}/api/keys/app/mine?level=consistent`);
   assert.equal(await stored.text(), 'precious');
   await close();
@@ -159,14 +159,14 @@ test('LAB-4 the minority of a partition gives its old value at stale and refuses
       assert.doesNotMatch(await cell(page, cutOff, level).textContent(), /changed/, 'a read changes nothing anyway');
     }
     await says(cell(page, leader, 'consistent').getByTestId('lab-value'), /^2$/);
-    await says(page.getByTestId('lab-verdict'), new RegExp(`^${cutOff} is cut off: at stale it still gives an old value, at consistent it refuses`));
+    await says(page.getByTestId('lab-verdict'), new RegExp(`^${cutOff} is cut off: stale reads still return an old value, consistent reads are refused`));
     await page.screenshot({ path: join(artefacts, 'lab-cut.png') });
   } finally {
     cluster.heal();
   }
   await cluster.caughtUp(cutOff);
   await page.getByTestId('lab-read').click();
-  await says(page.getByTestId('lab-verdict'), /All 3 nodes that answered give the newest/);
+  await says(page.getByTestId('lab-verdict'), /All 3 nodes that responded return the newest/);
   assert.deepEqual(complaints, []);
   await close();
 });

@@ -162,7 +162,7 @@ test('LK-3 a tab takes a lock, renews it, says so on every screen, and can leave
   await queue('tab/line', 'third');
   await take(page, 'tab/line');
   await mine(page, 'tab/line', 'waiting').waitFor();
-  assert.match(await mine(page, 'tab/line').textContent(), /you are 3rd in line/);
+  assert.match(await mine(page, 'tab/line').textContent(), /you are 3rd in the queue/);
   assert.equal((await lock('tab/line')).next.length, 3);
   await mine(page, 'tab/line').getByTestId('lock-leave').click();
   await eventually('it has left', async () => (await lock('tab/line')).next.length === 2);
@@ -264,7 +264,7 @@ test('LK-6 a lock is broken with its name typed, and the answer has the old and 
   const { page, complaints, close } = await locksPage('?lock=force');
   await page.getByTestId('lock-force').click();
   const dialog = page.getByTestId('dialog').filter({ visible: true });
-  assert.match(await dialog.textContent(), /victim is not told.*Only the token protects/);
+  assert.match(await dialog.textContent(), /victim is not notified.*Only the fencing token protects/);
   assert.ok(await page.getByTestId('confirm').isDisabled(), 'without its name nothing is broken');
   await page.getByTestId('force-name').fill('for');
   await page.getByTestId('force-name').press('Enter');
@@ -273,10 +273,10 @@ test('LK-6 a lock is broken with its name typed, and the answer has the old and 
   await page.getByTestId('force-name').fill('force');
   await page.getByTestId('confirm').click();
   const result = page.getByTestId('force-result');
-  await page.waitForFunction((e) => /no longer counts/.test(e.textContent), await result.elementHandle());
+  await page.waitForFunction((e) => /is now invalid/.test(e.textContent), await result.elementHandle());
   const now = await lock('force');
   assert.ok(now.token > token);
-  const said = `Token ${token} no longer counts. Token ${now.token} is current held by heir.`;
+  const said = `Token ${token} is now invalid. Token ${now.token} is current held by heir.`;
   assert.equal((await result.textContent()).replaceAll(',', ''), said);
   await page.getByTestId('cancel').click();
   await breakIt('force');

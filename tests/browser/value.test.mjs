@@ -144,7 +144,7 @@ test('KV-6 without a leader the node shows its own copy, says so, and reads agai
   try {
     await page.reload();
     await pane(page, 'here');
-    await says(page, 'value-copy', /own copy: no leader confirmed it\. When it was read, it may have been .* old\./);
+    await says(page, 'value-copy', /Unconfirmed local copy, up to .* old when read\./);
     assert.equal(await editor.inputValue(), 'mine to see');
     await editor.fill('a draft');
     await eventually('writes are off', () => page.getByTestId('key-save').isDisabled());
@@ -168,7 +168,7 @@ test('KV-7 JSON is checked while it is typed, and formatted without being read',
   await saved(page);
   assert.equal((await get('json')).text, formatted);
   await editor.fill('{\n  "id": 1,\n}');
-  await says(page, 'value-fault', /^Line 3, column 1: a name in quotes is missing here\.$/);
+  await says(page, 'value-fault', /^Line 3, column 1: expected a quoted name\.$/);
   assert.equal(await editor.getAttribute('aria-invalid'), 'true');
   await page.screenshot({ path: join(artefacts, 'value-fault.png') });
   await page.getByTestId('key-save').click();
@@ -239,7 +239,7 @@ test('KV-8 a value above the limit is refused at the button, and its text kept',
   }, text.length);
   await page.getByTestId('load-all').waitFor();
   await page.getByTestId('key-save').click();
-  await says(page, 'value-refused', /^It was not saved\..*The limit is 1\.0 MiB\./);
+  await says(page, 'value-refused', /^Not saved: too large, the limit is 1\.0 MiB\./);
   await page.getByTestId('load-all').click();
   await page.waitForFunction((length) => document.querySelector('[data-testid="value-editor"]').value.length === length, text.length);
   await page.getByTestId('key-discard').click();
@@ -284,7 +284,7 @@ test('KV-10 a conflict shows three texts, merges by stretch, and loses none', as
   const { revision } = await put('merge', 'a\nb\nC\nd\ntheirs\n', { via: 'node1' });
   await page.getByTestId('key-save').click();
   await page.getByTestId('value-compare').waitFor();
-  await says(page, 'compare-head', new RegExp(`node1 wrote revision ${grouped(revision)} while you edited`));
+  await says(page, 'compare-head', new RegExp(`node1 wrote revision ${grouped(revision)} while you were editing`));
   const stretches = page.getByTestId('compare-stretch');
   assert.equal(await stretches.count(), 3);
   assert.deepEqual(await stretches.evaluateAll((all) => all.map((one) => one.dataset.kind)), ['plain', 'plain', 'conflict']);
@@ -298,7 +298,7 @@ test('KV-10 a conflict shows three texts, merges by stretch, and loses none', as
   await editor.fill('mine\n');
   const again = await put('merge', 'theirs\n', { via: 'node1' });
   await page.getByTestId('key-save').click();
-  await says(page, 'save-mine', new RegExp(`^Save mine over ${grouped(again.revision)}$`));
+  await says(page, 'save-mine', new RegExp(`^Overwrite revision ${grouped(again.revision)}$`));
   await page.getByTestId('save-mine').click();
   await saved(page);
   assert.equal((await get('merge')).text, 'mine\n');
@@ -320,9 +320,9 @@ test('KV-10 what was deleted underneath is created again only when the writer sa
   const { page, editor, complaints, close } = await openKey('gone', { allow: [REFUSALS] });
   await editor.fill('mine\n');
   await cluster.api('DELETE', target('gone'));
-  await says(page, 'value-changed', /^node0 deleted it at revision [\d,]+ .* ago\./);
+  await says(page, 'value-changed', /^node0 deleted the key at revision [\d,]+ .* ago\./);
   await page.getByTestId('key-save').click();
-  await says(page, 'compare-head', /^It was deleted at [\d,]+\. Create it again\?$/);
+  await says(page, 'compare-head', /^The key was deleted at revision [\d,]+\. Recreate it\?$/);
   await page.getByTestId('save-mine').click();
   await saved(page);
   const now = await get('gone');
@@ -349,7 +349,7 @@ test('KV-11 a lost answer is asked for, and the save neither doubled nor denied'
   });
   await editor.fill('two');
   await page.getByTestId('key-save').click();
-  await says(page, 'value-writing', /^We don't know yet whether this was saved - asking\.$/);
+  await says(page, 'value-writing', /^Checking whether this was saved…$/);
   await page.screenshot({ path: join(artefacts, 'value-asking.png') });
   assert.equal(await editor.inputValue(), 'two');
   assert.equal(await page.getByTestId('toast').count(), 0, 'nothing is claimed meanwhile');
@@ -394,7 +394,7 @@ test('KV-12 a deletion names what it deletes, and can be undone with bytes, type
   for (const part of ['doomed/<b>', grouped(revision), '9 B']) assert.ok(asked.includes(part), `${part} in ${asked}`);
   await page.screenshot({ path: join(artefacts, 'value-delete.png') });
   await dialog.getByTestId('confirm').click();
-  await says(page, 'value-deleted', /for \d+ s more\.$|for \d+ s more\.Undo$/);
+  await says(page, 'value-deleted', /for \d+ s\.$|for \d+ s\.Undo$/);
   assert.equal(await get('doomed/<b>'), undefined);
   await page.getByTestId('undo-delete').click();
   await pane(page, 'here');
@@ -415,7 +415,7 @@ test('KV-12 a deletion names what it deletes, and can be undone with bytes, type
   await page.getByTestId('undo-delete').click();
   await put('doomed/<b>', 'theirs');
   created();
-  await says(page, 'value-refused', /^Nothing was undone: somebody else has changed the key/);
+  await says(page, 'value-refused', /^Undo failed: somebody else changed the key/);
   await eventually('theirs is shown', async () => (await page.getByTestId('value-editor').inputValue()) === 'theirs');
   assert.equal((await get('doomed/<b>')).text, 'theirs');
   assert.deepEqual(complaints, []);
@@ -435,7 +435,7 @@ test('KV-12 a deletion of what has changed meanwhile is refused', async () => {
   await page.getByTestId('confirm').click();
   await put('kept', 'two');
   released();
-  await says(page, 'value-refused', /^It was not deleted: somebody else has changed the key/);
+  await says(page, 'value-refused', /^Not deleted: somebody else changed the key/);
   assert.equal((await get('kept')).text, 'two');
   assert.deepEqual(complaints, []);
   await close();
@@ -452,7 +452,7 @@ test('KV-14 the history lists versions, compares any two, and restores one', asy
   const shown = await rows.evaluateAll((all) => all.map((row) => [...row.querySelectorAll('th, td')].slice(3, 5).map((cell) => cell.textContent)));
   assert.deepEqual(shown, [['put', '2 B'], ['delete', ''], ['put', '14 B'], ['put', '14 B']]);
   assert.match(await rows.nth(0).textContent(), /node2/);
-  await says(page, 'history-end', /whole past/);
+  await says(page, 'history-end', /Complete history/);
   await rows.nth(2).getByRole('radio').nth(1).check();
   await rows.nth(3).getByRole('radio').nth(0).check();
   const changed = page.locator('[data-testid="diff"] mark');
@@ -490,7 +490,7 @@ test('KV-14 a history that was cut says where it starts', async () => {
       });
       assert.equal(await page.getByRole('table', { name: 'Versions' }).count(), versions ? 1 : 0);
       const start = `History starts at revision ${grouped(oldest)}.`;
-      assert.equal(said, versions ? start : `No version of it is kept. ${start}`);
+      assert.equal(said, versions ? start : `No versions of this key are kept. ${start}`);
       assert.deepEqual(complaints, []);
       await close();
     }
@@ -520,7 +520,7 @@ test('hostile keys and values are text, and only text', async () => {
 test('a key that is not there can be created, and only while it is not there', async () => {
   const { page, editor, complaints, close } = await openKey('new/key', { state: 'absent', allow: [REFUSALS] });
   await editor.fill('first');
-  await says(page, 'key-save', /^Create the key$/);
+  await says(page, 'key-save', /^Create key$/);
   await page.getByTestId('key-save').click();
   await pane(page, 'here');
   const now = await get('new/key');

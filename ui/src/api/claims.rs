@@ -191,7 +191,7 @@ impl Claims {
         let mut released = Vec::new();
         self.change_all(|hold| {
             if hold.is_open()
-                && let Some(session) = hold.leave_at_once("Given back when this page was left.")
+                && let Some(session) = hold.leave_at_once("Released when you left the page.")
             {
                 released.push((hold.name.clone(), session));
             }

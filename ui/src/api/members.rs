@@ -47,7 +47,7 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
             offset_ms = offset(status.now_ms, begun_wall + took_ms / 2.0);
             Word::Answered(Arc::new(status))
         }
-        Ok(status) => Word::Silent(format!("{} answers there", status.node)),
+        Ok(status) => Word::Silent(format!("Address used by {}", status.node)),
         Err(failure) => Word::Silent(silence(&failure)),
     };
     Probe {
@@ -150,9 +150,9 @@ fn to(request: Request, address: Option<&str>) -> Request {
 /// Says a failed question in a few words, for a cell.
 fn silence(failure: &Failure) -> String {
     match failure {
-        Failure::TimedOut(_) => "No answer in 2 s".to_owned(),
-        Failure::Refused { status, .. } => format!("Answers {status}"),
-        Failure::Malformed(_) => "Answers something else".to_owned(),
+        Failure::TimedOut(_) => "No response in 2 s".to_owned(),
+        Failure::Refused { status, .. } => format!("HTTP {status}"),
+        Failure::Malformed(_) => "Invalid response".to_owned(),
         _ => "Unreachable".to_owned(),
     }
 }

@@ -92,10 +92,10 @@ async fn cell(request: Request) -> Cell {
             }
         }
         Err(Failure::TimedOut(ms)) => Cell::OutOfReach {
-            reason: format!("No answer within {} s.", ms / 1_000),
+            reason: format!("No response within {} s.", ms / 1_000),
         },
         Err(_) => Cell::OutOfReach {
-            reason: "Your browser cannot reach it.".to_owned(),
+            reason: "The connection failed.".to_owned(),
         },
     }
 }

@@ -97,17 +97,17 @@ impl Failure {
                 body,
             } => match problem {
                 Some(problem) => refusal(problem),
-                None => format!("The node answered {status}: {}", first_line(body)),
+                None => format!("The node returned HTTP {status}: {}", first_line(body)),
             },
-            Self::Unreachable(why) => format!("The node does not answer ({why})."),
-            Self::TimedOut(ms) => format!("No answer within {} s.", f64::from(*ms) / 1_000.0),
-            Self::Malformed(why) => format!("The node's answer could not be read: {why}"),
+            Self::Unreachable(why) => format!("The node is unreachable ({why})."),
+            Self::TimedOut(ms) => format!("No response within {} s.", f64::from(*ms) / 1_000.0),
+            Self::Malformed(why) => format!("Invalid response from the node: {why}"),
             Self::Withdrawn => {
-                "The answer was lost, and the write was withdrawn: nothing was changed.".to_owned()
+                "No response, so the write was cancelled: nothing was changed.".to_owned()
             }
             Self::Unknown(id) => format!(
-                "The answer was lost and nobody could be asked: it is not known whether the write \
-                 took effect. Its request id is {id}."
+                "Outcome unknown: the response was lost, and the write may or may not have \
+                 been applied. Request ID: {id}."
             ),
             Self::NotLoaded => {
                 "This screen could not be loaded from the node. If the node has just been updated, \
@@ -132,7 +132,7 @@ fn refusal(problem: &Problem) -> String {
     if problem.applied == Applied::Unknown
         && let Some(id) = &problem.request_id
     {
-        said.push_str(&format!(" Its request id is {id}."));
+        said.push_str(&format!(" Request ID: {id}."));
     }
     said
 }
@@ -153,20 +153,18 @@ const fn is_of_any_request(code: ErrorCode) -> bool {
 /// The meaning of a code; none where the node's own reason says it all.
 const fn meaning(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
-        ErrorCode::CrossSite => "The node takes no changes from pages of another site",
-        ErrorCode::ReadOnly => "This node is read-only, another one takes the same change",
-        ErrorCode::PreconditionFailed => "It was changed meanwhile",
-        ErrorCode::TokenSuperseded => "The lock was granted again meanwhile",
-        ErrorCode::TooLarge => "It is too large",
-        ErrorCode::Overloaded | ErrorCode::TooManyStreams => "The node has too much to do",
-        ErrorCode::NoLeader => "No node leads at this moment",
+        ErrorCode::CrossSite => "Cross-site writes are refused",
+        ErrorCode::ReadOnly => "This node is read-only (write to another node)",
+        ErrorCode::PreconditionFailed => "Conflict with another write",
+        ErrorCode::TokenSuperseded => "The fencing token is outdated",
+        ErrorCode::TooLarge => "Too large",
+        ErrorCode::Overloaded | ErrorCode::TooManyStreams => "The node is overloaded",
+        ErrorCode::NoLeader => "No leader right now",
         ErrorCode::NotCaughtUp | ErrorCode::Starting => "The node is not ready yet",
         ErrorCode::Draining => "The node is stopping",
-        ErrorCode::DiskFull => "The node's disk is full, reads go on",
-        ErrorCode::OutcomeUnknown | ErrorCode::ChangeUnfinished => {
-            "It is not known whether this took effect"
-        }
-        ErrorCode::Internal => "The node met a mistake of its own",
+        ErrorCode::DiskFull => "Disk full",
+        ErrorCode::OutcomeUnknown | ErrorCode::ChangeUnfinished => "Outcome unknown",
+        ErrorCode::Internal => "Internal error on the node",
         _ => return None,
     })
 }
@@ -261,7 +259,7 @@ pub(crate) mod tests {
         let unknown = with(ErrorCode::OutcomeUnknown, |problem| {
             problem.request_id = Some("a-1".to_owned());
         });
-        assert!(unknown.ends_with("Its request id is a-1."), "{unknown}");
+        assert!(unknown.ends_with("Request ID: a-1."), "{unknown}");
     }
 
     #[test]
@@ -297,7 +295,7 @@ pub(crate) mod tests {
         };
         assert_eq!(
             failure.sentence(),
-            "The node answered 502: <html>Bad gateway"
+            "The node returned HTTP 502: <html>Bad gateway"
         );
     }
 }

@@ -67,7 +67,7 @@ fn one(claims: Claims, hold: RwSignal<Hold>) -> El {
         .attr("data-lock", &name)
         .child(icon("warn"))
         .child(text)
-        .child(button("Take it again").on_click(move || claims.take(&lock, owner.clone(), ttl_ms)))
+        .child(button("Acquire again").on_click(move || claims.take(&lock, owner.clone(), ttl_ms)))
         .child(
             button("Close")
                 .class("quiet-button")

@@ -17,7 +17,7 @@ pub(crate) fn diff(old: &str, new: &str) -> View {
         .iter()
         .all(|row| matches!(row.kind, Kind::Same | Kind::Skipped(_)))
     {
-        return el("p").class("quiet").text("The two are equal.").into();
+        return el("p").class("quiet").text("No differences.").into();
     }
     let left_out = rows.len().saturating_sub(MOST);
     let left_out = (left_out > 0).then(|| {
@@ -48,7 +48,7 @@ fn line(row: &Row) -> El {
             return el("div")
                 .class("diff-line")
                 .attr("data-kind", "skipped")
-                .text(&format!("{count} equal {lines}"));
+                .text(&format!("{count} unchanged {lines}"));
         }
     };
     let number = |number: Option<usize>| {

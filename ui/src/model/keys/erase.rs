@@ -139,7 +139,7 @@ mod tests {
         let mut progress = Progress::of("a/", 2_000);
         progress.deleted = 1_200;
         assert_eq!(progress.sentence(), "Deleted 1,200 of 2,000 keys.");
-        progress.fail("a/1", "It was changed meanwhile.");
+        progress.fail("a/1", "Conflict with another write.");
         progress.is_stopping = true;
         progress.is_over = true;
         assert_eq!(

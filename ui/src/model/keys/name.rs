@@ -48,13 +48,18 @@ pub fn label_from(prefix: &str, delimiter: &str) -> usize {
 #[must_use]
 pub fn name_problem(name: &str) -> Option<String> {
     if name.is_empty() {
-        return Some("A name of 1 to 1,024 bytes. A / makes folders.".to_owned());
+        return Some("Enter a name of 1 to 1,024 bytes. Use / for folders.".to_owned());
     }
     if name.starts_with('/') {
         return Some("A name cannot start with /.".to_owned());
     }
     let bytes = name.len();
-    (bytes > KEY_BYTES).then(|| format!("{} bytes: at most 1,024.", grouped(bytes as u64)))
+    (bytes > KEY_BYTES).then(|| {
+        format!(
+            "The name is {} bytes, the limit is 1,024.",
+            grouped(bytes as u64)
+        )
+    })
 }
 
 /// Reads a time to live such as `90`, `90s`, `10m`, `2h` or `1d`; seconds from 1 to a year.
@@ -77,7 +82,7 @@ pub fn ttl_seconds(text: &str) -> Result<u64, String> {
     let seconds = unit.and_then(|unit| number?.checked_mul(unit));
     seconds
         .filter(|seconds| (1..=YEAR).contains(seconds))
-        .ok_or_else(|| "A time from 1 s to 365 d, such as 90s, 10m, 2h or 1d.".to_owned())
+        .ok_or_else(|| "Enter a TTL from 1 s to 365 d, such as 90s, 10m, 2h or 1d.".to_owned())
 }
 
 #[cfg(test)]

@@ -115,7 +115,7 @@ impl Read {
             (None, Some(_), _, _) if self.state < newest.state => {
                 format!("{} behind", count(newest.state - self.state, "revision"))
             }
-            _ => "another moment".to_owned(),
+            _ => "changed meanwhile".to_owned(),
         }
     }
 

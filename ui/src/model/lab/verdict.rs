@@ -55,7 +55,9 @@ pub fn verdict(lines: &[Line]) -> Option<String> {
     let (cut_off, gone) = (names(Line::is_cut_off), names(Line::is_out_of_reach));
     let Some(newest) = newest(all()) else {
         return Some(if gone.len() == lines.len() {
-            "This browser reaches no node: the answers prove nothing about the cluster.".to_owned()
+            "No node is reachable from this browser, so the results prove nothing about the \
+             cluster."
+                .to_owned()
         } else {
             "No node could read the key.".to_owned()
         });
@@ -71,8 +73,8 @@ pub fn verdict(lines: &[Line]) -> Option<String> {
         .collect();
     let mut sentence = if !cut_off.is_empty() && cut_off.len() + gone.len() == lines.len() {
         format!(
-            "No node can reach a majority: {} {} from what {} last applied and refuse{} consistent \
-             reads, because nobody can say that it is still the newest.",
+            "No node can reach a majority: {} {} stale reads from what {} last applied and \
+             refuse{} consistent reads, because that value may be outdated.",
             and(&cut_off),
             verb(&cut_off, "answer"),
             its(&cut_off),
@@ -82,28 +84,28 @@ pub fn verdict(lines: &[Line]) -> Option<String> {
         let what = if cut_off.iter().any(|node| old.contains(node)) {
             "an old value"
         } else {
-            "what it last applied"
+            "the last applied value"
         };
         format!(
-            "{} {} cut off: at stale it still gives {what}, at consistent it refuses. It says no \
-             rather than something that may be old; the majority goes on.",
+            "{} {} cut off: stale reads still return {what}, consistent reads are refused \
+             because the value may be outdated. The majority keeps working.",
             and(&cut_off),
             if cut_off.len() == 1 { "is" } else { "are" }
         )
     } else if old.is_empty() {
         match lines.len() - gone.len() {
             1 => format!(
-                "{} gives the newest value at every level.",
+                "{} returns the newest value at every level.",
                 answering(lines)
             ),
-            n => format!("All {n} nodes that answered give the newest value at every level."),
+            n => format!("All {n} nodes that responded return the newest value at every level."),
         }
     } else {
         format!(
-            "At stale {} {} an older value; at default and consistent every answer is the newest: \
-             these ask the leader first.",
+            "For stale reads, {} {} an older value. Default and consistent reads involve the \
+             leader and return the newest.",
             and(&old),
-            verb(&old, "give")
+            verb(&old, "return")
         )
     };
     if !gone.is_empty() {
@@ -166,7 +168,7 @@ mod tests {
 
     fn out_of_reach() -> Cell {
         Cell::OutOfReach {
-            reason: "No answer within 2 s.".to_owned(),
+            reason: "No response within 2 s.".to_owned(),
         }
     }
 
@@ -183,7 +185,7 @@ mod tests {
         let said = verdict(&lines).unwrap();
         assert_eq!(
             said,
-            "All 2 nodes that answered give the newest value at every level."
+            "All 2 nodes that responded return the newest value at every level."
         );
     }
 
@@ -196,7 +198,7 @@ mod tests {
         assert!(
             verdict(&lines)
                 .unwrap()
-                .starts_with("At stale n2 gives an older value")
+                .starts_with("For stale reads, n2 returns an older value")
         );
     }
 
@@ -208,10 +210,10 @@ mod tests {
         ];
         let said = verdict(&lines).unwrap();
         assert!(
-            said.starts_with("n2 is cut off: at stale it still gives an old value"),
+            said.starts_with("n2 is cut off: stale reads still return an old value"),
             "{said}"
         );
-        assert!(said.contains("the majority goes on"), "{said}");
+        assert!(said.contains("The majority keeps working"), "{said}");
     }
 
     #[test]

@@ -162,7 +162,7 @@ impl Hold {
             return None;
         }
         if self.session.is_none() && now - self.since > CLAIM_MS {
-            let text = "No node answered. If one took the claim, it ends with its TTL.";
+            let text = "No response. If the lock was granted, it expires after its TTL.";
             self.standing = Standing::Over(text.to_owned());
             return None;
         }
@@ -270,7 +270,7 @@ impl Hold {
                 let token = *token;
                 let why = match change.change.as_str() {
                     "released" => "released",
-                    "broken" => "broken by force",
+                    "broken" => "force-released",
                     _ => "expired",
                 };
                 self.lose(Some(token), None, now, why);
@@ -291,7 +291,7 @@ impl Hold {
     /// with its answer, as the two would cross.
     pub fn leave(&mut self, words: &str) -> Option<String> {
         words.clone_into(&mut self.parting);
-        self.standing = Standing::Over("Giving it back…".to_owned());
+        self.standing = Standing::Over("Releasing…".to_owned());
         if self.asked.is_some() {
             return None;
         }
@@ -316,8 +316,8 @@ impl Hold {
             *words = match problem {
                 None => std::mem::take(&mut self.parting),
                 Some(problem) => format!(
-                    "It may not be free yet: {problem} It ends by itself with its TTL of {}, once the \
-                     cluster takes writes.",
+                    "Release not confirmed. {problem} The lock expires after its TTL of {}, \
+                     once the cluster accepts writes.",
                     age(self.ttl_ms)
                 ),
             };
@@ -520,7 +520,7 @@ mod tests {
         hold.leave("Released.");
         hold.given_back(Some("There is no leader."));
         assert!(
-            matches!(&hold.standing, Standing::Over(words) if words.contains("may not be free")),
+            matches!(&hold.standing, Standing::Over(words) if words.contains("not confirmed")),
             "{hold:?}"
         );
     }

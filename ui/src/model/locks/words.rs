@@ -14,8 +14,8 @@ pub fn place(place: u64) -> String {
         _ => "th",
     };
     match place {
-        1 => "next in line".to_owned(),
-        _ => format!("{}{ending} in line", grouped(place)),
+        1 => "next in the queue".to_owned(),
+        _ => format!("{}{ending} in the queue", grouped(place)),
     }
 }
 
@@ -23,7 +23,7 @@ pub fn place(place: u64) -> String {
 #[must_use]
 pub fn lost(name: &str, lost: &Lost) -> (String, String) {
     let Some(token) = lost.token else {
-        let before = format!("You are no longer in line for {name} ({} ", lost.why);
+        let before = format!("You are no longer queued for {name} ({} ", lost.why);
         return (before, " ago).".to_owned());
     };
     let token = grouped(token);
@@ -53,13 +53,13 @@ mod tests {
     fn places_have_english_endings() {
         let words: Vec<String> = [1, 2, 3, 4, 11, 22, 113].into_iter().map(place).collect();
         let right = [
-            "next in line",
-            "2nd in line",
-            "3rd in line",
-            "4th in line",
-            "11th in line",
-            "22nd in line",
-            "113th in line",
+            "next in the queue",
+            "2nd in the queue",
+            "3rd in the queue",
+            "4th in the queue",
+            "11th in the queue",
+            "22nd in the queue",
+            "113th in the queue",
         ];
         assert_eq!(words, right);
     }

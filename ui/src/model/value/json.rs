@@ -58,7 +58,7 @@ pub fn format(text: &str) -> Result<String, Fault> {
         }
     })?;
     if let Some(start) = too_deep {
-        return Err(fault(text, start, "nested too deep to be formatted"));
+        return Err(fault(text, start, "nested too deeply to format"));
     }
     if text.ends_with('\n') {
         out.push('\n');
@@ -153,16 +153,16 @@ fn closed(open: &mut Vec<u8>) -> Next {
 
 const fn expected(next: Next, open: &[u8]) -> &'static str {
     match next {
-        Next::Value => "a value is missing here",
-        Next::ValueOrEnd => "a value or ] is missing here",
-        Next::Name => "a name in quotes is missing here",
-        Next::NameOrEnd => "a name in quotes or } is missing here",
-        Next::Colon => "a colon is missing here",
+        Next::Value => "expected a value",
+        Next::ValueOrEnd => "expected a value or ]",
+        Next::Name => "expected a quoted name",
+        Next::NameOrEnd => "expected a quoted name or }",
+        Next::Colon => "expected a colon",
         Next::CommaOrEnd => match open {
-            [.., b'{'] => "a comma or } is missing here",
-            _ => "a comma or ] is missing here",
+            [.., b'{'] => "expected a comma or }",
+            _ => "expected a comma or ]",
         },
-        Next::Nothing => "nothing may follow the value",
+        Next::Nothing => "unexpected text after the value",
     }
 }
 
@@ -178,7 +178,7 @@ fn token(text: &str, start: usize) -> Result<usize, Fault> {
             let word = words.into_iter().find(|word| rest.starts_with(word));
             let end = word.map(|word| start + word.len());
             end.filter(|end| !text[*end..].starts_with(|c: char| c.is_alphanumeric()))
-                .ok_or_else(|| fault(text, start, "this is no value of JSON"))
+                .ok_or_else(|| fault(text, start, "not a valid JSON value"))
         }
     }
 }
@@ -188,7 +188,7 @@ fn string(text: &str, start: usize) -> Result<usize, Fault> {
     let mut at = start + 1;
     loop {
         match bytes.get(at) {
-            None => return Err(fault(text, start, "this text in quotes does not end")),
+            None => return Err(fault(text, start, "unterminated string")),
             Some(b'"') => return Ok(at + 1),
             Some(b'\\') => {
                 let hex = |from: usize| {
@@ -199,14 +199,14 @@ fn string(text: &str, start: usize) -> Result<usize, Fault> {
                 at += match bytes.get(at + 1) {
                     Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => 2,
                     Some(b'u') if hex(at + 2) => 6,
-                    _ => return Err(fault(text, at, "this escape is not JSON's")),
+                    _ => return Err(fault(text, at, "invalid escape sequence")),
                 };
             }
             Some(0..=0x1f) => {
                 return Err(fault(
                     text,
                     at,
-                    "a line end or control sign in quotes must be escaped",
+                    "unescaped line break or control character in a string",
                 ));
             }
             Some(_) => at += 1,
@@ -222,7 +222,7 @@ fn number(text: &str, start: usize) -> Result<usize, Fault> {
             .take_while(|b| b.is_ascii_digit())
             .count()
     };
-    let wrong = |at| Err(fault(text, at, "this is no number of JSON"));
+    let wrong = |at| Err(fault(text, at, "invalid number"));
     let first = start + usize::from(bytes[start] == b'-');
     let mut at = digits(first);
     if at == first || (bytes[first] == b'0' && at > first + 1) {
@@ -331,7 +331,7 @@ mod tests {
         assert!(check(&deep).is_ok());
         assert_eq!(
             format(&deep).unwrap_err().what,
-            "nested too deep to be formatted"
+            "nested too deeply to format"
         );
         assert!(check(&"[".repeat(1_000_000)).is_err());
     }

@@ -134,7 +134,7 @@ impl Form {
                 el("div")
                     .class("keys-offers")
                     .attr("role", "group")
-                    .attr("aria-label", "Names that start like this")
+                    .attr("aria-label", "Names with this prefix")
                     .child(each(move || self.offered.get(), Clone::clone, offer)),
             )
     }
@@ -142,7 +142,7 @@ impl Form {
     fn value_field(self) -> El {
         el("div")
             .class("field")
-            .child(el("label").attr("for", "key-value").text("First value"))
+            .child(el("label").attr("for", "key-value").text("Value"))
             .child(
                 el("textarea")
                     .attr("id", "key-value")
@@ -194,7 +194,7 @@ impl Form {
             0 => self
                 .name
                 .with(|name| name_problem(name))
-                .unwrap_or_else(|| "There is no such key yet.".to_owned()),
+                .unwrap_or_else(|| "This name is free.".to_owned()),
             revision => format!("Exists at revision {}. ", grouped(revision)),
         }
     }
@@ -275,9 +275,7 @@ impl Form {
                 let said = self.said;
                 let phase = move |phase: Phase| {
                     if phase != Phase::Sent {
-                        said.try_set(
-                            "It is not known yet whether this was created. Asking.".to_owned(),
-                        );
+                        said.try_set("Checking whether the key was created…".to_owned());
                     }
                 };
                 let result = write.send(phase).await;

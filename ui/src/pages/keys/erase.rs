@@ -147,21 +147,21 @@ impl Erase {
                 el("p")
                     .testid("erase-count")
                     .text_of(move || match plan.count.get() {
-                        Some(0) => "There are none now.".to_owned(),
+                        Some(0) => "No keys match.".to_owned(),
                         Some(count) if is_one_request(count) => {
-                            format!("{}, in one step.", counted(count))
+                            format!("{}, deleted atomically.", counted(count))
                         }
                         Some(count) => format!(
-                            "{}, in parts: others may see some of them gone and some not.",
+                            "{}, deleted in batches: other clients may see a partial result.",
                             counted(count)
                         ),
                         None => "Counting keys".to_owned(),
                     }),
             )
             .child(problem(plan.problem))
-            .child(names("The first of them", "erase-key", plan.named))
+            .child(names("First matching keys", "erase-key", plan.named))
             .child(names(
-                "Locks with this prefix; they stay",
+                "Locks with this prefix (not deleted)",
                 "erase-lock",
                 plan.locks,
             ))

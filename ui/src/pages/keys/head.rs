@@ -186,19 +186,19 @@ fn sentence(keys: Keys) -> El {
 /// How much is loaded of what is open.
 fn loaded(tree: &Tree) -> String {
     let Some(count) = tree.top().and_then(|top| top.count()) else {
-        return "reading keys".to_owned();
+        return "loading keys".to_owned();
     };
     let Some(level) = tree.unfinished() else {
         return counted(count);
     };
     let Some(all) = level.count() else {
-        return format!("{}; reading {}", counted(count), level.prefix());
+        return format!("{}; loading {}", counted(count), level.prefix());
     };
     let loaded = format!("{} of {} loaded", grouped(level.loaded()), grouped(all));
     if level.prefix() == tree.root() {
         loaded
     } else {
-        format!("{}; of {} {loaded}", counted(count), level.prefix())
+        format!("{}; in {}: {loaded}", counted(count), level.prefix())
     }
 }
 
@@ -235,7 +235,7 @@ pub(super) fn nothing(keys: Keys) -> View {
                 live.status.with(|status| {
                     status.as_ref().map_or_else(String::new, |status| {
                         format!(
-                            "Looked through all of the {} that {} has at revision {}.",
+                            "No match among {} ({}, revision {}).",
                             counted(status.keys),
                             status.node,
                             grouped(status.revision)

@@ -262,10 +262,10 @@ fn words(row: &Row) -> Words<'_> {
 fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> String {
     let loaded = match of {
         Some(of) => format!("{} of {} loaded", grouped(loaded), grouped(of)),
-        None => "Reading keys".to_owned(),
+        None => "Loading keys".to_owned(),
     };
     match failure {
-        Some(why) => format!("{loaded}. {why} Asking again."),
+        Some(why) => format!("{loaded}. {why} Retrying…"),
         None if is_held => format!("{loaded}. Load more"),
         None => loaded,
     }

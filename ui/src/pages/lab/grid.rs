@@ -34,7 +34,7 @@ pub(super) fn grid(lab: Lab) -> View {
     let row = move |name: leptos::prelude::RwSignal<String>| row(lab, &name.get_untracked());
     let table = el("table")
         .class("lab-grid")
-        .attr("aria-label", "Answers by node and level")
+        .attr("aria-label", "Results by node and level")
         .child(
             el("thead").child(
                 el("tr")
@@ -54,7 +54,7 @@ pub(super) fn grid(lab: Lab) -> View {
         .class("scroll")
         .attr("tabindex", "0")
         .attr("role", "region")
-        .attr("aria-label", "Answers by node and level")
+        .attr("aria-label", "Results by node and level")
         .child(table)
         .into()
 }
@@ -106,7 +106,7 @@ fn cell(lab: Lab, node: &str, level: ReadLevel) -> El {
         })
         .child(switch(shown, move |(cell, behind)| match &cell {
             Cell::Empty => View::none(),
-            Cell::Asking => el("span").class("waiting").text("Asking…").into(),
+            Cell::Asking => el("span").class("waiting").text("Reading…").into(),
             Cell::Read(read) => answer(read, &behind, &asked, level),
             Cell::Refused {
                 code,
@@ -141,7 +141,7 @@ fn answer(read: &Read, behind: &str, asked: &str, level: ReadLevel) -> View {
                 .attr("data-hue", &read.hue.to_string())
                 .attr(
                     "title",
-                    "Letters of the value's hash: equal values have equal ones",
+                    "Short hash of the value: equal values show the same letters",
                 )
                 .text(&read.letters),
             el("span")

@@ -120,7 +120,8 @@ impl Lab {
         let replica = Self::replica(key, line);
         Box::pin(async move {
             if !http.is_empty() && !self.observed.may_ask(&http) {
-                let reason = "It joined after this page was opened: reload the page.".to_owned();
+                let reason =
+                    "This node joined after the page was opened: reload the page.".to_owned();
                 for level in ReadLevel::ALL {
                     let reason = reason.clone();
                     self.put(round, &node, level, Cell::OutOfReach { reason });
@@ -169,8 +170,8 @@ impl Lab {
         let (value, revision) = own.newest().await.map_err(|why| why.sentence())?;
         let Some(next) = next_counter(value.as_deref()) else {
             return Err(format!(
-                "{key} holds something that is no counter, and is not overwritten. Choose another \
-                 key, such as {PROBE_KEY}."
+                "{key} is not a counter, so it was not overwritten. Choose another key, such \
+                 as {PROBE_KEY}."
             ));
         };
         let write = Write::put(key)
@@ -213,18 +214,13 @@ pub(crate) fn page() -> View {
     el("div")
         .class("screen lab")
         .child(el("div").class("screen-head").child(title("Lab")))
-        .child(
-            el("p").class("quiet lab-about").text(
-                "One key, read of every node at every level at the same time, by this browser itself.",
-            ),
-        )
+        .child(el("p").class("quiet lab-about").text(
+            "Read one key from every node at every consistency level, directly from your \
+                 browser.",
+        ))
         .child(tools(lab))
         .child(when(has_key, move || {
-            View::from(vec![
-                outcome(lab).into(),
-                grid::grid(lab),
-                run::strips(lab),
-            ])
+            View::from(vec![outcome(lab).into(), grid::grid(lab), run::strips(lab)])
         }))
         .child(when(
             move || !has_key(),
@@ -234,8 +230,8 @@ pub(crate) fn page() -> View {
                     .child(icon("lab"))
                     .child(el("h2").text("Choose a key"))
                     .child(el("p").text(
-                        "The grid shows what each node says of it, how fresh that is, and which way the \
-                         request took.",
+                        "The grid shows the value each node returns, how fresh it is, and how \
+                         the read was served.",
                     ))
                     .child(
                         link(|| Address::of(Screen::Lab).with("key", Some(PROBE_KEY)))
@@ -285,11 +281,7 @@ fn tools(lab: Lab) -> El {
                         .on("input", move |event| typed.set(target_value(&event))),
                 ),
         )
-        .child(
-            button("Read every cell")
-                .attr("type", "submit")
-                .testid("lab-read"),
-        )
+        .child(button("Read all").attr("type", "submit").testid("lab-read"))
         .child(writes(lab))
         .child(run::stop_button(lab))
 }
@@ -306,7 +298,7 @@ fn writes(lab: Lab) -> El {
             let wrote = lab.write_probe(&key).await;
             lab.said.set(match wrote {
                 Ok((counter, revision)) => format!(
-                    "Wrote {counter} as revision {}, then read every cell at once.",
+                    "Wrote {counter} as revision {}, then read it from every node.",
                     grouped(revision)
                 ),
                 Err(why) => why,
@@ -319,7 +311,7 @@ fn writes(lab: Lab) -> El {
         .class("lab-writes")
         .flag_of("disabled", move || !is_idle())
         .child(
-            writing_button("Write probe")
+            writing_button("Write a test value")
                 .testid("lab-write")
                 .on_click(within(write)),
         )

@@ -24,7 +24,7 @@ pub(super) fn start_button(lab: Lab) -> El {
             spawn(run(lab, key));
         }
     };
-    writing_button(&format!("Run {RUN}"))
+    writing_button(&format!("Run {RUN} writes"))
         .testid("lab-run")
         .on_click(within(start))
 }
@@ -120,14 +120,14 @@ pub(super) fn strips(lab: Lab) -> View {
     el("section")
         .class("lab-run")
         .attr("aria-label", "Run")
-        .child(el("h2").text("How soon each node shows a write"))
+        .child(el("h2").text("Time until a write is visible"))
         .child(
             el("p")
                 .class("quiet")
                 .shown_if(move || !has_run())
                 .text(&format!(
-                    "Run {RUN} writes a counter {RUN} times and asks every node for its own state until \
-                     it shows the new value."
+                    "A run increments a counter {RUN} times. After each write it polls every \
+                     node with stale reads until the new value appears."
                 )),
         )
         .child(
@@ -144,8 +144,8 @@ pub(super) fn strips(lab: Lab) -> View {
                         .child(el("span").text_of(move || millis(edge.get()))),
                 )
                 .child(el("p").class("hint").text(
-                    "A dot is the end of the first stale read that showed the value, counted from the \
-                     write's answer. It has the way from this browser and back in it.",
+                    "Each dot is the time from a write's response until a stale read returned \
+                     the new value. Includes the round trip from your browser.",
                 )),
         )
         .into()

@@ -14,7 +14,7 @@ use crate::{
 
 /// The dialog for the lock of `page.force`.
 pub(super) fn dialog_of(page: Page) -> View {
-    dialog("Release a lock by force", page.force, move |name| {
+    dialog("Force release a lock", page.force, move |name| {
         body(page, &name)
     })
 }
@@ -47,7 +47,7 @@ fn body(page: Page, name: &str) -> View {
         }
     };
     let submit = confirm.clone();
-    let go = writing_button("Release it by force")
+    let go = writing_button("Force release")
         .class("danger-button")
         .testid("confirm")
         .shown_if(move || result.with(Option::is_none))
@@ -78,9 +78,9 @@ fn body(page: Page, name: &str) -> View {
 
 fn warning(name: &str, owner: &str) -> [El; 2] {
     let text = format!(
-        "{owner} is not told, and may go on as if it held {name}. Only the token protects what the \
-         lock is for: writes with the old token are refused from now on, writes without a token are \
-         not."
+        "{owner} is not notified and may act as if it still held {name}. Only the fencing \
+         token protects your data: writes with the old token are refused, writes without \
+         a token are not."
     );
     [
         el("h2")
@@ -94,7 +94,11 @@ fn warning(name: &str, owner: &str) -> [El; 2] {
 fn name_field(typed: RwSignal<String>) -> El {
     el("label")
         .class("field")
-        .child(el("span").class("label").text("Type the lock's name"))
+        .child(
+            el("span")
+                .class("label")
+                .text("Type the lock name to confirm"),
+        )
         .child(
             el("input")
                 .class("mono")
@@ -116,7 +120,7 @@ async fn release(name: &str) -> Result<LockList, Failure> {
 
 fn words(name: &str, old: Option<u64>, list: &LockList) -> String {
     let old = old.map_or_else(String::new, |old| {
-        format!("Token {} no longer counts. ", grouped(old))
+        format!("Token {} is now invalid. ", grouped(old))
     });
     let lock = list.locks.iter().find(|lock| lock.name == name);
     match lock.and_then(|lock| lock.holder.as_ref()) {

@@ -24,7 +24,7 @@ pub(super) fn mine() -> View {
     };
     el("section")
         .class("lk-mine")
-        .attr("aria-label", "Claims of this tab")
+        .attr("aria-label", "This tab's locks")
         .child(each(
             shown,
             |hold| hold.number.to_string(),
@@ -80,10 +80,10 @@ fn claim(claims: Claims, hold: RwSignal<Hold>) -> El {
                 .on_click(move || claims.leave(number, "Released.")),
         )
         .child(
-            button("Leave the line")
+            button("Leave the queue")
                 .testid("lock-leave")
                 .shown_if(move || matches!(standing(), "waiting" | "asking"))
-                .on_click(move || claims.leave(number, "You left the line.")),
+                .on_click(move || claims.leave(number, "You left the queue.")),
         )
         .child(
             button("Close")
@@ -105,16 +105,16 @@ const fn word(standing: &Standing) -> &'static str {
 
 fn sentence(name: &str, hold: &Hold) -> String {
     match &hold.standing {
-        Standing::Asking => format!("Asking for {name}…"),
+        Standing::Asking => format!("Acquiring {name}…"),
         Standing::Waiting { place } => format!("{name}: you are {}.", words::place(*place)),
         Standing::Held {
             token, is_unsure, ..
         } => {
             let token = grouped(*token);
             if *is_unsure {
-                format!("You hold {name} under token {token}, but its renewal got no answer.")
+                format!("You hold {name} with token {token}, but the last renewal got no response.")
             } else {
-                format!("You hold {name} under token {token}.")
+                format!("You hold {name} with token {token}.")
             }
         }
         Standing::Lost(_) => String::new(),

@@ -23,7 +23,7 @@ pub(super) fn queue(page: Page, name: String) -> View {
     };
     let close = link(|| Address::of(Screen::Locks))
         .class("button icon-button")
-        .attr("aria-label", "Close this lock")
+        .attr("aria-label", "Close lock details")
         .child(icon("close"));
     let force = {
         let name = name.clone();
@@ -45,7 +45,7 @@ pub(super) fn queue(page: Page, name: String) -> View {
         .child(line(page, lock))
         .child(handed(name.clone(), lock))
         .child(
-            writing_button("Release it by force…")
+            writing_button("Force release…")
                 .class("danger-button")
                 .testid("lock-force")
                 .shown_if(is_held)
@@ -59,9 +59,9 @@ fn state(page: Page, lock: Memo<Option<LockInfo>>) -> El {
     let token = move || lock.with(|lock| lock.as_ref().and_then(|lock| lock.token));
     let holder = move || {
         lock.with(|lock| match lock.as_ref().map(|lock| &lock.holder) {
-            Some(Some(holder)) => format!("{}, through {}", holder.owner, holder.node),
+            Some(Some(holder)) => format!("{}, via {}", holder.owner, holder.node),
             Some(None) => "nobody".to_owned(),
-            None => "not read yet".to_owned(),
+            None => "loading…".to_owned(),
         })
     };
     let next = move || {
@@ -95,7 +95,8 @@ fn state(page: Page, lock: Memo<Option<LockInfo>>) -> El {
                 .class("mono")
                 .attr(
                     "title",
-                    "A token is the revision of its grant, so each is above all before it.",
+                    "A fencing token is the revision at which the lock was granted, so tokens \
+                     always increase.",
                 )
                 .text_of(next),
         )
@@ -131,7 +132,7 @@ fn line(page: Page, lock: Memo<Option<LockInfo>>) -> El {
     };
     el("div")
         .class("lk-line")
-        .child(el("h3").text("Waiting, in this order"))
+        .child(el("h3").text("Queue"))
         .child(el("ol").shown_if(move || !is_empty()).child(each(
             waiters,
             |waiter| waiter.session.clone(),
@@ -141,7 +142,7 @@ fn line(page: Page, lock: Memo<Option<LockInfo>>) -> El {
             el("p")
                 .class("quiet")
                 .shown_if(is_empty)
-                .text("Nobody waits."),
+                .text("Queue is empty."),
         )
 }
 
@@ -183,10 +184,10 @@ fn how_to(name: String, lock: Memo<Option<LockInfo>>) -> El {
     el("div")
         .class("lk-how")
         .shown_if(is_held)
-        .child(el("h3").text("How the token protects"))
+        .child(el("h3").text("Use the token in your writes"))
         .child(el("p").class("quiet").text(
-            "Send it with each write. The write is made only while this lock is held under this \
-             token: a holder that has lost the lock and does not know it changes nothing.",
+            "A write that carries the token succeeds only while the lock is held with that \
+             token. A holder that lost the lock without noticing cannot change anything.",
         ))
         .child(
             el("div")
@@ -198,11 +199,11 @@ fn how_to(name: String, lock: Memo<Option<LockInfo>>) -> El {
                         .testid("lock-snippet")
                         .text_of(move || text.get()),
                 )
-                .child(button("Copy the command").on_click(move || {
+                .child(button("Copy command").on_click(move || {
                     toast(if copy(&text.get_untracked()) {
-                        "The command is in the clipboard."
+                        "Command copied."
                     } else {
-                        "The browser does not let this page copy."
+                        "The browser blocked clipboard access."
                     });
                 })),
         )

@@ -63,8 +63,8 @@ pub(super) fn table(page: Page) -> El {
 
 fn none(page: Page) -> View {
     let text = move || match page.prefix.get() {
-        Some(prefix) => format!("Nobody holds a lock whose name begins with {prefix}."),
-        None => "Nobody holds a lock. Take one above, or with POST /api/locks/{name}.".to_owned(),
+        Some(prefix) => format!("No locks with the prefix {prefix} are held."),
+        None => "No locks are held. Acquire one above, or with POST /api/locks/{name}.".to_owned(),
     };
     el("div")
         .class("empty")
@@ -78,13 +78,13 @@ fn note(page: Page) -> String {
     page.locks.with(|locks| {
         let old = locks.passed(now);
         let cut = if locks.is_cut {
-            "More locks are held than this table shows: look for the beginning of a name. "
+            "Not all locks are shown: filter by prefix. "
         } else {
             ""
         };
         let why = page.failure.get();
         match why {
-            Some(why) => format!("{cut}Read {} ago. {why}", age(old)),
+            Some(why) => format!("{cut}Updated {} ago. {why}", age(old)),
             None => cut.to_owned(),
         }
     })

@@ -52,14 +52,14 @@ pub(super) fn form(page: Page) -> El {
         let ttl_ms = ttl.get_untracked().parse().unwrap_or(15_000);
         claims.take(&lock, owner(&who), ttl_ms);
     };
-    let button = writing_button("Take this lock")
+    let button = writing_button("Acquire lock")
         .class("primary")
         .attr("type", "submit")
         .testid("lock-take")
         .attr("aria-describedby", "lk-why-not");
     el("form")
         .class("lk-take")
-        .attr("aria-label", "Take a lock")
+        .attr("aria-label", "Acquire a lock")
         .on("submit", move |event| {
             event.prevent_default();
             take();
@@ -97,22 +97,22 @@ fn ttl_field(ttl: RwSignal<String>) -> El {
         )
 }
 
-const HINT: &str = "The tab renews it at a third of its TTL and gives it back when it is closed. \
-    Browsers slow hidden tabs down: choose at least 5 min to keep a lock behind other tabs.";
+const HINT: &str = "Kept while this tab is open; released when you close it. Browsers throttle \
+    background tabs: choose a TTL of at least 5 min if you switch tabs.";
 
 fn reason(name: &str, all: &[Hold]) -> Option<String> {
     if name.is_empty() {
-        return Some("A lock needs a name.".to_owned());
+        return Some("Enter a lock name.".to_owned());
     }
     if name.len() > LONGEST_NAME {
         return Some(format!(
-            "The name has {} bytes, and {LONGEST_NAME} is the most.",
+            "The name is {} bytes, the limit is {LONGEST_NAME}.",
             name.len()
         ));
     }
     let mut own = all.iter().filter(|hold| hold.is_open());
     own.any(|hold| hold.name == name)
-        .then(|| "This tab holds this lock or waits for it already.".to_owned())
+        .then(|| "This tab already holds or is waiting for this lock.".to_owned())
 }
 
 /// What others see as the owner; at most 256 bytes.

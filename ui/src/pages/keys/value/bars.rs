@@ -68,11 +68,9 @@ fn writing(work: Work) -> View {
     let text = move || {
         work.state
             .with(|state| match state.saving {
-                Saving::Asking => "We don't know yet whether this was saved - asking.",
-                Saving::Retrying => {
-                    "Not done yet: the cluster has no leader at this moment. Trying again."
-                }
-                _ => "Writing…",
+                Saving::Asking => "Checking whether this was saved…",
+                Saving::Retrying => "Not saved yet: the cluster has no leader. Retrying…",
+                _ => "Saving…",
             })
             .to_owned()
     };
@@ -92,7 +90,7 @@ fn told(work: Work) -> View {
                 .with(|state| matches!(state.saving, Saving::Unknown(_)))
         },
         move |is_unknown| {
-            let look = || button("Look at the key").on_click(move || write::look(work));
+            let look = || button("Check the key").on_click(move || write::look(work));
             View::from(is_unknown.then(look))
         },
     );
@@ -108,14 +106,14 @@ fn who(work: Work) -> String {
         let (origin, revision) = (&change.origin, grouped(change.revision));
         match (change.event, origin.as_str()) {
             (KeyEvent::Put, "") => {
-                format!("It was written since you opened it, at revision {revision}")
+                format!("The key was changed after you opened it, at revision {revision}")
             }
             (KeyEvent::Put, _) => format!("{origin} wrote revision {revision}"),
             (KeyEvent::Delete, "") => {
-                format!("It was deleted since you opened it, at revision {revision} or before")
+                format!("The key was deleted after you opened it, at revision {revision} or before")
             }
-            (KeyEvent::Delete, _) => format!("{origin} deleted it at revision {revision}"),
-            (KeyEvent::Expire, _) => format!("It expired at revision {revision}"),
+            (KeyEvent::Delete, _) => format!("{origin} deleted the key at revision {revision}"),
+            (KeyEvent::Expire, _) => format!("The key expired at revision {revision}"),
         }
     })
 }
@@ -150,7 +148,7 @@ fn changed(work: Work) -> View {
             if is_gone {
                 let again = action(
                     work,
-                    button("Create it again"),
+                    button("Recreate key"),
                     || None,
                     move || {
                         write::save_over(work, 0);
@@ -158,11 +156,7 @@ fn changed(work: Work) -> View {
                 );
                 View::from(again.testid("create-again"))
             } else {
-                View::from(
-                    button("Show difference")
-                        .testid("show-difference")
-                        .on_click(show),
-                )
+                View::from(button("Show diff").testid("show-difference").on_click(show))
             }
         },
     );
@@ -176,7 +170,7 @@ fn refreshed(work: Work) -> View {
     let close = button("Close")
         .class("quiet-button")
         .on_click(move || work.update(|state| state.change = None));
-    let when = when(work, " This is the value now.");
+    let when = when(work, " Showing the current state.");
     long_bar("plain", "value-refreshed", move || who(work), Some(when))
         .child(close)
         .into()
@@ -196,10 +190,10 @@ fn deleted(work: Work) -> View {
             deleted.map_or(0, |deleted| deleted.until_ms)
         });
         let left = until.saturating_sub(write::clock()).div_ceil(1_000);
-        format!("{left} s more.")
+        format!("{left} s.")
     };
     let left = el("span").attr("aria-live", "off").text_of(left);
-    let text = || "The key is deleted. It can be had back for ".to_owned();
+    let text = || "Deleted. You can undo this for ".to_owned();
     let undo = action(work, button("Undo"), || None, move || write::undo(work));
     long_bar("warn", "value-deleted", text, Some(left))
         .child(undo.testid("undo-delete"))
@@ -207,11 +201,11 @@ fn deleted(work: Work) -> View {
 }
 
 fn dropped(work: Work) -> View {
-    let text = || "Your text was put aside, not lost.".to_owned();
-    let back = button("Have it back")
+    let text = || "Unsaved draft kept.".to_owned();
+    let back = button("Restore")
         .testid("fetch-back")
         .on_click(move || work.update(Editing::fetch_back));
-    let forget = button("Forget it")
+    let forget = button("Discard")
         .class("quiet-button")
         .on_click(move || work.update(|state| state.dropped = None));
     bar("plain", "value-dropped", text)

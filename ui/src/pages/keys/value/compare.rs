@@ -58,9 +58,9 @@ pub(super) fn compare(work: Work) -> View {
 fn head(compared: &Compared) -> El {
     let revision = grouped(compared.revision);
     let text = match (&compared.theirs, compared.origin.as_str()) {
-        (Some(_), "") => format!("Revision {revision} was written while you edited."),
-        (Some(_), origin) => format!("{origin} wrote revision {revision} while you edited."),
-        (None, _) => format!("It was deleted at {revision}. Create it again?"),
+        (Some(_), "") => format!("Revision {revision} was written while you were editing."),
+        (Some(_), origin) => format!("{origin} wrote revision {revision} while you were editing."),
+        (None, _) => format!("The key was deleted at revision {revision}. Recreate it?"),
     };
     el("h3").testid("compare-head").text(&text)
 }
@@ -112,7 +112,7 @@ fn table(work: Work, compared: &Compared) -> El {
     let left_out = (compared.chunks.len() > MOST_CHUNKS).then(|| {
         el("p")
             .class("compare-same")
-            .text("There are more changes than are shown. Take one of the texts as a whole.")
+            .text("Too many changes to show. Save your version or take theirs.")
     });
     el("div")
         .class("compare-table")
@@ -131,8 +131,8 @@ const fn deed(kind: Kind) -> &'static str {
         Kind::Same => "nobody changed this",
         Kind::Theirs => "only they changed this",
         Kind::Yours => "only you changed this",
-        Kind::Both => "both changed this alike",
-        Kind::Conflict => "both changed this, decide",
+        Kind::Both => "both made the same change",
+        Kind::Conflict => "conflict, choose a version",
     }
 }
 
@@ -155,7 +155,7 @@ fn same(chunk: &Chunk, is_first: bool, is_last: bool) -> El {
         let lines = if skipped == 1 { "line" } else { "lines" };
         el("div")
             .class("compare-gap")
-            .text(&format!("{skipped} equal {lines}"))
+            .text(&format!("{skipped} unchanged {lines}"))
     });
     el("div")
         .class("compare-same mono")
@@ -232,11 +232,11 @@ fn actions(work: Work, compared: &Compared) -> El {
     let revision = compared.revision;
     let (mine, theirs, over) = match compared.theirs {
         Some(_) => (
-            format!("Save mine over {}", grouped(revision)),
+            format!("Overwrite revision {}", grouped(revision)),
             "Take theirs",
             revision,
         ),
-        None => ("Create it again".to_owned(), "Leave it deleted", 0),
+        None => ("Recreate key".to_owned(), "Leave it deleted", 0),
     };
     let save_mine = action(
         work,
@@ -246,11 +246,10 @@ fn actions(work: Work, compared: &Compared) -> El {
     );
     let undecided = move || {
         let is_open = work.state.with(|state| state.merged().is_none());
-        is_open.then(|| "Decide each change that both sides made first.".to_owned())
+        is_open.then(|| "Resolve all conflicts first.".to_owned())
     };
     let merged = (!compared.chunks.is_empty() && compared.theirs.is_some()).then(|| {
-        let save = format!("Save the merge over {}", grouped(revision));
-        let save = action(work, button(&save), undecided, move || {
+        let save = action(work, button("Save merge"), undecided, move || {
             let merged = work.state.with_untracked(Editing::merged);
             if let Some(text) = merged {
                 work.edit(|state| state.edit(&text));
@@ -266,7 +265,7 @@ fn actions(work: Work, compared: &Compared) -> El {
                 work.edit(|state| state.edit(&text));
             }
         };
-        button("Edit the merge")
+        button("Edit merge")
             .testid("edit-merge")
             .flag_of("disabled", move || undecided().is_some())
             .attr_of("title", undecided)
@@ -283,7 +282,7 @@ fn actions(work: Work, compared: &Compared) -> El {
                 .on_click(move || work.edit(Editing::take_theirs)),
         )
         .child(
-            button("Back to my text")
+            button("Back to my draft")
                 .testid("compare-back")
                 .on_click(move || work.update(|state| state.compared = None)),
         )

@@ -8,7 +8,7 @@ use super::{ASK_DELETE, Pane, desk::Work};
 use crate::{
     dom::{El, View, button, chosen_file, download, el, spawn, switch, target_value, when},
     model::{
-        text::{grouped, size},
+        text::size,
         value::{
             editing::{Draft, Editing},
             hex,
@@ -104,7 +104,7 @@ pub(super) fn editor(pane: Pane) -> View {
         });
         el("p")
             .class("value-part")
-            .text("These are its first 64 KiB. To edit it, ")
+            .text("Showing the first 64 KiB. To edit: ")
             .child(
                 button(&text)
                     .testid("load-all")
@@ -286,12 +286,12 @@ fn actions(pane: Pane, look: impl Fn() -> Look + Copy + 'static) -> El {
     let work = pane.work;
     let nothing = move || {
         let is_clean = work.state.with(|state| state.draft.is_none());
-        is_clean.then(|| "Nothing is changed.".to_owned())
+        is_clean.then(|| "No changes to save.".to_owned())
     };
     let name = move || {
         work.state.with(|state| match state.seen() {
-            0 => "Create the key".to_owned(),
-            seen => format!("Save over {}", grouped(seen)),
+            0 => "Create key".to_owned(),
+            _ => "Save".to_owned(),
         })
     };
     let save = pane
@@ -300,7 +300,7 @@ fn actions(pane: Pane, look: impl Fn() -> Look + Copy + 'static) -> El {
         .testid("key-save")
         .attr("aria-keyshortcuts", "Control+S Meta+S")
         .text_of(name);
-    let discard = button("Discard the change")
+    let discard = button("Discard changes")
         .testid("key-discard")
         .shown_if(move || work.state.with(|state| state.draft.is_some()))
         .on_click(move || work.edit(Editing::discard));
@@ -355,7 +355,7 @@ fn replace(work: Work) -> El {
     };
     el("label")
         .class("button value-replace")
-        .text("Replace from a file")
+        .text("Replace from file")
         .child(
             el("input")
                 .attr("type", "file")

@@ -57,7 +57,7 @@ pub(super) fn facts(work: Work) -> View {
             of(|record| grouped(record.revision)),
         ))
         .child(fact(
-            "Created at",
+            "Create revision",
             "value-created",
             of(|record| grouped(record.create_revision)),
         ))
@@ -85,7 +85,7 @@ fn content(record: &Record) -> String {
     let ends = match record.ends() {
         Ends::Lf => "",
         Ends::CrLf => ", CRLF",
-        Ends::Mixed => ", mixed line ends",
+        Ends::Mixed => ", mixed line endings",
     };
     let guess = record.guess().word();
     match record.content_type.as_str() {
@@ -104,7 +104,7 @@ fn lock(work: Work) -> View {
     };
     el("div")
         .class("value-fact")
-        .child(el("dt").text("Lock of this name"))
+        .child(el("dt").text("Lock (same name)"))
         .child(
             el("dd")
                 .class("mono")
@@ -117,10 +117,8 @@ fn lock(work: Work) -> View {
 /// How old the value may be, when no leader has confirmed it.
 pub(super) fn copy_age(state: &Editing) -> Option<String> {
     let when_read = match state.opened()?.copy_age? {
-        CopyAge::Ms(ms) => format!("When it was read, it may have been {} old.", age(ms)),
-        CopyAge::Unknown => "How old it is, is not known.".to_owned(),
+        CopyAge::Ms(ms) => format!("up to {} old when read", age(ms)),
+        CopyAge::Unknown => "age unknown".to_owned(),
     };
-    Some(format!(
-        "This is the node's own copy: no leader confirmed it. {when_read}"
-    ))
+    Some(format!("Unconfirmed local copy, {when_read}."))
 }

@@ -133,11 +133,11 @@ fn content(pane: Pane, part: Part) -> View {
         )
     };
     match part {
-        Part::Loading => el("p").class("quiet").text("Reading the value…").into(),
+        Part::Loading => el("p").class("quiet").text("Loading value…").into(),
         Part::Failed => {
             let why = move || {
                 work.state.with(|state| match &state.found {
-                    Found::Failed(why) => format!("The value cannot be read. {why}"),
+                    Found::Failed(why) => format!("Could not load the value. {why}"),
                     _ => String::new(),
                 })
             };
@@ -146,7 +146,7 @@ fn content(pane: Pane, part: Part) -> View {
                 .attr("data-tone", "danger")
                 .testid("value-failed")
                 .child(el("p").text_of(why))
-                .child(button("Read it again").on_click(move || work.read()))
+                .child(button("Try again").on_click(move || work.read()))
                 .into()
         }
         Part::Here => View::from(vec![facts::facts(work), body(), past::past(work)]),
@@ -154,7 +154,7 @@ fn content(pane: Pane, part: Part) -> View {
             let said = move || {
                 work.state.with(|state| match state.found {
                     Found::Absent(revision) => format!(
-                        "There is no such key at revision {}. Write a value to create it.",
+                        "This key does not exist at revision {}. Enter a value to create it.",
                         grouped(revision)
                     ),
                     _ => String::new(),
@@ -211,7 +211,7 @@ impl Pane {
                 .child(el("dd").class("mono").text(&value))
         });
         let confirm = self.action(
-            "Delete the key",
+            "Delete key",
             || None,
             move || {
                 self.question.set(None);
@@ -222,7 +222,7 @@ impl Pane {
             el("h2").text("Delete this key?"),
             el("dl").class("value-asked").children(rows),
             el("p").class("quiet").text(
-                "It is deleted only as it is at this revision. You can undo it for 10 seconds.",
+                "If somebody changes it first, nothing is deleted. You can undo for 10 seconds.",
             ),
             self.answers(confirm.class("danger-button")),
         ])
@@ -230,7 +230,7 @@ impl Pane {
 
     fn ask_json(self) -> View {
         let confirm = self.action(
-            "Save it as text",
+            "Save as text",
             || None,
             move || {
                 self.is_json_given_up.set(true);
@@ -247,11 +247,11 @@ impl Pane {
             _ => String::new(),
         };
         View::from(vec![
-            el("h2").text("This is no longer JSON"),
+            el("h2").text("This is not valid JSON"),
             el("p").text(&place),
             el("p")
                 .class("quiet")
-                .text("The value was JSON when you opened it. Whoever reads it may fail on it."),
+                .text("This key held valid JSON. Programs that read it may break."),
             self.answers(confirm.class("primary")),
         ])
     }
@@ -285,7 +285,7 @@ fn action(
     let off = Live::here().writes_off;
     let reason = std::rc::Rc::new(move || {
         let is_writing = work.state.with(|state| state.is_writing());
-        let busy = is_writing.then(|| "A write is on its way.".to_owned());
+        let busy = is_writing.then(|| "Saving…".to_owned());
         off.get().or(busy).or_else(&no)
     });
     let is_off = std::rc::Rc::clone(&reason);

@@ -143,12 +143,12 @@ impl Past {
 
     /// That there is nothing to show, and since when there would be.
     fn nothing(self) -> String {
-        format!("No version of it is kept. {}", self.start())
+        format!("No versions of this key are kept. {}", self.start())
     }
 
     fn show(self) -> View {
         match self.history.get_untracked() {
-            None => el("p").class("quiet").text("Reading the history…").into(),
+            None => el("p").class("quiet").text("Loading history…").into(),
             Some(Err(why)) => el("p")
                 .class("quiet")
                 .testid("history-failed")
@@ -159,9 +159,7 @@ impl Past {
     }
 
     fn table(self, history: &KeyHistory) -> View {
-        let names = [
-            "Older", "Newer", "Revision", "Change", "Size", "When", "By", "",
-        ];
+        let names = ["From", "To", "Revision", "Change", "Size", "When", "By", ""];
         let heads = names.map(|name| match name {
             "" => el("td"),
             name => el("th").attr("scope", "col").text(name),
@@ -184,7 +182,7 @@ impl Past {
                 .into()
         } else {
             let text = match (history.complete, history.versions.is_empty()) {
-                (true, _) => "This is the key's whole past.".to_owned(),
+                (true, _) => "Complete history.".to_owned(),
                 (false, true) => self.nothing(),
                 (false, false) => self.start(),
             };
@@ -212,7 +210,7 @@ impl Past {
                 .attr("name", &format!("history-{name}"))
                 .attr(
                     "aria-label",
-                    &format!("{} as the {name} one", grouped(revision)),
+                    &format!("Compare {} as the {name} revision", grouped(revision)),
                 )
                 .prop_of("checked", move || (signal.get() == revision).into())
                 .on("change", move |_| signal.set(revision));
@@ -228,7 +226,7 @@ impl Past {
         };
         let current = move || {
             let is_current = work.state.with(|state| state.seen() == revision);
-            is_current.then(|| "This is the value now.".to_owned())
+            is_current.then(|| "This is the current version.".to_owned())
         };
         let restore = version.record.is_some().then(|| {
             action(work, button("Restore"), current, move || {
@@ -274,7 +272,7 @@ impl Past {
             _ => {
                 let of = |version: &KeyVersion| version.record.as_ref().map_or(0, length);
                 let text = format!(
-                    "One of them is no text: {} and {}.",
+                    "No diff for binary values. Sizes: {} and {}.",
                     size(of(old)),
                     size(of(new))
                 );

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use conclave_shared::limits;
+use conclave_shared::{ErrorCode, limits};
 use gloo_net::http::Method;
 use leptos::prelude::WithUntracked;
 
@@ -81,7 +81,7 @@ pub(super) fn save_over(work: Work, over: u64) {
     }
     work.update(|state| state.saving = Saving::Sent);
     work.spawn(async move {
-        match run(work, write, "It was not saved").await {
+        match run(work, write, "Not saved").await {
             Outcome::Done(answer) => {
                 let record = saved(&answer, bytes, content_type, ttl_ms);
                 toast(format!("Saved as revision {}.", grouped(record.revision)));
@@ -154,7 +154,7 @@ pub(super) fn delete(work: Work) {
     let write = Write::delete(&work.key()).cas(record.revision);
     work.update(|state| state.saving = Saving::Sent);
     work.spawn(async move {
-        match run(work, write, "It was not deleted").await {
+        match run(work, write, "Not deleted").await {
             Outcome::Done(answer) => {
                 let revision = answer
                     .number("conclave-revision")
@@ -167,7 +167,7 @@ pub(super) fn delete(work: Work) {
                     work.read();
                 }
             }
-            Outcome::Conflict => not_as_seen(work, "It was not deleted"),
+            Outcome::Conflict => not_as_seen(work, "Not deleted"),
             Outcome::Over => {}
         }
     });
@@ -188,18 +188,18 @@ pub(super) fn undo(work: Work) {
     }
     work.update(|state| state.saving = Saving::Sent);
     work.spawn(async move {
-        match run(work, write, "Nothing was undone").await {
+        match run(work, write, "Undo failed").await {
             Outcome::Done(_) => {
                 work.update(|state| {
                     state.saving = Saving::Idle;
                     state.deleted = None;
                 });
-                toast("The key is there again.");
+                toast("Key restored.");
                 work.read();
             }
             Outcome::Conflict => {
                 work.update(|state| state.deleted = None);
-                not_as_seen(work, "Nothing was undone");
+                not_as_seen(work, "Undo failed");
             }
             Outcome::Over => {}
         }
@@ -213,20 +213,20 @@ pub(super) fn restore(work: Work, revision: u64) {
     let write = Write::of(Method::POST, target).cas(seen);
     work.update(|state| state.saving = Saving::Sent);
     work.spawn(async move {
-        match run(work, write, "Nothing was restored").await {
+        match run(work, write, "Not restored").await {
             Outcome::Done(_) => {
                 work.update(|state| state.saving = Saving::Idle);
-                toast(format!("Restored as it was at {}.", grouped(revision)));
+                toast(format!("Restored revision {}.", grouped(revision)));
                 work.read();
             }
-            Outcome::Conflict => not_as_seen(work, "Nothing was restored"),
+            Outcome::Conflict => not_as_seen(work, "Not restored"),
             Outcome::Over => {}
         }
     });
 }
 
 fn not_as_seen(work: Work, what: &str) {
-    let sentence = format!("{what}: somebody else has changed the key meanwhile. Look again.");
+    let sentence = format!("{what}: somebody else changed the key first. Check its current value.");
     work.update(|state| state.saving = Saving::Refused(sentence));
     work.read();
 }
@@ -269,12 +269,11 @@ async fn run(work: Work, write: Write, undone: &str) -> Outcome {
         Ok(answer) => Outcome::Done(answer),
         Err(why) if why.status() == 412 => Outcome::Conflict,
         Err(why) => {
-            let sentence = sentence(&why);
             work.update(|state| {
                 state.saving = if why.is_unknown() {
-                    Saving::Unknown(sentence)
+                    Saving::Unknown(why.sentence())
                 } else {
-                    Saving::Refused(format!("{undone}. {sentence}"))
+                    Saving::Refused(refusal(undone, &why))
                 };
             });
             Outcome::Over
@@ -282,13 +281,19 @@ async fn run(work: Work, write: Write, undone: &str) -> Outcome {
     }
 }
 
-fn sentence(why: &Failure) -> String {
+fn refusal(undone: &str, why: &Failure) -> String {
     let limit = match why {
         Failure::Refused { problem, .. } => problem.as_ref().and_then(|problem| problem.limit),
         _ => None,
     };
-    match limit {
-        Some(limit) => format!("{} The limit is {}.", why.sentence(), size(limit)),
-        None => why.sentence(),
+    match (why.code(), limit) {
+        (Some(ErrorCode::DiskFull), _) => {
+            format!("{undone}: the cluster's disks are full. Reads still work.")
+        }
+        (Some(ErrorCode::TooLarge), Some(limit)) => {
+            format!("{undone}: too large, the limit is {}.", size(limit))
+        }
+        (_, Some(limit)) => format!("{undone}. {} The limit is {}.", why.sentence(), size(limit)),
+        (_, None) => format!("{undone}. {}", why.sentence()),
     }
 }
