@@ -412,7 +412,7 @@ test('KV-2 a list of 100,000 keys', async () => {
 test('KV-13 more keys than one request takes are deleted in parts, until somebody says stop', async () => {
   const { page, complaints, close, folder } = await openKeys('?prefix=bulk/');
   await page.getByTestId('prefix-delete').click();
-  await page.waitForFunction(() => /^100,000 keys, in parts/.test(document.querySelector('[data-testid="erase-count"]')?.textContent));
+  await page.waitForFunction(() => /^100,000 keys, deleted in batches/.test(document.querySelector('[data-testid="erase-count"]')?.textContent));
   await page.getByTestId('confirm-name').fill('bulk/');
   await page.getByTestId('confirm').click();
   await page.waitForFunction(() => document.querySelector('.keys-erasing progress')?.value > 1_000);

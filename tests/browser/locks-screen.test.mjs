@@ -129,7 +129,7 @@ test('LK-2 a lock opens its queue, and a hand-over moves it one step and is said
   const said = panel.getByTestId('lock-handed');
   await page.waitForFunction((e) => e.textContent !== '', await said.elementHandle());
   assert.equal((await said.textContent()).replaceAll(',', ''), `queue passed from first to second token ${token}.`);
-  assert.match(await panel.getByTestId('queue-holder').textContent(), /^second, through node\d$/);
+  assert.match(await panel.getByTestId('queue-holder').textContent(), /^second, via node\d$/);
   await breakIt('queue');
   await breakIt('queue');
   assert.deepEqual(complaints, []);
