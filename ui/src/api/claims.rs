@@ -1,5 +1,4 @@
-//! The claims on locks that this tab has made. They live as long as the tab, whichever screen is
-//! shown; [`Hold`] decides, and this does what it asks for.
+//! This tab's lock claims, which persist across screens. [`Hold`] decides, and this module sends its requests.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -29,7 +28,7 @@ use crate::{
     },
 };
 
-/// How often time is let pass, milliseconds.
+/// The timer interval, in milliseconds.
 const TICK_MS: u32 = 200;
 /// Claims of one tab, those included that are over and still shown.
 const MOST: usize = 32;
@@ -44,7 +43,7 @@ pub(crate) struct Claims {
 }
 
 impl Claims {
-    /// Makes the place for them; to be called once, by the shell.
+    /// Provides the claims as context; called once, by the shell.
     pub(crate) fn start(live: Live) {
         let claims = Self {
             all: RwSignal::new(Vec::new()),
@@ -53,7 +52,7 @@ impl Claims {
         };
         provide_context(claims);
         every(TICK_MS, move || claims.tick());
-        live.on_news(move |batch| claims.hear(batch));
+        live.on_news(move |batch| claims.apply_events(batch));
         let shown = move |_| claims.tick();
         listen(&document(), "visibilitychange", Box::new(shown));
         let leaves = move |_| claims.leave_with_the_page();
@@ -64,12 +63,12 @@ impl Claims {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the shell starts the claims")
     }
 
-    /// Whether this tab holds a lock, followed: the tab's title says it.
+    /// Whether this tab holds a lock; shown in the tab's title.
     pub(crate) fn holds(self) -> Memo<bool> {
         Memo::new(move |_| {
             self.all
@@ -103,7 +102,7 @@ impl Claims {
         self.tick();
     }
 
-    /// Gives a claim back, or leaves the queue. It is not said to be held from this moment on.
+    /// Releases a lock or leaves its queue. The lock stops showing as held immediately.
     pub(crate) fn leave(self, number: u64, words: &str) {
         let mut released = None;
         self.change(number, |hold| {
@@ -116,7 +115,7 @@ impl Claims {
         }
     }
 
-    /// Gives a claim back at the node, and says what came of it.
+    /// Releases the session on the node and records the result.
     fn release(self, number: u64, name: String, session: String) {
         spawn_apart(async move {
             let write = Write::of(Method::DELETE, target(&name, &session));
@@ -157,7 +156,7 @@ impl Claims {
     async fn ask(self, ask: Ask) {
         let said = said(&ask).await;
         let now = self.clock();
-        // Unless it is known what to do with it, because the reader took the claim away.
+        // If the user dismissed the claim, no `Hold` handles the response and the session must be released.
         let mut unwanted = match &said {
             Said::Granted { session, .. } | Said::Queued { session, .. } => Some(session.clone()),
             Said::Lost { .. } | Said::Nothing(_) | Said::Refused(_) => None,
@@ -171,7 +170,7 @@ impl Claims {
         self.tick();
     }
 
-    fn hear(self, batch: &[News]) {
+    fn apply_events(self, batch: &[News]) {
         if self.all.with_untracked(Vec::is_empty) {
             return;
         }
@@ -186,7 +185,7 @@ impl Claims {
         self.tick();
     }
 
-    /// Gives everything back when the page goes: a request that outlives it says so.
+    /// Releases all claims when the page closes, using keepalive requests.
     fn leave_with_the_page(self) {
         let mut released = Vec::new();
         self.change_all(|hold| {
@@ -205,7 +204,7 @@ impl Claims {
                 // Fails for a frozen object only.
                 drop(js_sys::Reflect::set(&init, &name.into(), &value));
             }
-            // Nobody is left to hear what comes of it; the claim's TTL is the last resort.
+            // The page cannot wait for the response; the TTL is the fallback.
             drop(window().fetch_with_str_and_init(&target(&name, &session), init.unchecked_ref()));
         }
     }
@@ -218,7 +217,7 @@ impl Claims {
         });
     }
 
-    /// Changes claims, and tells the page only when something is another than before.
+    /// Updates the claims and notifies the page only if something changed.
     fn change_all(self, mut change: impl FnMut(&mut Hold)) {
         let before = self.all.get_untracked();
         let mut all = before.clone();
@@ -242,7 +241,7 @@ async fn said(ask: &Ask) -> Said {
     let wanted = AcquireLock {
         owner: Some(ask.owner.clone()),
         ttl_ms: Some(ask.ttl_ms),
-        // Queues, and answers at once: the news say when the turn has come.
+        // Join the queue and return at once; an event announces the grant.
         wait_ms: Some(1),
         session: ask.session.clone(),
     };

@@ -1,4 +1,4 @@
-//! What this tab has heard since it was opened, whichever screen was shown.
+//! The events that this tab has received since it was opened, across all screens.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// Shortest time between two looks of the page at the ring, milliseconds.
+/// Minimum interval between notifications of the page, in milliseconds.
 const TOGETHER_MS: u32 = 100;
 
 /// The tab's log of changes. Cheap to copy.
@@ -36,7 +36,7 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    /// Begins to keep the news; to be called once, by the shell.
+    /// Begins to keep events; to be called once, by the shell.
     pub(crate) fn start(live: Live) {
         let feed = Self {
             version: RwSignal::new(0),
@@ -44,13 +44,13 @@ impl Feed {
             is_due: StoredValue::new(false),
         };
         provide_context(feed);
-        live.on_news(move |batch| feed.hear(live, batch));
+        live.on_news(move |batch| feed.record(live, batch));
         let heard = RefCell::new(Heard::default());
         effect(move || {
             let (interest, told) = live.told.get();
             let missed = heard.borrow_mut().want(&interest, told);
             if let Some(missed) = missed {
-                spawn_apart(feed.read_past(live, interest, missed, told));
+                spawn_apart(feed.backfill(live, interest, missed, told));
             }
         });
     }
@@ -59,7 +59,7 @@ impl Feed {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the shell starts the feed")
     }
@@ -69,17 +69,17 @@ impl Feed {
         look(&self.ring.get_value().borrow())
     }
 
-    fn hear(self, live: Live, batch: &[News]) {
+    fn record(self, live: Live, batch: &[News]) {
         let (now_ms, heard_ms) = (live.now.get_untracked(), monotonic_ms());
         let ring = self.ring.get_value();
         for news in batch {
             ring.borrow_mut().push(news, now_ms, heard_ms);
         }
-        self.say();
+        self.notify();
     }
 
     /// Tells the page soon that there is something new.
-    fn say(self) {
+    fn notify(self) {
         if self.is_due.get_value() {
             return;
         }
@@ -92,8 +92,8 @@ impl Feed {
         Timeout::new(TOGETHER_MS, tell).forget();
     }
 
-    /// Reads what was missed while the page wanted other news, and puts it into its place.
-    async fn read_past(self, live: Live, interest: Interest, missed: Missed, until: u64) {
+    /// Backfills the events that were missed while a different filter was active.
+    async fn backfill(self, live: Live, interest: Interest, missed: Missed, until: u64) {
         let mut target = format!("/api/events?values=false&since={}", missed.after);
         for prefix in &interest.prefixes {
             target.push_str("&prefix=");
@@ -121,7 +121,7 @@ impl Feed {
                 &[lost(from, missed.after)],
             );
         }
-        // What is read of a revision waits until the revision is complete.
+        // Events are buffered until their revision is complete.
         let read = RefCell::new((missed.after, Vec::new()));
         let take = |messages: Vec<Message>| {
             let (after, waiting) = &mut *read.borrow_mut();
@@ -145,9 +145,9 @@ impl Feed {
 
     fn fill(self, live: Live, after: u64, until: u64, told: &[News]) {
         let (now_ms, ring) = (live.now.get_untracked(), self.ring.get_value());
-        // It was not heard just now, so it counts for no rate.
+        // Backfilled events do not count towards the rate.
         ring.borrow_mut().fill(after, until, told, now_ms, 0.0);
-        self.say();
+        self.notify();
     }
 }
 

@@ -14,7 +14,7 @@ use crate::model::failure::Failure;
 /// timeout and a lease, or says that it cannot.
 const TIMEOUT_MS: u32 = 10_000;
 
-/// An answer that is waited for. Boxed, so that who waits does not contain how.
+/// A pending response. Boxed to keep the callers' futures small.
 pub(crate) type Pending = Pin<Box<dyn Future<Output = Result<Answer, Failure>>>>;
 
 /// A request that is being made.
@@ -80,7 +80,7 @@ impl Request {
     ///
     /// # Errors
     ///
-    /// Whatever is no answer with a status of 2xx.
+    /// If there is no response, or its status is not 2xx.
     pub(crate) fn send(self) -> Pending {
         Box::pin(async move {
             let answer = self.exchange().await?;
@@ -128,7 +128,7 @@ impl Request {
     ///
     /// # Errors
     ///
-    /// As [`Request::send`], or that the answer is another JSON.
+    /// As [`Request::send`], or if the body does not parse as `T`.
     pub(crate) fn json<T: DeserializeOwned>(self) -> impl Future<Output = Result<T, Failure>> {
         let sent = self.header("accept", "application/json").send();
         async move { sent.await?.json() }
@@ -182,7 +182,7 @@ impl Answer {
     ///
     /// # Errors
     ///
-    /// When it is another JSON, or none.
+    /// If the body does not parse as `T`.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         serde_json::from_slice(&self.body).map_err(malformed)
     }

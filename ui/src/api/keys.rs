@@ -9,8 +9,7 @@ const FIRST_ENTRIES: usize = 500;
 /// Entries of the pages after it: as many as a node gives.
 const ENTRIES: usize = 1_000;
 
-/// Reads a page of a level. All pages come from the serving node's own state, which is the one that its
-/// news are about, and which is there without a leader too.
+/// Reads a page of a level from the serving node's local state, which matches its events and needs no leader.
 pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<KeyPage, Failure> {
     let limit = if wanted.is_first {
         FIRST_ENTRIES

@@ -1,4 +1,4 @@
-//! The live view of the serving node: its status, its cluster, and the news of its event stream.
+//! The live view of the serving node: its status, its cluster and its event stream.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
@@ -25,10 +25,10 @@ use crate::{
 
 /// Time between two looks at the clock, milliseconds.
 const TICK_MS: u32 = 250;
-/// Silence below which nothing is said of it, milliseconds: a heartbeat is due every second.
+/// Shorter silences are not reported, in milliseconds. A heartbeat is due every second.
 const SILENT_FROM_MS: f64 = 2_000.0;
 
-/// Difference from which on the node's clock was set, and its word did not only travel slowly.
+/// An offset change this large counts as a jump of the node's clock, not as network delay.
 const CLOCK_JUMP_MS: f64 = 1_000.0;
 
 type Listener = Rc<dyn Fn(&[News])>;
@@ -36,32 +36,32 @@ type Listener = Rc<dyn Fn(&[News])>;
 /// What the page knows of its node. Cheap to copy: all parts are signals.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Live {
-    /// The node's last word about itself; none before the first.
+    /// The node's latest status; `None` until the first arrives.
     pub(crate) status: RwSignal<Option<Arc<NodeStatus>>>,
-    /// The node's last word about all members; none before the first.
+    /// The node's latest view of all members; `None` until the first arrives.
     pub(crate) cluster: RwSignal<Option<Arc<ClusterStatus>>>,
-    /// How the page hears its node.
+    /// The state of the connection to the node.
     pub(crate) connection: RwSignal<Connection>,
     /// The node's wall clock, milliseconds since 1970; ticks once a second. Ages are counted from it.
     pub(crate) now: RwSignal<u64>,
-    /// For how long the node was not heard, milliseconds; 0 while it is heard.
+    /// Time since the last contact, in milliseconds; 0 while heartbeats arrive.
     pub(crate) silence: RwSignal<u64>,
     /// Status of the answer that was no event stream, when the last attempt got one.
     pub(crate) refused: RwSignal<Option<u16>>,
     /// Why nothing can be written at this moment, in a sentence; none when it can.
     pub(crate) writes_off: Memo<Option<String>>,
-    /// Which news are told, and after which revision.
+    /// The active event filter, and the revision after which it applies.
     pub(crate) told: RwSignal<(Interest, u64)>,
     inner: StoredValue<Rc<RefCell<Inner>>, LocalStorage>,
 }
 
-/// What is no signal: nobody follows it.
+/// The non-reactive state.
 struct Inner {
     resume: Resume,
     connection: Option<AbortController>,
-    /// News that wait for the next frame.
+    /// Events that wait for the next frame.
     queue: Vec<News>,
-    /// The node's wall clock minus this browser's steady one, milliseconds.
+    /// The node's wall clock minus this browser's monotonic one, milliseconds.
     clock_ms: f64,
     next: u64,
     listeners: BTreeMap<u64, Listener>,
@@ -101,7 +101,7 @@ impl Live {
         // The first page says at once what it wants, so that one connection is enough.
         live.reconsider();
         every(TICK_MS, move || live.tick());
-        spawn_apart(live.first_look());
+        spawn_apart(live.fetch_status());
         live
     }
 
@@ -109,13 +109,12 @@ impl Live {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the shell starts the live view")
     }
 
-    /// Calls `listener` with news as they come, a batch at a time, as the current part of the page and
-    /// until it ends.
+    /// Calls `listener` with each batch of events, under the current owner and until that is cleaned up.
     pub(crate) fn on_news(self, listener: impl Fn(&[News]) + 'static) {
         let part = Part::here();
         let acting = move |news: &[News]| part.act(|| listener(news));
@@ -129,8 +128,8 @@ impl Live {
         });
     }
 
-    /// Says which news the current page wants, until it ends. Without this it gets all. Leaders and
-    /// members always come. Of several wishes the last one counts.
+    /// Sets the event filter while the current screen is shown; the default is all events. Leader and member events
+    /// always arrive. The filter set last wins.
     pub(crate) fn want(self, interest: Interest) {
         let number = self.with_inner(|inner| {
             inner.next += 1;
@@ -150,7 +149,7 @@ impl Live {
         self.act();
     }
 
-    /// Takes what a connection brought.
+    /// Handles what a connection brought.
     pub(super) fn received(self, number: u64, messages: Vec<Message>) {
         let brought =
             self.with_inner(|inner| inner.resume.receive(monotonic_ms(), number, messages));
@@ -158,7 +157,7 @@ impl Live {
         self.act();
     }
 
-    /// Takes that a connection is over.
+    /// Handles the end of a connection.
     pub(super) fn ended(self, number: u64, end: End) {
         let brought =
             self.with_inner(|inner| inner.resume.ended(monotonic_ms(), chance(), number, end));
@@ -170,14 +169,14 @@ impl Live {
         use_it(&mut self.inner.get_value().borrow_mut())
     }
 
-    /// Asks once for what the first heartbeat would say a little later.
-    async fn first_look(self) {
+    /// Fetches the status once, so the page need not wait for the first heartbeat.
+    async fn fetch_status(self) {
         let status = Request::get("/api/status").json::<NodeStatus>().await;
         if let Ok(status) = status {
             self.with_inner(|inner| inner.resume.begin_at(monotonic_ms(), status.revision));
             self.act();
             if self.status.with_untracked(Option::is_none) {
-                self.hear(status);
+                self.set_status(status);
             }
         }
     }
@@ -212,8 +211,7 @@ impl Live {
         listen(&window(), "pagehide", Box::new(leave));
         listen(&window(), "online", Box::new(network));
         listen(&window(), "offline", Box::new(network));
-        // A tab that is opened behind others listens when it is looked at: a browser has six
-        // connections to a node for all its tabs.
+        // A background tab connects only once it is shown: all tabs share six connections to a node.
         if document().hidden() {
             self.with_inner(|inner| inner.resume.leave(monotonic_ms()));
         }
@@ -260,7 +258,7 @@ impl Live {
     }
 
     fn reconsider(self) {
-        // Of a page that ends and one that begins, only the second counts.
+        // Deferred, so that on navigation only the new screen's filter is applied.
         spawn_apart(async move {
             pause(0).await;
             let told = self.with_inner(|inner| {
@@ -277,7 +275,7 @@ impl Live {
     fn take(self, brought: Brought) {
         if let Some(heartbeat) = brought.heartbeat {
             self.cluster.set(Some(Arc::new(heartbeat.cluster)));
-            self.hear(heartbeat.status);
+            self.set_status(heartbeat.status);
         }
         if brought.news.is_empty() {
             return;
@@ -294,11 +292,11 @@ impl Live {
         }
     }
 
-    fn hear(self, status: NodeStatus) {
+    fn set_status(self, status: NodeStatus) {
         let clock = as_f64(status.now_ms);
         let offset = clock - monotonic_ms();
         self.with_inner(|inner| {
-            // What arrived late makes the node's clock look late: the earliest word is the best.
+            // Network delay makes the node's clock look slow, so the largest offset is the most accurate.
             let is_same = (offset - inner.clock_ms).abs() < CLOCK_JUMP_MS;
             inner.clock_ms = if is_same {
                 offset.max(inner.clock_ms)
@@ -343,7 +341,7 @@ impl Live {
     }
 }
 
-/// Sets a time when its second is another one.
+/// Updates the signal only when the whole second changes.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -1,7 +1,7 @@
-//! Asking members directly, and changing who is one.
+//! Direct requests to members, and membership changes.
 //!
-//! Changes of the membership have no request ids: a node that is asked twice refuses what is done
-//! already. So they are sent once, and where the outcome is unknown the members themselves tell it.
+//! Membership changes have no request ids, and a repeated change is refused. So each is sent once; if its outcome is
+//! unknown, the member list shows whether it was applied.
 
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
 ///
 /// # Errors
 ///
-/// When it does not answer.
+/// If the request fails.
 pub(crate) async fn marks(address: Option<&str>) -> Result<MetricsSeries, Failure> {
     let target = "/api/metrics/series?range=15m&step=60s";
     to(Request::get(target), address)
@@ -102,7 +102,7 @@ pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, Failure> {
         .await
 }
 
-/// Lets a voter lead, or whoever can take over soonest. Returns who leads.
+/// Transfers leadership to `to`, or to the voter that can take over soonest. Returns the new leader.
 ///
 /// # Errors
 ///
@@ -147,7 +147,7 @@ fn to(request: Request, address: Option<&str>) -> Request {
     }
 }
 
-/// Says a failed question in a few words, for a cell.
+/// Describes a failed probe briefly, for a table cell.
 fn silence(failure: &Failure) -> String {
     match failure {
         Failure::TimedOut(_) => "No response in 2 s".to_owned(),

@@ -1,4 +1,4 @@
-//! What this page has heard of the members, kept over all screens from its opening on.
+//! The member history that this page has observed since it was opened, across all screens.
 
 use conclave_shared::{ClusterStatus, NodeStatus};
 use leptos::prelude::{GetUntracked, RwSignal, Update, With, provide_context, use_context};
@@ -45,7 +45,7 @@ impl Observed {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a mistake in the program.
+    /// Outside the page, which is a bug.
     pub(crate) fn here() -> Self {
         use_context().expect("the shell starts the memory")
     }
@@ -55,12 +55,12 @@ impl Observed {
         self.0.with(read)
     }
 
-    /// Says whether the page's policy lets it ask an address, not tracked.
+    /// Returns whether the page's policy lets it ask an address, not tracked.
     pub(crate) fn may_ask(self, http: &str) -> bool {
         leptos::prelude::WithUntracked::with_untracked(&self.0, |story| story.may_ask(http))
     }
 
-    /// Takes what a member answered this browser.
+    /// Handles what a member answered this browser.
     pub(crate) fn take(self, probe: &Probe, live: Live) {
         if let Some(own) = probe.status() {
             let now_ms = live.now.get_untracked();

@@ -1,4 +1,4 @@
-//! Reading one key of one member at one level, with all that the answer says about its way.
+//! Reads one key from one member at one level, including how the read was served.
 
 use conclave_shared::ReadLevel;
 use gloo_net::http::Method;
@@ -45,7 +45,7 @@ impl Replica {
         cell(request).await
     }
 
-    /// Returns the value in the member's own state; `Err` when it does not answer.
+    /// Returns the member's local value; `Err` if the read fails.
     pub(crate) async fn value(&self) -> Result<Option<String>, Failure> {
         let request = self.request(ReadLevel::Stale).timeout(REACH_LIMIT_MS);
         value_of(&request.exchange().await?).map(|(value, _)| value)

@@ -1,5 +1,4 @@
-//! One connection of the event stream, from its request to its end. It knows no pages: it hands what
-//! comes to the live view, which decides when the next one is made.
+//! One event stream connection. It passes messages to the live view, which decides when to reconnect.
 
 use conclave_shared::Problem;
 use gloo_net::http::Response;
@@ -43,7 +42,7 @@ pub(super) fn is_stream(response: &Response) -> bool {
     response.status() == 200 && kind.starts_with("text/event-stream")
 }
 
-/// Hands over what comes, until the stream ends, breaks, or is none, or `take` wants no more.
+/// Passes messages to `take` until it returns false or the stream ends, breaks or is malformed.
 pub(super) async fn read(response: &Response, take: &dyn Fn(Vec<Message>) -> bool) {
     let Some(body) = response.body() else { return };
     let reader: ReadableStreamDefaultReader = body.get_reader().unchecked_into();

@@ -1,4 +1,4 @@
-//! Reads of one key: its value, its past, and who holds the lock of its name.
+//! Reads of one key: its value, its history, and the holder of the lock with the same name.
 
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ pub(crate) fn etag(answer: &Answer) -> Option<u64> {
 ///
 /// # Errors
 ///
-/// Whatever is no history.
+/// If the request fails or the response is not a history.
 pub(crate) async fn history(
     key: &str,
     before: Option<u64>,
@@ -96,8 +96,8 @@ pub(crate) async fn history(
     }
 }
 
-/// Returns the first revision from which on changes are kept; none when none was dropped, or when that
-/// cannot be learnt at this moment. The refusal of an older one is what says it.
+/// Returns the oldest retained revision, taken from the error for a read of revision 1. `None` if nothing was
+/// compacted or the request fails.
 pub(crate) async fn oldest(key: &str) -> Option<u64> {
     let target = format!("/api/keys?key={}&revision=1", escape(key));
     match Request::get(target).send().await {

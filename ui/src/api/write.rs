@@ -1,4 +1,4 @@
-//! Changes: each under an id of its own, so that its outcome is never guessed.
+//! Writes. Each has its own request id, so its outcome can be looked up.
 
 use conclave_shared::{FirstOutcome, RequestOutcome};
 use gloo_net::http::{Headers, Method};
@@ -18,7 +18,7 @@ pub(crate) use crate::model::live::fate::Phase;
 
 /// Longest wait for one answer: a node knows within an election timeout and a lease.
 const ATTEMPT_MS: u32 = 8_000;
-/// Longest wait for what became of an id.
+/// Timeout for looking up a request's outcome.
 const LOOK_UP_MS: u32 = 2_000;
 
 /// A change that is being made.
@@ -86,15 +86,15 @@ impl Write {
         self
     }
 
-    /// Sends it until its outcome is certain, at most about 25 s. `phase` is told what happens
-    /// meanwhile, each time that it changes. Dropped early, it may or may not be applied.
+    /// Retries until the outcome is certain, for at most about 25 s, and calls `phase` on each phase change. If the
+    /// future is dropped, the write may or may not be applied.
     ///
-    /// The answer is the first one, or its repetition. Where only the outcome could be had, it has
-    /// the status, `Conclave-Revision`, and `{"revision":…}` as its body.
+    /// Returns the original response or its replay. If only the outcome was recovered, the response has the status,
+    /// `Conclave-Revision`, and `{"revision":…}` as its body.
     ///
     /// # Errors
     ///
-    /// A refusal that is certain; or, with [`Failure::is_unknown`], that nobody could be asked.
+    /// A definite refusal, or an unknown outcome ([`Failure::is_unknown`]).
     pub(crate) async fn send(self, phase: impl Fn(Phase) + 'static) -> Result<Answer, Failure> {
         let phase: Box<dyn Fn(Phase)> = Box::new(phase);
         let mut fate = Fate::default();
@@ -150,7 +150,7 @@ impl Write {
         request.send().await
     }
 
-    /// Asks what became of the id, or, with DELETE, settles it. None when nobody answers that.
+    /// Looks up the request's outcome or, with DELETE, makes it final. `None` if that fails.
     async fn outcome(&self, method: Method) -> Option<RequestOutcome> {
         Request::new(method, format!("/api/requests/{}", self.id))
             .timeout(LOOK_UP_MS)
@@ -166,7 +166,7 @@ async fn wait(ms: u32) {
     }
 }
 
-/// What is left of an answer that could not be had again.
+/// Rebuilds a lost response from its recorded outcome.
 fn repeated(outcome: &FirstOutcome) -> Answer {
     let headers = Headers::new();
     let mut body = b"{}".to_vec();
@@ -181,8 +181,7 @@ fn repeated(outcome: &FirstOutcome) -> Answer {
     }
 }
 
-/// Makes an id that nobody else has: 104 bits of chance. `crypto.randomUUID` is there on secure
-/// origins only.
+/// Generates an id with 104 random bits. `crypto.randomUUID` is available on secure origins only.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -1,4 +1,4 @@
-//! Why a request got no answer that could be used, in words for the reader.
+//! Request failures and their user-facing messages.
 
 use conclave_shared::{Applied, ErrorCode, Problem};
 
@@ -21,9 +21,9 @@ pub enum Failure {
     Malformed(String),
     /// A write whose answer was lost was withdrawn: it was not applied and never will be.
     Withdrawn,
-    /// Nobody could say what became of the write with this id.
+    /// The outcome of the write with this request id is unknown.
     Unknown(String),
-    /// A part of the dashboard itself could not be had from the node.
+    /// A part of the dashboard itself could not be loaded from the node.
     NotLoaded,
 }
 
@@ -46,7 +46,7 @@ impl Failure {
         }
     }
 
-    /// Says whether a write may have taken effect although it failed.
+    /// Returns whether a write may have taken effect although it failed.
     #[must_use]
     pub fn may_be_applied(&self) -> bool {
         match self {
@@ -63,14 +63,13 @@ impl Failure {
         }
     }
 
-    /// Says whether the outcome of a write could not be found out; the sentence then says so.
+    /// Returns whether the outcome of a write could not be found out; the sentence then says so.
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown(_))
     }
 
-    /// The failure of a write: a node that could not take it says so, whether it was read or written,
-    /// and only then there is something that was not changed.
+    /// Adds "Nothing was changed." to a refused write. The node omits it from errors that reads can get too.
     #[must_use]
     pub fn of_write(mut self) -> Self {
         if let Self::Refused {
@@ -87,7 +86,7 @@ impl Failure {
         self
     }
 
-    /// Says what happened, for the reader.
+    /// Says what happened, for the user.
     #[must_use]
     pub fn sentence(&self) -> String {
         match self {
@@ -118,7 +117,7 @@ impl Failure {
     }
 }
 
-/// What a refusal means for the reader, then the node's own reason, then what to do.
+/// What a refusal means for the user, then the node's own reason, then what to do.
 fn refusal(problem: &Problem) -> String {
     let reason = &problem.detail;
     let Some(meaning) = meaning(problem.code) else {
@@ -137,7 +136,7 @@ fn refusal(problem: &Problem) -> String {
     said
 }
 
-/// Says whether a node refuses with it whatever it was asked, a read too.
+/// Returns whether the code is a general refusal, not specific to the request.
 const fn is_of_any_request(code: ErrorCode) -> bool {
     matches!(
         code,

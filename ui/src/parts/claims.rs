@@ -1,4 +1,4 @@
-//! What every screen says of this tab's claims on locks: that one is lost, loudly.
+//! The alert shown on every screen when this tab loses a lock.
 
 use leptos::prelude::{Get, RwSignal, With};
 

@@ -1,4 +1,4 @@
-//! Deleting all keys below a prefix: in one request where the node takes that, else in parts.
+//! Deleting all keys under a prefix: in one request if within the node's limit, otherwise in batches.
 
 use conclave_shared::Envelope;
 use conclave_shared::limits::{OPS_PER_REQUEST, RECURSIVE_DELETE_KEYS};
@@ -23,7 +23,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// A deletion of so many keys that begins now.
+    /// A deletion of this many keys that begins now.
     #[must_use]
     pub fn of(prefix: &str, keys: u64) -> Self {
         Self {
@@ -41,7 +41,7 @@ impl Progress {
         }
     }
 
-    /// Says how far it is, or what it came to.
+    /// Describes the progress or the result.
     #[must_use]
     pub fn sentence(&self) -> String {
         let (deleted, keys) = (grouped(self.deleted), grouped(self.keys));
@@ -59,7 +59,7 @@ impl Progress {
     }
 }
 
-/// Says whether the node deletes so many keys in one request.
+/// Returns whether the node deletes this many keys in one request.
 #[must_use]
 pub const fn is_one_request(keys: u64) -> bool {
     keys <= RECURSIVE_DELETE_KEYS as u64
@@ -79,8 +79,8 @@ pub fn parts(keys: &[Envelope]) -> impl Iterator<Item = &[Envelope]> {
     keys.chunks(OPS_PER_REQUEST)
 }
 
-/// The body of a transaction that deletes these keys if all of them are as they were listed. Written by
-/// hand: the types of transactions would be a tenth of this screen.
+/// Builds a transaction that deletes these keys if none changed since it was listed. The JSON is formatted directly
+/// to keep the transaction types out of the wasm bundle.
 #[must_use]
 pub fn transaction(keys: &[Envelope]) -> String {
     let (mut conditions, mut operations) = (Vec::new(), Vec::new());

@@ -1,16 +1,15 @@
 //! The entries of one folder, as far as they are read.
 //!
-//! Pages are read one after the other, each at the revision that the node has by then. What makes
-//! them one list are the news: for every range it is known at which revision it was read, later
-//! changes are applied and earlier ones ignored. Invariant: between two requests the entries before
-//! `Level::edge` are those of the node at the revision of the last news.
+//! Pages are read in sequence, each at the node's revision at that time. Events keep them consistent: each range
+//! records the revision it was read at, so later changes are applied and earlier ones ignored. Invariant: between
+//! requests, the entries before `Level::edge` match the node at the last event's revision.
 
 use conclave_shared::KeyPage;
 use std::{collections::BTreeMap, mem};
 
 use super::Change;
 
-/// Up to so many changes are worth an insertion each; more are merged in one walk.
+/// Up to this many changes are inserted one by one; more are merged in one pass.
 const FEW: usize = 8;
 
 /// A key or a folder.
@@ -37,7 +36,7 @@ pub enum What {
     },
 }
 
-/// How far a level may be read without being asked again.
+/// Entries loaded before the user has to ask for more.
 pub const FIRST_READ: usize = 200_000;
 
 /// The entries of one folder.
@@ -48,7 +47,7 @@ pub struct Level {
     entries: Vec<Entry>,
     /// Keys that the entries stand for.
     loaded: u64,
-    /// From which name on entries were read at which revision, in order.
+    /// The start name and read revision of each range, in order.
     spans: Vec<(String, u64)>,
     /// Where the next page starts; none when all is read.
     next: Option<String>,
@@ -58,7 +57,7 @@ pub struct Level {
     count: Option<(u64, u64)>,
     /// Set while a page is being read: the number of the request, and the changes since.
     meanwhile: Option<(u64, Vec<Change>)>,
-    /// Entries after which reading waits to be asked.
+    /// Entry count at which loading pauses.
     most: usize,
     /// Why the last page could not be read.
     failure: Option<String>,
@@ -93,7 +92,7 @@ impl Level {
         &self.entries
     }
 
-    /// Says whether all entries are there.
+    /// Returns whether all entries are there.
     #[must_use]
     pub const fn is_whole(&self) -> bool {
         self.edge.is_none()
@@ -110,7 +109,7 @@ impl Level {
         self.failure.as_deref()
     }
 
-    /// Says whether reading waits for somebody who wants more.
+    /// Returns whether loading is paused until the user asks for more.
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.next.is_some() && self.entries.len() >= self.most
@@ -146,8 +145,7 @@ impl Level {
         Some(self.entries.len() + usize::try_from(rest).unwrap_or(usize::MAX / 2))
     }
 
-    /// Begins to read a page under a number of its own and returns where it starts; none when there
-    /// is none to read now.
+    /// Starts page request `number` and returns its start key; `None` if no page is due.
     pub fn begin(&mut self, number: u64) -> Option<String> {
         if self.meanwhile.is_some() || self.failure.is_some() || self.is_held() {
             return None;
@@ -181,7 +179,7 @@ impl Level {
         self.failure = None;
     }
 
-    /// Takes the page that was asked for with [`Level::begin`]; none that nobody waits for any more.
+    /// Stores the page requested by [`Level::begin`]. Responses to superseded requests are ignored.
     pub fn put_page(&mut self, number: u64, page: KeyPage) {
         let (Some((asked, _)), Some(start)) = (&self.meanwhile, self.next.clone()) else {
             return;
@@ -221,7 +219,7 @@ impl Level {
         self.next = next;
     }
 
-    /// Puts `fresh`, read at `revision`, in the place of all entries from `start` to before `next`.
+    /// Replaces the entries in `start..next` with `fresh`, read at `revision`.
     fn splice(&mut self, start: &str, next: Option<&str>, fresh: Vec<Entry>, revision: u64) {
         let from = self.find(start).unwrap_or_else(|at| at);
         let to = next.map_or(self.entries.len(), |next| {
@@ -269,11 +267,11 @@ impl Level {
         self.sum_up();
     }
 
-    /// Finds an entry by its name, or the place where it would stand.
+    /// Finds an entry by name.
     ///
     /// # Errors
     ///
-    /// The place, when there is no such entry.
+    /// The insertion index, if there is no such entry.
     pub fn find(&self, name: &str) -> Result<usize, usize> {
         self.entries
             .binary_search_by(|entry| entry.name.as_str().cmp(name))
@@ -352,7 +350,7 @@ impl Level {
         touched
     }
 
-    /// Brings the entries to what `delta` says of them; none: gone.
+    /// Applies `delta` to the entries; `None` removes an entry.
     fn settle(&mut self, delta: BTreeMap<String, Option<What>>) {
         if delta.len() <= FEW {
             for (name, what) in delta {
@@ -387,7 +385,7 @@ impl Level {
 pub struct Touched {
     /// Names of entries that changed, are new or are gone.
     pub names: Vec<String>,
-    /// Folders with more keys than were counted, and now fewer: only the node knows how many.
+    /// Folders with a capped count that lost a key, so the node must recount them.
     pub doubts: Vec<String>,
 }
 

@@ -1,9 +1,8 @@
-//! The list of keys as the screen Keys shows it: folders and keys in byte order, loaded page by page
-//! and kept right by the news.
+//! The key list of the Keys screen: folders and keys in byte order, loaded in pages and updated by events.
 //!
-//! [`level`] is one folder's entries, [`tree`] the folders that are open and the rows ([`row`]) they make,
-//! [`window`] which rows are elements, [`name`] how a key is written. None of them asks anybody: the
-//! screen fetches what [`tree::Tree::wanted`] names.
+//! [`level`] holds one folder's entries, [`tree`] the open folders and their rows ([`row`]). [`window`] selects the
+//! rows to render, and [`name`] formats key names. None of them does I/O: the screen fetches what
+//! [`tree::Tree::wanted`] returns.
 
 pub mod erase;
 pub mod level;
@@ -14,7 +13,7 @@ pub mod window;
 
 use super::news::{KeyEvent, News};
 
-/// What the news say of one key.
+/// A change to one key, taken from an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub key: String,
@@ -26,7 +25,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// Takes what the list needs of a piece of news; none for news of other things.
+    /// Returns `None` for events that are not about a key.
     #[must_use]
     pub fn of(news: &News) -> Option<Self> {
         let News::Key(event, change) = news else {

@@ -1,16 +1,15 @@
-//! How names of keys are written: what may be left out, and what would not be seen.
+//! Displaying and validating key names, and parsing TTLs.
 
 use conclave_shared::limits::KEY_BYTES;
 
 use crate::model::text::grouped;
 
-/// Labels up to so many characters are written in one piece.
+/// Labels up to this many characters are written in one piece.
 const SHORT: usize = 28;
 /// Most characters of a last segment that are always kept.
 const TAIL: usize = 24;
 
-/// A label in two pieces: when there is no room, the end of the first is left out. A list without
-/// folders has no delimiter; its names mostly have segments nevertheless.
+/// Splits a label in two, so that the first part can be truncated. A flat list has no delimiter and splits at `/`.
 #[must_use]
 pub fn split(label: &str, delimiter: &str) -> (String, String) {
     if label.chars().count() <= SHORT {
@@ -35,7 +34,7 @@ fn visible(text: &str) -> String {
     text.chars().map(picture).collect()
 }
 
-/// From where on a name is written below a prefix: after the prefix's last delimiter.
+/// Returns the offset at which labels start: after the prefix's last delimiter.
 #[must_use]
 pub fn label_from(prefix: &str, delimiter: &str) -> usize {
     if delimiter.is_empty() {
@@ -44,7 +43,7 @@ pub fn label_from(prefix: &str, delimiter: &str) -> usize {
     prefix.rfind(delimiter).map_or(0, |at| at + delimiter.len())
 }
 
-/// Says why a text can be no key; none when it can.
+/// Explains why a key name is invalid; `None` if it is valid.
 #[must_use]
 pub fn name_problem(name: &str) -> Option<String> {
     if name.is_empty() {
@@ -66,7 +65,7 @@ pub fn name_problem(name: &str) -> Option<String> {
 ///
 /// # Errors
 ///
-/// A sentence that says what it may be.
+/// A message that describes the valid range and format.
 pub fn ttl_seconds(text: &str) -> Result<u64, String> {
     const YEAR: u64 = 365 * 86_400;
     let text = text.trim();

@@ -3,15 +3,15 @@
 /// One row of the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// Place in the whole list, from 0.
+    /// Index in the whole list, from 0.
     pub at: usize,
-    /// The whole key, or the folder's prefix; of a row that stands for what is not there, its level's.
+    /// The full key or folder prefix. A [`Kind::More`] row has its level's prefix.
     pub name: String,
-    /// What is written: the first piece may be cut at its end.
+    /// The displayed text; the first part may be truncated.
     pub label: (String, String),
     /// Folders above it.
     pub depth: usize,
-    /// Place within its folder, from 1.
+    /// Position within its folder, from 1.
     pub place: usize,
     /// Entries of its folder, when they are known.
     pub of: Option<usize>,
@@ -22,11 +22,11 @@ pub struct Row {
 /// What the screen adds to a row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Mark {
-    /// The row that the keyboard is at.
+    /// The active row.
     pub is_active: bool,
     /// The key that the pane shows.
     pub is_selected: bool,
-    /// Number of the last change that the row shows for a moment; 0: none.
+    /// Sequence number of the change being highlighted; 0 if there is none.
     pub flash: u64,
 }
 
@@ -47,13 +47,13 @@ pub enum Kind {
         loaded: u64,
         of: Option<u64>,
         failure: Option<String>,
-        /// It is loaded when somebody asks for it.
+        /// Loading is paused until the user asks for more.
         is_held: bool,
     },
 }
 
 impl Row {
-    /// Returns what names this row among all.
+    /// Returns an id that is unique in the list.
     #[must_use]
     pub fn id(&self) -> String {
         let kind = match self.kind {

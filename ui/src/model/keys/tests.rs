@@ -314,7 +314,7 @@ impl Story {
             }
             6 => self.hear(),
             7 => {
-                // The node applies a change before it tells of it: a page is never older than the news.
+                // The node applies a change before it tells of it: a page is never older than events.
                 let wanted = self.tree.wanted();
                 self.asked.extend(wanted);
             }

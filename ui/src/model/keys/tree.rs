@@ -1,7 +1,7 @@
 //! The folders that are open, and the rows that they make.
 //!
-//! A row is found by its place without making the others: a level of 100,000 keys costs as much as
-//! one of ten. What is open is the reader's choice and changes by nothing else.
+//! A row is looked up by index without building the others, so the cost does not grow with the size of a level. Only
+//! user actions open or close folders.
 
 use conclave_shared::KeyPage;
 use std::{
@@ -34,14 +34,14 @@ pub struct Tree {
     delimiter: String,
     levels: BTreeMap<String, Level>,
     open: BTreeSet<String>,
-    /// Folders whose count only the node knows, and the last change below each.
+    /// Folders that the node must recount, with the revision of the last change under each.
     doubts: BTreeMap<String, u64>,
     requests: u64,
 }
 
 impl Tree {
-    /// A list of what starts with `root`, folders split at `delimiter`; an empty one makes no folders.
-    /// `numbers` is where the numbers of its requests start: of two trees, the later one's are higher.
+    /// Lists the keys under `root`, with folders split at `delimiter` (flat if empty). Request numbers continue after
+    /// `numbers`, so responses meant for an earlier tree are ignored.
     #[must_use]
     pub fn new(root: &str, delimiter: &str, open: &[String], numbers: u64) -> Self {
         let mut tree = Self {
@@ -150,14 +150,14 @@ impl Tree {
         }
     }
 
-    /// Notes why a page could not be had.
+    /// Notes why a page could not be loaded.
     pub fn fail(&mut self, level: &str, number: u64, why: String) {
         if let Some(level) = self.levels.get_mut(level) {
             level.fail(number, why);
         }
     }
 
-    /// Lets pages that could not be had be wanted again.
+    /// Clears failures so that the failed pages are fetched again.
     pub fn retry(&mut self) {
         self.levels.values_mut().for_each(Level::retry);
     }
@@ -170,7 +170,7 @@ impl Tree {
         }
     }
 
-    /// Has everything read again; the rows stay until they are replaced.
+    /// Reloads everything; the rows stay until they are replaced.
     pub fn refresh(&mut self) {
         self.levels.values_mut().for_each(Level::refresh);
     }
@@ -211,8 +211,7 @@ impl Tree {
         self.doubts.keys().next().cloned()
     }
 
-    /// Takes a folder's count as it was at a revision; one that is older than the last change below the
-    /// folder is asked for again.
+    /// Sets a folder's count as of `revision`. A count older than the folder's last change is requested again.
     pub fn put_count(&mut self, folder: &str, count: u64, revision: u64) {
         if self.doubts.get(folder).is_some_and(|last| *last > revision) {
             return;
@@ -254,7 +253,7 @@ impl Tree {
         size
     }
 
-    /// The first level in sight that is not whole; none when all that is open is loaded.
+    /// The first level in view that is not whole; none when all that is open is loaded.
     #[must_use]
     pub fn unfinished(&self) -> Option<&Level> {
         let mut shown = vec![self.root.clone()];
@@ -272,7 +271,7 @@ impl Tree {
         None
     }
 
-    /// Returns the rows of a range of places.
+    /// Returns the rows in an index range.
     #[must_use]
     pub fn rows(&self, range: Range<usize>) -> Vec<Row> {
         let mut rows = Vec::with_capacity(range.len());
@@ -280,7 +279,7 @@ impl Tree {
         rows
     }
 
-    /// Returns the place of a row by its [`Row::id`]; none when the row is not there.
+    /// Returns the index of the row with this [`Row::id`], if it is listed.
     #[must_use]
     pub fn place(&self, id: &str) -> Option<usize> {
         let mut letters = id.chars();
@@ -315,7 +314,7 @@ impl Tree {
         }
     }
 
-    /// Returns the row above which a row lies one level deeper; none at the top.
+    /// Returns the id of the row's parent folder; `None` at the top level.
     #[must_use]
     pub fn parent(&self, row: &Row) -> Option<String> {
         let mut level = self.root.clone();
@@ -329,7 +328,7 @@ impl Tree {
         parent
     }
 
-    /// Open folders of a level that have a row, with their places in it.
+    /// Returns a level's open, loaded folders with their indexes in it.
     fn open_below(&self, prefix: &str) -> Vec<(usize, String)> {
         let Some(level) = self.levels.get(prefix) else {
             return Vec::new();
@@ -354,7 +353,7 @@ impl Tree {
         level.entries().len() + below + usize::from(!level.is_whole())
     }
 
-    /// Writes the rows of a level that lie in the range; its first row has the place `base`.
+    /// Appends the level's rows that are in `range`; its first row has index `base`.
     fn write(
         &self,
         prefix: &str,
@@ -415,7 +414,7 @@ impl Tree {
                 What::Folder {
                     count, is_capped, ..
                 } => {
-                    // Its own level knows better than the count that its parent was told.
+                    // The folder's own level has a more accurate count than its parent's listing.
                     let below = self.levels.get(name).and_then(Level::count);
                     Kind::Folder {
                         count: below.unwrap_or(count),

@@ -1,16 +1,16 @@
-//! Which rows are elements: those in sight and some around them.
+//! List virtualization: only the visible rows and a few around them are rendered.
 
 use std::ops::Range;
 
-/// Most rows that are elements at a time; the one with the focus may come on top.
+/// Maximum number of rendered rows, not counting the focused row.
 const MOST: usize = 76;
-/// Rows kept ready above and below those in sight.
+/// Rows kept ready above and below those in view.
 const SPARE: usize = 16;
 
-/// What of a list is in sight, pixels.
+/// The list's viewport, in pixels.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Sight {
-    /// How much of the list lies above.
+    /// Scroll offset.
     pub top: f64,
     pub height: f64,
     /// Height of a row.
@@ -18,7 +18,7 @@ pub struct Sight {
 }
 
 impl Sight {
-    /// Returns the rows to be made of a list of `count`.
+    /// Returns the rows to render in a list of `count` rows.
     #[must_use]
     pub fn rows(&self, count: usize) -> Range<usize> {
         let shown = (whole(self.height / self.row) + 2).min(MOST);
@@ -27,13 +27,13 @@ impl Sight {
         first.saturating_sub(spare)..(first + shown + spare).min(count)
     }
 
-    /// Returns the first row in sight.
+    /// Returns the first row in view.
     #[must_use]
     pub fn first(&self) -> usize {
         whole(self.top / self.row)
     }
 
-    /// Returns the `top` at which a row is in sight, by the shortest way.
+    /// Returns the nearest `top` at which the row is visible.
     #[must_use]
     pub fn show(&self, row: usize) -> f64 {
         let begin = self.px(row);
@@ -46,7 +46,7 @@ impl Sight {
         }
     }
 
-    /// Returns the height of so many rows.
+    /// Returns the height of this many rows.
     #[must_use]
     #[expect(
         clippy::cast_precision_loss,
@@ -56,7 +56,7 @@ impl Sight {
         rows as f64 * self.row
     }
 
-    /// Returns the row that a key leads to from a row; none for a key that leads nowhere.
+    /// Returns the row that a key press moves to; `None` if it is not a navigation key.
     #[must_use]
     pub fn step(&self, key: &str, from: Option<usize>, count: usize) -> Option<usize> {
         let last = count.checked_sub(1)?;

@@ -119,7 +119,7 @@ impl Read {
         }
     }
 
-    /// Says which way the request took.
+    /// Describes how the read was served.
     #[must_use]
     pub fn path(&self, asked: &str, level: ReadLevel) -> String {
         let leader = self.leader.as_deref().unwrap_or("the leader");
@@ -142,7 +142,7 @@ impl Read {
         Some(format!("at most {} old", age(ms)))
     }
 
-    /// Says how long it took, with what the node waited for.
+    /// Formats the response time.
     #[must_use]
     pub fn took(&self) -> String {
         millis(self.took_us)
@@ -156,7 +156,7 @@ pub fn newest<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Option<&'a Read>
     reads.max_by_key(|read| (read.revision, read.state))
 }
 
-/// Returns the beginning of a value as one line of text; bytes that are none are marked.
+/// Returns the start of a value as one line of text; invalid UTF-8 is replaced.
 #[must_use]
 pub fn short(value: &[u8]) -> String {
     let text = String::from_utf8_lossy(value);
@@ -186,7 +186,7 @@ pub fn chip(value: &[u8]) -> (String, u32) {
     ((0..3).map(letter).collect(), hue)
 }
 
-/// Says a refusal: `no leader, after 2.0 s`.
+/// Formats a refusal: `no leader, after 2.0 s`.
 #[must_use]
 pub fn refused(code: Option<ErrorCode>, took_us: u64) -> String {
     let word = code.map_or_else(

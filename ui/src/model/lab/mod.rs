@@ -1,5 +1,4 @@
-//! Logic of the screen Lab: what each member answers at each read level, how far that is behind, and
-//! what the answers prove together.
+//! The Lab screen's logic: each member's result at each read level, its lag, and a summary.
 
 pub mod cell;
 pub mod strip;

@@ -1,4 +1,4 @@
-//! A run of writes: for each node when its own state showed each of them.
+//! How long each write of a run took to become visible on a node.
 
 use crate::model::nodes::probe::millis;
 use crate::model::order::sort;
@@ -21,7 +21,7 @@ impl Strip {
         }
     }
 
-    /// Says it in words.
+    /// Summarizes the run.
     #[must_use]
     pub fn sentence(&self) -> String {
         let all = self.seen.len() + self.missed;

@@ -1,4 +1,4 @@
-//! What all answers prove together, in one sentence.
+//! Summarizes the results of all reads.
 
 use conclave_shared::ErrorCode;
 
@@ -7,7 +7,7 @@ use super::{
     strip::Strip,
 };
 
-/// Places of the levels in a line: weakest first.
+/// Indexes into a line's cells, weakest level first.
 const STALE: usize = 0;
 const CONSISTENT: usize = 2;
 

@@ -1,9 +1,9 @@
-//! One claim of this tab on a lock: what to ask of the node when, and what may be said of it. Pure: it
-//! is given the time (of [`super::clock`], milliseconds) and answers, and hands out requests.
+//! The state machine of one lock claim of this tab. It does no I/O: it takes responses and the time (from
+//! [`super::clock`], in milliseconds) and returns requests.
 //!
-//! It never says that it holds the lock when it might not: its TTL is counted by the tab's own clock
-//! from the moment *before* the request left, which is before the node began to count. Whoever breaks
-//! a lock by force can still make it wrong for the time that the news takes; only the token protects.
+//! It never reports an expired lock as held: the tab counts the TTL from *before* the request was sent, so it starts
+//! earlier than the node. After a forced release the state is wrong until the event arrives; only the fencing token
+//! protects against that.
 
 use conclave_shared::api::events::LockChange;
 
@@ -19,54 +19,54 @@ const LONGEST_MS: f64 = 10_000.0;
 /// One claim.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Hold {
-    /// Tells it from the tab's other claims.
+    /// Unique among the tab's claims.
     pub number: u64,
     pub name: String,
     pub owner: String,
     pub ttl_ms: u64,
     /// Id of the first request.
     pub id: String,
-    /// The claim's name at the node, once it is made.
+    /// The session id, once the node has assigned one.
     pub session: Option<String>,
     pub standing: Standing,
     /// When it was asked for.
     pub since: f64,
-    /// What is said once it is given back.
+    /// The message to show after the release.
     parting: String,
-    /// Why the last request told nothing; it may have made a claim that the tab knows no name of.
+    /// Why the last request's outcome is unknown. It may have created a session whose id the tab never received.
     unclear: Option<String>,
-    /// When the request left that is under way.
+    /// When the in-flight request was sent.
     asked: Option<f64>,
     /// When to ask next.
     due: f64,
 }
 
-/// How a claim stands.
+/// The state of a claim.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Standing {
-    /// The first request is under way.
+    /// The first request is in flight.
     Asking,
     /// In the queue; 1 is next.
     Waiting { place: u64 },
     Held {
         token: u64,
-        /// Until when it certainly is.
+        /// The earliest time at which the lock can expire.
         until: f64,
         /// When it was granted, as far as this tab knows.
         since: f64,
         /// The last renewal got no answer.
         is_unsure: bool,
     },
-    /// Gone without being given back.
+    /// Gone without being released.
     Lost(Lost),
-    /// Given back, or given up, and nothing to be said of it. The text is for the reader.
+    /// Released or abandoned; holds the message for the user.
     Over(String),
 }
 
 /// A claim that is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lost {
-    /// None: it had waited only.
+    /// `None` if the claim was still queued.
     pub token: Option<u64>,
     /// The lock's token now, as far as it is known.
     pub newer: Option<u64>,
@@ -75,7 +75,7 @@ pub struct Lost {
     pub why: &'static str,
 }
 
-/// A request to be made: POST the claim, and tell what came of it.
+/// An acquire or renew request for the caller to send.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Ask {
     pub number: u64,
@@ -90,7 +90,7 @@ pub struct Ask {
     pub timeout_ms: u32,
 }
 
-/// What came of a request.
+/// The outcome of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Said {
     Granted {
@@ -108,12 +108,12 @@ pub enum Said {
     },
     /// No answer, or one that settles nothing, such as that there is no leader.
     Nothing(String),
-    /// The node will not have it.
+    /// The node refused the request.
     Refused(String),
 }
 
 impl Hold {
-    /// Wants a lock from now on.
+    /// Starts acquiring a lock.
     #[must_use]
     pub const fn new(
         number: u64,
@@ -145,7 +145,7 @@ impl Hold {
         matches!(self.standing, Standing::Held { until, .. } if now < until)
     }
 
-    /// Returns whether there is something to be kept: a claim that is made, waits or holds.
+    /// Returns whether the claim is acquiring, queued or held.
     #[must_use]
     pub const fn is_open(&self) -> bool {
         !matches!(self.standing, Standing::Lost(_) | Standing::Over(_))
@@ -178,8 +178,7 @@ impl Hold {
         })
     }
 
-    /// Takes an answer to the request that is under way. Returns a claim to be released: one that came
-    /// when it was no longer wanted.
+    /// Handles the response to the in-flight request. Returns a session to release if the claim has ended meanwhile.
     pub fn answered(&mut self, said: Said, now: f64) -> Option<String> {
         let asked = self.asked.take()?;
         self.unclear = match &said {
@@ -209,7 +208,7 @@ impl Hold {
                 self.session = Some(session);
                 let until = asked + millis(ttl_ms.min(self.ttl_ms));
                 if until <= now {
-                    // It took too long to be sure of it: asked again, with the claim's name, at once.
+                    // The grant may have expired already, so renew the session at once.
                     self.due = now;
                     return None;
                 }
@@ -236,8 +235,7 @@ impl Hold {
                 }
             }
             Said::Refused(why) => match self.token() {
-                // A renewal that is refused for another reason than that the claim is gone says
-                // nothing of the claim: it stands until its TTL is over.
+                // This refusal does not mean that the lock is lost: it stays held until its TTL expires.
                 Some(_) => self.due = now + third,
                 None => self.standing = Standing::Over(why),
             },
@@ -245,14 +243,14 @@ impl Hold {
         None
     }
 
-    /// News may be missing: how the claim stands is asked at once.
+    /// Schedules an immediate renewal, because events may have been missed.
     pub const fn missed(&mut self, now: f64) {
         if self.is_open() {
             self.due = now;
         }
     }
 
-    /// Takes news of a lock.
+    /// Handles a lock event.
     pub fn heard(&mut self, change: &LockChange, now: f64) {
         if change.lock != self.name {
             return;
@@ -261,7 +259,7 @@ impl Hold {
         match (&mut self.standing, change.change.as_str()) {
             (Standing::Waiting { .. }, "granted") if is_own => self.due = now,
             (Standing::Waiting { place }, "granted") => *place = place.saturating_sub(1).max(1),
-            // Somebody before or behind it has left: the node knows which.
+            // Another waiter left; only the node has the new queue position.
             (Standing::Waiting { .. }, "left") if !is_own => self.due = now,
             (Standing::Waiting { .. }, "left" | "expired") if is_own => {
                 self.lose(None, None, now, "expired");
@@ -286,9 +284,8 @@ impl Hold {
         }
     }
 
-    /// Gives the claim up; `words` say so once the node has answered. From now on nothing says that it
-    /// holds. Returns its name at the node, to be released there; while a renewal is under way that comes
-    /// with its answer, as the two would cross.
+    /// Ends the claim at once; `words` is shown when the node confirms. Returns the session to release. If a request
+    /// is in flight, [`Self::answered`] returns the session instead, so that the two requests cannot race.
     pub fn leave(&mut self, words: &str) -> Option<String> {
         words.clone_into(&mut self.parting);
         self.standing = Standing::Over("Releasing…".to_owned());
@@ -302,13 +299,13 @@ impl Hold {
         session
     }
 
-    /// Ends a claim that has no name to be released by.
+    /// Ends a claim that has no session to release.
     fn end(&mut self) {
         let unclear = self.unclear.take();
         self.given_back(unclear.as_deref());
     }
 
-    /// Takes what became of the release: done, or why that is not known.
+    /// Records the result of the release; `problem` explains why it is not confirmed.
     pub fn given_back(&mut self, problem: Option<&str>) {
         if let Standing::Over(words) = &mut self.standing
             && !self.parting.is_empty()
@@ -324,7 +321,7 @@ impl Hold {
         }
     }
 
-    /// As [`Self::leave`], for a page that will hear no answer any more.
+    /// Like [`Self::leave`], for a page that is closing and cannot wait for a response.
     pub fn leave_at_once(&mut self, words: &str) -> Option<String> {
         self.asked = None;
         let session = self.leave(words);
@@ -358,8 +355,8 @@ impl Hold {
     }
 }
 
-/// Time between two renewals: a third of the TTL, so that two may fail before a claim is lost, but no
-/// longer than this. Events may be filtered so that the tab hears nothing of its locks.
+/// The renewal interval: a third of the TTL, to leave time for retries. It is capped because an event filter may hide
+/// lock events from the tab.
 fn third(ttl_ms: u64) -> f64 {
     (millis(ttl_ms) / 3.0).min(LONGEST_MS)
 }

@@ -1,4 +1,4 @@
-//! The locks as a table shows them: newest state wins, and what runs down does so between two looks.
+//! The lock table's data: the newest list wins, and TTLs count down between polls.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub struct Locks {
     pub is_cut: bool,
     /// When it was read, by the tab's clock, milliseconds.
     pub read_at: f64,
-    /// Longest TTL seen of each holder: what its bar is a part of.
+    /// The longest TTL seen for each holder, used as the full length of its bar.
     longest: BTreeMap<String, u64>,
 }
 

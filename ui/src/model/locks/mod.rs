@@ -1,4 +1,4 @@
-//! Locks: what a list of them says, and the claims that this tab holds.
+//! The lock list and this tab's own claims.
 
 pub mod clock;
 pub mod hold;

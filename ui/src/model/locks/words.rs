@@ -1,9 +1,9 @@
-//! What is said of locks and claims.
+//! Messages about locks and claims.
 
 use super::hold::Lost;
 use crate::model::{address::escape, text::grouped};
 
-/// Says a place in a queue: `next in line`, `3rd in line`.
+/// Formats a queue position: `next in the queue`, `3rd in the queue`.
 #[must_use]
 pub fn place(place: u64) -> String {
     let ending = match (place % 10, place % 100) {
@@ -19,7 +19,7 @@ pub fn place(place: u64) -> String {
     }
 }
 
-/// Says that a claim is gone: what comes before the time since, and behind it.
+/// Returns the message for a lost claim, as the parts before and after the elapsed time.
 #[must_use]
 pub fn lost(name: &str, lost: &Lost) -> (String, String) {
     let Some(token) = lost.token else {

@@ -2,11 +2,11 @@
 //!
 //! Myers, "An O(ND) difference algorithm and its variations" (1986), in the variant of its section 4b
 //! that needs linear space. The work is bounded: where texts have too little in common, a whole
-//! stretch counts as replaced. Whatever the bound does, the blocks turn the old text into the new one.
+//! chunk counts as replaced. Whatever the bound does, the blocks turn the old text into the new one.
 
 use std::{collections::HashMap, ops::Range};
 
-/// Steps of the search for one pair of texts, all recursions together. About 20 ms in a browser.
+/// Step budget for one pair of texts, across all recursive calls.
 const STEPS: usize = 3_000_000;
 /// Longest line whose words are compared, bytes.
 const WORDS_WITHIN: usize = 2_000;
@@ -259,7 +259,7 @@ pub enum Kind {
     Old,
     /// In the new text only.
     New,
-    /// So many equal lines are left out here.
+    /// This many equal lines are left out here.
     Skipped(usize),
 }
 
@@ -272,7 +272,7 @@ pub struct Row {
     pub pieces: Vec<Piece>,
 }
 
-/// Lays out a difference, with so many equal lines around each block.
+/// Lays out a difference, with this many equal lines around each block.
 #[must_use]
 pub fn rows(old: &str, new: &str, context: usize) -> Vec<Row> {
     let (old, new) = (lines(old), lines(new));

@@ -1,8 +1,7 @@
-//! What a value goes through while somebody looks at it and edits it.
+//! The state machine for viewing and editing a value.
 //!
-//! The rules that no text may break: what was typed is dropped only when the reader says so, and even
-//! then it can be had back; a save names the revision that its writer has seen; a save is told as done
-//! or as refused only when the cluster has said so.
+//! Invariants: only the user discards a draft, and it can still be restored. A save is conditional on the revision
+//! that the user saw. A save is reported as applied or refused only when the cluster confirms it.
 
 use std::sync::Arc;
 
@@ -24,7 +23,7 @@ pub enum Found {
     Failed(String),
 }
 
-/// What shall become the value.
+/// The unsaved new value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Draft {
     Text(Arc<str>),
@@ -40,7 +39,7 @@ pub enum Draft {
 pub struct Change {
     pub event: KeyEvent,
     pub revision: u64,
-    /// Name of the node that took it; empty when only the value has told of the change.
+    /// The node that received the write; empty if a read, not an event, revealed the change.
     pub origin: String,
     /// The leader's wall clock, milliseconds since 1970; 0 as above.
     pub wall_time_ms: u64,
@@ -51,13 +50,13 @@ pub struct Change {
 pub enum Saving {
     Idle,
     Sent,
-    /// The answer was lost; the cluster is asked by the request's id.
+    /// The response was lost; the outcome is being looked up by request id.
     Asking,
     /// It was certainly not done and is sent again under the same id.
     Retrying,
-    /// It was certainly not done; a sentence.
+    /// The write was not applied; holds the message.
     Refused(String),
-    /// Whether it was done could not be learnt; a sentence.
+    /// The outcome is unknown; holds the message.
     Unknown(String),
 }
 
@@ -70,9 +69,9 @@ pub struct Compared {
     pub revision: u64,
     /// Name of the node that took it; empty when that is not known.
     pub origin: String,
-    /// The stretches of the three texts; none when one of them is no text.
+    /// The chunks of the three texts; none when one of them is binary.
     pub chunks: Arc<[Chunk]>,
-    /// What is taken of each.
+    /// The side chosen for each chunk.
     pub taken: Vec<Option<Side>>,
 }
 
@@ -80,11 +79,11 @@ pub struct Compared {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deleted {
     pub record: Arc<Record>,
-    /// Until when, by the page's steady clock, milliseconds.
+    /// Until when, by the page's monotonic clock, milliseconds.
     pub until_ms: u64,
 }
 
-/// One key on the desk.
+/// The editing state of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Editing {
     pub found: Found,
@@ -121,7 +120,7 @@ impl Editing {
         }
     }
 
-    /// Returns the text in the editor: the draft's, else the opened one. None for what is no text.
+    /// Returns the text in the editor: the draft's, else the opened one. None for binary data.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match (&self.draft, &self.found) {
@@ -154,7 +153,7 @@ impl Editing {
         self.opened().map_or(0, |record| record.revision)
     }
 
-    /// Returns the newest revision that this knows of the key.
+    /// Returns the key's newest known revision.
     fn newest(&self) -> u64 {
         let change = self.change.as_ref().map_or(0, |change| change.revision);
         let compared = self
@@ -172,8 +171,8 @@ impl Editing {
         }
     }
 
-    /// Takes news of the key. Returns whether it is to be read again; while there is a draft it is not:
-    /// the reader is told instead. What is gone needs no reading.
+    /// Handles an event for the key and returns whether to reload it. With a draft, the user is notified instead. A
+    /// deletion needs no reload.
     pub fn heard(&mut self, change: Change) -> bool {
         if change.revision <= self.newest() {
             return false;
@@ -191,7 +190,7 @@ impl Editing {
         false
     }
 
-    /// Returns whether what is shown is older than what is known of, and nothing keeps it from being read.
+    /// Returns whether the displayed value is outdated and no draft or write prevents a reload.
     #[must_use]
     pub fn is_behind(&self) -> bool {
         let newest = self.change.as_ref().map_or(0, |change| change.revision);
@@ -203,7 +202,7 @@ impl Editing {
         matches!(self.found, Found::Absent(_))
     }
 
-    /// Takes what the first read found. Returns whether the key has changed meanwhile, so that it is to be
+    /// Handles what the first read found. Returns whether the key has changed meanwhile, so that it is to be
     /// read again.
     pub fn arrived_first(&mut self, read: Result<Arc<Record>, u64>) -> bool {
         let is_first = matches!(self.found, Found::Loading);
@@ -211,7 +210,7 @@ impl Editing {
         is_first && self.is_behind()
     }
 
-    /// Takes what a read found: a record, or that there was none at a revision.
+    /// Handles what a read found: a record, or that there was none at a revision.
     pub fn arrived(&mut self, read: Result<Arc<Record>, u64>) {
         let revision = match &read {
             Ok(record) => record.revision,
@@ -259,14 +258,14 @@ impl Editing {
         }
     }
 
-    /// Takes that a read failed. What is shown stays.
+    /// Records a failed read. A displayed value is kept.
     pub fn failed(&mut self, sentence: String) {
         if matches!(self.found, Found::Loading | Found::Failed(_)) {
             self.found = Found::Failed(sentence);
         }
     }
 
-    /// Takes what stands in the editor now.
+    /// Updates the draft from the editor's text.
     pub fn typed(&mut self, text: &str) {
         let opened = match &self.found {
             Found::Here(record) => record.text(),
@@ -284,14 +283,14 @@ impl Editing {
         self.settle();
     }
 
-    /// A new draft makes what was said of the last write old.
+    /// Clears the last write's result, which does not apply to a new draft.
     fn settle(&mut self) {
         if !self.is_writing() {
             self.saving = Saving::Idle;
         }
     }
 
-    /// Drops the draft; [`Editing::fetch_back`] has it back.
+    /// Discards the draft; [`Editing::fetch_back`] restores it.
     pub fn discard(&mut self) {
         if let Some(draft) = self.draft.take() {
             self.dropped = Some(draft);
@@ -300,14 +299,14 @@ impl Editing {
         self.settle();
     }
 
-    /// Has the last dropped draft back.
+    /// Restores the last discarded draft.
     pub fn fetch_back(&mut self) {
         if let Some(draft) = self.dropped.take() {
             self.draft = Some(draft);
         }
     }
 
-    /// Takes that a write of this draft was done as this record.
+    /// Records that `draft` was saved as `record`.
     pub fn saved(&mut self, record: Arc<Record>, draft: Option<&Draft>) {
         let revision = record.revision;
         self.found = Found::Here(record);
@@ -319,14 +318,13 @@ impl Editing {
             .change
             .take()
             .filter(|change| change.revision > revision);
-        // What was typed while the write was on its way is a draft over what it wrote.
+        // Text typed during the write stays as a draft on top of the saved value.
         if self.draft.as_ref() == draft {
             self.draft = None;
         }
     }
 
-    /// Takes that the key was deleted at a revision; for a while it can be had back. Returns whether
-    /// somebody has changed it since, so that it is to be read again.
+    /// Records a deletion that can be undone for a while. Returns whether the key changed since and needs a reload.
     pub fn gone(&mut self, revision: u64, deleted: Deleted) -> bool {
         self.found = Found::Absent(revision);
         self.saving = Saving::Idle;
@@ -339,7 +337,7 @@ impl Editing {
         self.change.is_some()
     }
 
-    /// Lays the draft beside what the cluster has now: a record, or that it was gone at a revision.
+    /// Compares the draft with the current record, or with the key's absence at a revision.
     pub fn compare(&mut self, read: Result<Arc<Record>, u64>) {
         let (theirs, revision) = match read {
             Ok(record) => (Some(Arc::clone(&record)), record.revision),
@@ -367,7 +365,7 @@ impl Editing {
             taken: chunks.iter().map(Chunk::natural).collect(),
             chunks,
         });
-        // The comparison says it now.
+        // The comparison replaces the change notice.
         self.change = self
             .change
             .take()
@@ -375,7 +373,7 @@ impl Editing {
         self.settle();
     }
 
-    /// Decides a stretch.
+    /// Decides a chunk.
     pub fn take(&mut self, at: usize, side: Side) {
         let compared = self.compared.as_mut();
         if let Some(taken) = compared.and_then(|compared| compared.taken.get_mut(at)) {
@@ -383,14 +381,14 @@ impl Editing {
         }
     }
 
-    /// Returns the text that the decisions make; none while a stretch is undecided.
+    /// Returns the text that the decisions make; none while a chunk is undecided.
     #[must_use]
     pub fn merged(&self) -> Option<String> {
         let compared = self.compared.as_ref()?;
         (!compared.chunks.is_empty()).then(|| merged(&compared.chunks, &compared.taken))?
     }
 
-    /// Takes theirs: the draft is dropped, and can be had back.
+    /// Takes theirs: the draft is dropped, and can be restored.
     pub fn take_theirs(&mut self) {
         let compared = self.compared.take();
         self.discard();
@@ -399,7 +397,7 @@ impl Editing {
         }
     }
 
-    /// Goes on editing a text that their change is part of.
+    /// Continues editing with `text`, now based on their revision.
     pub fn edit(&mut self, text: &str) {
         if let Some(compared) = self.compared.take() {
             self.rebase(&compared);

@@ -1,4 +1,4 @@
-//! Bytes as a reader of bytes wants them: place, hexadecimal, and what is printable.
+//! Hex dump: offset, hexadecimal bytes and printable characters.
 
 /// Bytes of one row.
 const ROW: usize = 16;

@@ -1,4 +1,4 @@
-//! JSON as text: where it is wrong, and how it looks well, without ever reading a number.
+//! Validates and formats JSON as text, without parsing numbers.
 //!
 //! A value goes through no parser that would round `9007199254740993`, turn `1.10` into `1.1`, or drop
 //! the first of two equal names. Tokens stay as they are written; only the blanks between them change.
@@ -71,7 +71,7 @@ fn new_line(out: &mut String, depth: usize) {
     (0..depth).for_each(|_| out.push_str("  "));
 }
 
-/// Says whether a text is an object or an array, from begin to end.
+/// Returns whether a text is an object or an array, from begin to end.
 #[must_use]
 pub fn is_document(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && check(text).is_ok()

@@ -1,10 +1,10 @@
-//! Three-way merge: what each side has made of the text that both began with.
+//! Three-way merge of two edits of the same text.
 
 use std::ops::Range;
 
 use super::diff::{Block, blocks, lines};
 
-/// Who has changed a stretch.
+/// Who has changed a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Same,
@@ -16,7 +16,7 @@ pub enum Kind {
     Conflict,
 }
 
-/// Which side a stretch of the result comes from.
+/// Which side a chunk of the result comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     Opened,
@@ -24,7 +24,7 @@ pub enum Side {
     Yours,
 }
 
-/// A stretch of the three texts that belongs together, as their lines.
+/// A chunk of the three texts that belongs together, as their lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
     pub kind: Kind,
@@ -34,7 +34,7 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Returns the stretch as a side has it.
+    /// Returns the chunk as a side has it.
     #[must_use]
     pub fn of(&self, side: Side) -> &str {
         match side {
@@ -44,7 +44,7 @@ impl Chunk {
         }
     }
 
-    /// Returns the side that an honest merge takes; none where only a reader can tell.
+    /// Returns the side that an automatic merge takes; `None` for a conflict.
     #[must_use]
     pub const fn natural(&self) -> Option<Side> {
         match self.kind {
@@ -56,7 +56,7 @@ impl Chunk {
     }
 }
 
-/// Cuts three texts into stretches. Put together, those of a side are that side's text.
+/// Splits three texts into chunks. Concatenating one side of all chunks gives that side's text.
 #[must_use]
 pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
     let texts = (lines(opened), lines(theirs), lines(yours));
@@ -84,12 +84,12 @@ pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
             yours: yours.concat(),
         }
     };
-    // Where the last stretch ended in the three texts.
+    // Where the last chunk ended in the three texts.
     let mut at = [0; 3];
     while let Some(start) = first(t, y) {
         let mut end = start;
         let (mut of_t, mut of_y) = (0, 0);
-        // What touches is one stretch: neither side alone can tell whether the two go together.
+        // Adjacent changes form one chunk, because they may not be compatible.
         loop {
             if let Some(block) = t.get(of_t).filter(|block| block.old.start <= end) {
                 end = end.max(block.old.end);
@@ -130,7 +130,7 @@ pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
     out
 }
 
-/// Where the next stretch that somebody changed begins in the opened text.
+/// Where the next chunk that somebody changed begins in the opened text.
 fn first(theirs: &[Block], yours: &[Block]) -> Option<usize> {
     let start = |blocks: &[Block]| blocks.first().map(|block| block.old.start);
     match (start(theirs), start(yours)) {
@@ -139,8 +139,7 @@ fn first(theirs: &[Block], yours: &[Block]) -> Option<usize> {
     }
 }
 
-/// Where a stretch that begins at `begin` ends in a side's text, when it goes from `start` to `end` in
-/// the opened one and these are the side's changes of it.
+/// Maps the chunk `start..end` of the base text to one side, where it starts at `begin`, and returns its end.
 fn reach(changes: &[Block], begin: usize, start: usize, end: usize) -> usize {
     let mut length = end - start;
     for block in changes {
@@ -149,7 +148,7 @@ fn reach(changes: &[Block], begin: usize, start: usize, end: usize) -> usize {
     begin + length
 }
 
-/// Puts a result together; none while a stretch is undecided.
+/// Puts a result together; none while a chunk is undecided.
 #[must_use]
 pub fn merged(chunks: &[Chunk], taken: &[Option<Side>]) -> Option<String> {
     let mut out = String::new();
@@ -215,7 +214,7 @@ mod tests {
             .map(|chunk| chunk.kind)
             .collect();
         assert_eq!(kinds, [Kind::Same, Kind::Conflict, Kind::Same]);
-        // Two insertions at one place are for the reader to order.
+        // Two insertions at one place are for the user to order.
         assert_eq!(natural("a\n", "a\nx\n", "a\ny\n"), None);
     }
 }

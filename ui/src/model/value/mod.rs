@@ -1,4 +1,4 @@
-//! The value pane's logic: what a value is, how texts differ, and what editing one goes through.
+//! The value pane's logic: format detection, diff, merge and editing state.
 
 pub mod diff;
 pub mod editing;

@@ -2,7 +2,7 @@
 
 use super::json;
 
-/// What the bytes of a value are, going by themselves and by the type they were written with.
+/// A value's format, guessed from its bytes and content type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guess {
     Empty,
@@ -13,7 +13,7 @@ pub enum Guess {
 }
 
 impl Guess {
-    /// Returns the word for the reader.
+    /// Returns the display name.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -34,7 +34,7 @@ pub enum Ends {
     Mixed,
 }
 
-/// A value with its stamps, as one read found it.
+/// A value with its metadata, as one read found it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub bytes: Vec<u8>,
@@ -47,7 +47,7 @@ pub struct Record {
     pub version: u64,
     /// Time until the key expired, milliseconds, when it was read.
     pub ttl_ms: Option<u64>,
-    /// When it was read, by the page's steady clock, milliseconds.
+    /// When it was read, by the page's monotonic clock, milliseconds.
     pub read_at_ms: u64,
     /// How old it may have been, when it is a node's own copy and no leader confirmed it.
     pub copy_age: Option<CopyAge>,
@@ -56,7 +56,7 @@ pub struct Record {
     guess: Guess,
 }
 
-/// The stamps of a record.
+/// The metadata of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stamps {
     pub revision: u64,
@@ -70,9 +70,9 @@ pub struct Stamps {
 /// The age of a node's own copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyAge {
-    /// At most so many milliseconds.
+    /// At most this many milliseconds.
     Ms(u64),
-    /// The node has heard no leader since it started.
+    /// The node has had no leader contact since it started.
     Unknown,
 }
 
@@ -111,7 +111,7 @@ impl Record {
         }
     }
 
-    /// Returns the value as a text field shows it; none for what is no text.
+    /// Returns the value as a text field shows it; none for binary data.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         self.text.as_deref()
@@ -164,13 +164,13 @@ pub fn written(text: &str, ends: Ends) -> String {
     }
 }
 
-/// The beginning of a text, at most so many bytes, cut between characters.
+/// The beginning of a text, at most this many bytes, cut between characters.
 #[must_use]
 pub fn beginning(text: &str, bytes: usize) -> &str {
     &text[..text.floor_char_boundary(bytes)]
 }
 
-/// What bytes look like that are no text.
+/// Guesses a binary format from its magic number.
 fn look(bytes: &[u8]) -> &'static str {
     const SIGNS: [(&[u8], &str); 9] = [
         (b"\x89PNG\r\n", "PNG image"),

@@ -1,4 +1,4 @@
-//! Making a key: its name, which the node completes and checks while it is typed, and its first value.
+//! The "New key" dialog, which completes and checks the name as the user types.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With};
 use wasm_bindgen::JsCast;
@@ -18,7 +18,7 @@ use crate::{
     parts::{self, toast},
 };
 
-/// Rest after the last key press before the node is asked, milliseconds.
+/// Debounce delay for typing, in milliseconds.
 const TYPED_MS: u32 = 120;
 /// Names that are offered.
 const OFFERED: usize = 8;
@@ -28,7 +28,7 @@ pub(super) fn dialog(keys: Keys) -> View {
     parts::dialog("New key", keys.creating, move |name| body(keys, name))
 }
 
-/// What the reader has typed, and what is known of it.
+/// What the user has typed, and what is known of it.
 #[derive(Clone, Copy)]
 struct Form {
     keys: Keys,
@@ -39,7 +39,7 @@ struct Form {
     offered: RwSignal<Vec<String>>,
     /// Revision of the key that has this name; 0: there is none.
     exists: RwSignal<u64>,
-    /// What goes on, or why it did not go.
+    /// The progress or error message.
     said: RwSignal<String>,
     is_busy: RwSignal<bool>,
 }
@@ -108,7 +108,7 @@ impl Form {
                 .on_click(move || {
                     self.name.set(name.get_untracked());
                     self.look();
-                    // Fails for no element only.
+                    // Fails only without an element.
                     drop(element.focus());
                 })
         };
@@ -201,7 +201,7 @@ impl Form {
 
     /// Asks the node for keys that start like the name, and for the key itself.
     fn look(self) {
-        // The dialog may be closed: what was sent from it goes on.
+        // The dialog may have closed while its write was in flight.
         let Some(name) = self.name.try_get_untracked() else {
             return;
         };

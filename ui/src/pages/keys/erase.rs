@@ -1,5 +1,4 @@
-//! Deleting all keys below a prefix: first what that would be, then the prefix typed by hand, then how
-//! far it is and what it came to.
+//! The dialog that deletes a prefix: preview, typed confirmation, progress and result.
 
 use conclave_shared::Envelope;
 use conclave_shared::api::keys::PrefixDeleted;
@@ -191,7 +190,7 @@ impl Erase {
             )
     }
 
-    /// How far it is, and in the end what it came to.
+    /// Shows the progress, then the result.
     fn running(self) -> View {
         let progress = self.progress;
         let failures = move || progress.with(|progress| progress.failures.clone());
@@ -284,7 +283,7 @@ impl Erase {
         let write = Write::delete(prefix).query("recursive", "true");
         match write.send(|_: Phase| ()).await {
             Ok(answer) => {
-                // An answer that was lost and had again has no count: what was counted before is near.
+                // A recovered response has no count, so the preview's count is the estimate.
                 let count = answer
                     .json::<PrefixDeleted>()
                     .map_or(0, |counted| counted.count);

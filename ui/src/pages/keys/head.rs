@@ -1,5 +1,4 @@
-//! What stands above the list: the search, what it searches, and how it is shown; and what stands in
-//! the list's place when there is nothing to list.
+//! The key list's header, search field and empty state.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, untrack};
 use web_sys::Element;
@@ -16,10 +15,10 @@ use crate::{
     route::Route,
 };
 
-/// Rest after the last key press before the node is asked, milliseconds.
+/// Debounce delay for typing, in milliseconds.
 const TYPED_MS: u32 = 120;
 
-/// The title, how the list is shown, and the way to a new key.
+/// The title, the view switch and the "New key" button.
 pub(super) fn head(keys: Keys) -> View {
     el("div")
         .class("screen-head")
@@ -78,7 +77,7 @@ pub(super) fn search(keys: Keys) -> View {
     let text = RwSignal::new(prefix.get_untracked().unwrap_or_default());
     effect(move || {
         let prefix = prefix.get().unwrap_or_default();
-        // While the reader types, the address follows the field.
+        // While the user types, the address follows the field.
         if !is_focused("key-search") {
             text.set(prefix);
         }
@@ -202,8 +201,7 @@ fn loaded(tree: &Tree) -> String {
     }
 }
 
-/// What stands in the list's place when there is nothing to list: why, where was looked, and the next
-/// step.
+/// The empty state: what was searched, and the next step.
 pub(super) fn nothing(keys: Keys) -> View {
     let (route, live) = (keys.route, Live::here());
     let case = move || keys.look(|tree| tree.is_empty().then(|| tree.root().to_owned()));

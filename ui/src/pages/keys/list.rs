@@ -1,7 +1,7 @@
-//! The list of keys: a tree grid of which only the rows in sight are elements.
+//! The key list: a tree grid that renders only the visible rows.
 //!
-//! Rows have fixed heights and lie where their place says, so that the list scrolls as if all of them
-//! were there. One row takes part in the order of the Tab key, and the keyboard moves it.
+//! Rows have a fixed height and are positioned by index, so the list scrolls as if all were rendered. Only the active
+//! row is in the tab order.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked, untrack};
 use wasm_bindgen::{JsCast, closure::Closure};
@@ -51,7 +51,7 @@ pub(super) fn list(keys: Keys) -> View {
     list.into()
 }
 
-/// Calls `run` whenever an element's size is another one, from the first on.
+/// Calls `run` initially and whenever the element is resized.
 fn observe(element: &Element, run: impl FnMut() + 'static) {
     let run = Closure::<dyn FnMut()>::new(run).into_js_value();
     if let Ok(observer) = ResizeObserver::new(run.unchecked_ref()) {
@@ -66,7 +66,7 @@ fn row_height(list: &HtmlElement) -> Option<f64> {
     text.trim().strip_suffix("px")?.parse().ok()
 }
 
-/// The elements of a row that follow it.
+/// The elements that are updated when a row changes.
 struct Parts {
     row: HtmlElement,
     head: Element,
@@ -141,7 +141,7 @@ fn erase_button(keys: Keys, row: RwSignal<Row>) -> El {
         })
 }
 
-/// Brings a row's elements to what it is.
+/// Updates a row's elements.
 fn paint(parts: &Parts, row: &Row, px: f64) {
     let set = |name: &str, value: Option<&str>| {
         // Fail for an invalid name only.

@@ -1,4 +1,4 @@
-//! The screen Keys: the list on the left, the value pane of the selected key on the right; where there is
+//! The Keys screen: the list on the left, the value pane of the selected key on the right; where there is
 //! no room for both, the pane lies over the list as a sheet.
 
 mod create;
@@ -43,7 +43,7 @@ pub(crate) fn page() -> View {
         .into()
 }
 
-/// The selected key's pane, or what would be there.
+/// The selected key's pane, or a placeholder.
 fn pane(keys: Keys) -> View {
     let close = move || {
         keys.route.go(keys.route.current().with("key", None));
@@ -79,17 +79,17 @@ fn pane(keys: Keys) -> View {
         .into()
 }
 
-/// Gives the focus to the sheet's way back, where the pane is a sheet.
+/// Focuses the back button if the pane covers the list.
 fn focus_if_alone(back: HtmlElement) {
     after(0, move || {
         if is_sheet() {
-            // Fails for no element only.
+            // Fails only without an element.
             drop(back.focus());
         }
     });
 }
 
-/// Says whether the pane lies over the list.
+/// Returns whether the pane lies over the list.
 fn is_sheet() -> bool {
     let query = leptos::prelude::window().match_media("(width < 900px)");
     query.ok().flatten().is_some_and(|query| query.matches())

@@ -1,5 +1,5 @@
-//! What the screen knows: the tree of keys, where the keyboard is, and what is to be brought into
-//! sight. It fetches what the tree wants and tells it the news.
+//! The Keys screen's state: the tree, the active row and the scroll target. It fetches the tree's pages and applies
+//! events to it.
 
 mod sight;
 
@@ -25,7 +25,7 @@ use crate::{
     route::Route,
 };
 
-/// Time until a page that could not be had is asked for again, milliseconds.
+/// Time until a page that could not be loaded is asked for again, milliseconds.
 const RETRY_MS: u32 = 2_000;
 /// How long a change is marked, milliseconds, and on how many rows at a time.
 const FLASH_MS: f64 = 1_000.0;
@@ -33,7 +33,7 @@ const FLASHES: usize = 200;
 /// Longest wait after a change before the node is asked for a folder's count, milliseconds.
 const COUNT_MS: u32 = 500;
 
-/// What is to come into sight once it is loaded.
+/// What to scroll to once it is loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Goal {
     /// The row with this id.
@@ -52,7 +52,7 @@ struct Flash {
 struct Inner {
     tree: Tree,
     goal: Option<Goal>,
-    /// Id of the row that the keyboard is at, and its last place.
+    /// The active row's id and last index.
     active: (String, usize),
     flashes: Vec<Flash>,
     flashed: u64,
@@ -64,7 +64,7 @@ struct Inner {
 }
 
 impl Inner {
-    /// Place of the row that the keyboard is at: that of its row, or where that last was.
+    /// Returns the active row's index, or its last index if the row is gone.
     fn place(&self) -> usize {
         let place = self.tree.place(&self.active.0);
         place.unwrap_or(self.active.1.min(self.tree.len().saturating_sub(1)))
@@ -77,7 +77,7 @@ pub(super) struct Keys {
     inner: StoredValue<Rc<RefCell<Inner>>, LocalStorage>,
     owner: StoredValue<Owner>,
     pub(super) route: Route,
-    /// Rises whenever the rows may be others.
+    /// Incremented whenever the rows may have changed.
     changed: RwSignal<u64>,
     /// The key that the pane shows.
     pub(super) selected: Memo<Option<String>>,
@@ -87,7 +87,7 @@ pub(super) struct Keys {
     pub(super) erasing: RwSignal<Option<String>>,
 }
 
-/// What of the address makes another list: the prefix, and the delimiter or nothing for a flat list.
+/// Returns the URL's prefix and delimiter; the delimiter is empty for a flat list.
 pub(super) fn scope(address: &Address) -> (String, String) {
     let prefix = address.get("prefix").unwrap_or_default().to_owned();
     let delimiter = if address.get("view") == Some("flat") {
@@ -131,7 +131,7 @@ impl Keys {
             erasing: RwSignal::new(None),
         };
         keys.change(|_| ());
-        live.on_news(move |news| keys.hear(news));
+        live.on_news(move |news| keys.apply_events(news));
         effect(move || keys.list_anew(&route.address()));
         effect(move || keys.reveal(keys.selected.get()));
         every(500, move || keys.fade());
@@ -150,14 +150,14 @@ impl Keys {
             .map_or_else(R::default, |inner| look(&inner.borrow().tree))
     }
 
-    /// Runs something that ends with the screen, not with what asked for it.
+    /// Runs `start` under the screen's owner, so that its tasks outlive the caller.
     pub(super) fn run(self, start: impl FnOnce()) {
         if let Some(owner) = self.owner.try_get_value() {
             owner.with(start);
         }
     }
 
-    /// Changes what is known, fetches what is wanted then, and has the rows shown.
+    /// Changes the state, fetches missing pages and redraws the rows.
     fn change(self, change: impl FnOnce(&mut Inner)) {
         let Some(inner) = self.inner() else { return };
         change(&mut inner.borrow_mut());
@@ -211,7 +211,7 @@ impl Keys {
         self.reveal(self.selected.get_untracked());
     }
 
-    /// Opens what is above a key and brings it into sight once it is loaded.
+    /// Opens a key's parent folders and scrolls to it once it is loaded.
     fn reveal(self, key: Option<String>) {
         let Some(key) = key else { return };
         self.change(|inner| {
@@ -222,8 +222,8 @@ impl Keys {
         });
     }
 
-    /// Takes the news. The focus stays in the list when its row is gone.
-    fn hear(self, news: &[News]) {
+    /// Applies events. The focus stays in the list if the focused row is deleted.
+    fn apply_events(self, news: &[News]) {
         let changes: Vec<Change> = news.iter().filter_map(Change::of).collect();
         let is_gap = news.iter().any(|one| matches!(one, News::Gap { .. }));
         if changes.is_empty() && !is_gap {
@@ -261,7 +261,7 @@ impl Keys {
         }
     }
 
-    /// Has folders counted by the node whose counts cannot be kept by the news, one after the other.
+    /// Fetches, one at a time, the folder counts that cannot be derived from events.
     fn count(self) {
         let Some(inner) = self.inner() else { return };
         {

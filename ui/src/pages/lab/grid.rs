@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-use super::{Lab, names, of_line, place};
+use super::{Lab, level_index, names, of_line};
 
 /// Shows what every member answered at every level.
 pub(super) fn grid(lab: Lab) -> View {
@@ -84,7 +84,7 @@ fn cell(lab: Lab, node: &str, level: ReadLevel) -> El {
     let shown = move || {
         lab.lines.with(|lines| {
             let line = lines.iter().find(|line| line.node == name);
-            let cell = line.map(|line| line.cells[place(level)].clone());
+            let cell = line.map(|line| line.cells[level_index(level)].clone());
             let newest = newest(lines.iter().flat_map(|line| &line.cells));
             let behind = match (cell.as_ref().and_then(Cell::read), newest) {
                 (Some(read), Some(newest)) => read.behind(newest),
@@ -101,7 +101,7 @@ fn cell(lab: Lab, node: &str, level: ReadLevel) -> El {
         .attr("data-level", level.as_str())
         .attr("data-label", level.as_str())
         .attr_of("data-cell", move || {
-            let word = of_line(lab, &kind, |line| line.cells[place(level)].as_str());
+            let word = of_line(lab, &kind, |line| line.cells[level_index(level)].as_str());
             Some(word.to_owned())
         })
         .child(switch(shown, move |(cell, behind)| match &cell {

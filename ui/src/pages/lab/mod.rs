@@ -1,5 +1,4 @@
-//! The screen Lab: one key, read of every member at every level at the same time, so that what the
-//! levels promise can be seen.
+//! The Lab screen: reads one key from every member at every level at once, to show each level's guarantee.
 
 mod grid;
 mod run;
@@ -34,7 +33,7 @@ struct Lab {
     round: RwSignal<u32>,
     /// When the last reading began.
     read_ms: RwSignal<Option<u64>>,
-    /// What the last action came to.
+    /// The last action's result.
     said: RwSignal<String>,
     is_busy: RwSignal<bool>,
     /// A run goes on while this is set.
@@ -138,7 +137,7 @@ impl Lab {
                         ReadLevel::Stale => replica.stale().await,
                         _ => replica.at(level, &reach).await,
                     };
-                    // Who does not give even its own state is out of reach at every level.
+                    // A node that is unreachable for stale reads is unreachable at every level.
                     if level == ReadLevel::Stale && matches!(cell, Cell::OutOfReach { .. }) {
                         reach.abort();
                     }
@@ -155,7 +154,7 @@ impl Lab {
         }
         self.lines.update(|lines| {
             if let Some(line) = lines.iter_mut().find(|line| line.node == node) {
-                line.cells[place(level)] = cell;
+                line.cells[level_index(level)] = cell;
             }
         });
     }
@@ -186,7 +185,7 @@ impl Lab {
     }
 }
 
-const fn place(level: ReadLevel) -> usize {
+const fn level_index(level: ReadLevel) -> usize {
     match level {
         ReadLevel::Stale => 0,
         ReadLevel::Default => 1,
@@ -318,7 +317,7 @@ fn writes(lab: Lab) -> El {
         .child(run::start_button(lab))
 }
 
-/// What the last action came to, and what the answers prove.
+/// The last action's result, and what the answers prove.
 fn outcome(lab: Lab) -> El {
     let proven = Memo::new(move |_| lab.lines.with(|lines| verdict(lines)).unwrap_or_default());
     el("div")

@@ -1,4 +1,4 @@
-//! A run: fifty writes, and for each node when its own state showed each of them.
+//! A run of writes that measures when each becomes visible on each node.
 
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, Update, With};
 
@@ -195,7 +195,7 @@ fn strip(lab: Lab, node: &str, edge: Memo<u64>) -> El {
         )
 }
 
-/// A dot: a line without length, whose round ends no width of the strip stretches.
+/// A dot is drawn as a tiny line with round caps, so that scaling the strip does not distort it.
 fn dot(at: usize, us: u64, edge: u64) -> El {
     let x = us.min(edge) * WIDTH / edge.max(1);
     // Neighbours stand at different heights, so that equal times do not hide each other.

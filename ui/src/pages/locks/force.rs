@@ -21,7 +21,7 @@ pub(super) fn dialog_of(page: Page) -> View {
 
 fn body(page: Page, name: &str) -> View {
     let typed = RwSignal::new(String::new());
-    // What came of it; while it is made an empty text.
+    // The result message; empty while the request is in flight.
     let result = RwSignal::new(None::<String>);
     let (token, owner) = page.holder(name).unzip();
     let is_off = {

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Shows this tab's claims, those that are lost left out: the bar above every screen says them.
+/// Shows this tab's claims, except lost ones, which appear in the bar above every screen.
 pub(super) fn mine() -> View {
     let claims = Claims::here();
     let shown = move || {

@@ -1,4 +1,4 @@
-//! The screen Locks: who holds what under which token, who waits, and what this tab holds itself.
+//! The Locks screen: who holds what under which token, who waits, and what this tab holds itself.
 
 mod force;
 mod mine;
@@ -21,9 +21,9 @@ use crate::{
     route::Route,
 };
 
-/// How often the list is read anew: renewals are no news.
+/// The list's polling interval, needed because renewals produce no events.
 const READ_MS: u32 = 1_000;
-/// Time in which news come together before the list is read, milliseconds.
+/// Delay that batches events before the list is reloaded, in milliseconds.
 const TOGETHER_MS: u32 = 50;
 /// Locks of one list.
 const MOST: u32 = 200;
@@ -32,7 +32,7 @@ const MOST: u32 = 200;
 #[derive(Debug, Clone, Copy)]
 struct Page {
     locks: RwSignal<Locks>,
-    /// Why the last list could not be had.
+    /// Why the last list could not be loaded.
     failure: RwSignal<Option<String>>,
     /// The tab's clock, milliseconds; ticks twice a second.
     now: RwSignal<f64>,
@@ -109,7 +109,7 @@ fn search(page: Page) -> View {
 }
 
 impl Page {
-    /// Reads the list now, on news of locks, and every second.
+    /// Reads the list now, on lock events, and every second.
     fn follow(self) {
         let live = Live::here();
         let claims = Claims::here();

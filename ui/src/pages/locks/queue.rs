@@ -146,7 +146,7 @@ fn line(page: Page, lock: Memo<Option<LockInfo>>) -> El {
         )
 }
 
-/// Says politely that the lock has gone from one to another.
+/// Announces a change of holder in a polite live region.
 fn handed(name: String, lock: Memo<Option<LockInfo>>) -> El {
     let text = RwSignal::new(String::new());
     let mut last = None::<(u64, String)>;

@@ -15,7 +15,7 @@ use crate::{
 
 const HEADS: [&str; 6] = ["Lock", "Holder", "Token", "Held for", "TTL left", "Waiting"];
 
-/// Shows the table, or what would be in it.
+/// Shows the table or its empty state.
 pub(super) fn table(page: Page) -> El {
     let is_empty = move || page.locks.with(|locks| locks.all.is_empty());
     let heads = HEADS.map(|head| {
@@ -151,8 +151,7 @@ fn row(page: Page, lock: RwSignal<LockInfo>) -> El {
         )
 }
 
-/// Who holds it: what it calls itself, its session, and the node that took the claim. A hand-over
-/// makes it anew, which shows.
+/// The holder's owner name, session and node. It is rebuilt when the holder changes, to replay the animation.
 fn holder(lock: RwSignal<LockInfo>) -> View {
     switch(
         move || {

@@ -10,7 +10,7 @@ use crate::{
     parts::writing_button,
 };
 
-/// Where the reader's name is kept in this browser.
+/// Where the user's name is kept in this browser.
 const NAME: &str = "conclave-claimant";
 /// TTLs to choose from, milliseconds and words. A hidden tab's clock ticks once a minute at worst.
 const TTLS: [(u64, &str); 5] = [
@@ -33,7 +33,7 @@ pub(super) fn form(page: Page) -> El {
             name.set(selected);
         }
     });
-    // Nothing is said of an empty name before somebody tries.
+    // An empty name is reported only after a submit.
     let is_tried = RwSignal::new(false);
     let why_not = move || {
         let is_silent = name.with(String::is_empty) && !is_tried.get();

@@ -1,7 +1,6 @@
-//! What of the list is in sight, and where the keyboard is.
+//! The list's viewport and active row.
 //!
-//! The list scrolls by the reader only: when rows come or go above those in sight, these stay where
-//! they are.
+//! Visible rows stay in position when rows above them are added or removed.
 
 use leptos::prelude::{Get, document};
 use wasm_bindgen::JsCast;
@@ -21,7 +20,7 @@ impl Keys {
         }
     }
 
-    /// Returns the rows to be shown, tracked; the one that the keyboard is at is always among them.
+    /// Returns the rows to be shown, tracked; the active row is always among them.
     pub(in crate::pages::keys) fn rows(self) -> Vec<Row> {
         self.changed.get();
         let Some(inner) = self.inner() else {
@@ -50,7 +49,7 @@ impl Keys {
         self.inner().map_or(0.0, |inner| inner.borrow().sight.row)
     }
 
-    /// Takes what the list's element says of itself.
+    /// Reads the list's scroll offset and size.
     pub(in crate::pages::keys) fn measure(self, row: Option<f64>) {
         let Some(inner) = self.inner() else { return };
         let is_other = inner.borrow_mut().measure(row);
@@ -59,7 +58,7 @@ impl Keys {
         }
     }
 
-    /// Keeps the rows in sight where they are, or brings what is wanted into sight: after each change.
+    /// Runs after each change: scrolls to the target, or keeps the visible rows in position.
     pub(in crate::pages::keys) fn settle(self) {
         self.changed.get();
         let Some(inner) = self.inner() else { return };
@@ -85,14 +84,14 @@ impl Keys {
         inner.hold();
     }
 
-    /// Gives up what was to come into sight: the reader goes somewhere else.
+    /// Cancels the scroll target, because the user navigated elsewhere.
     pub(in crate::pages::keys) fn drop_goal(self) {
         if let Some(inner) = self.inner() {
             inner.borrow_mut().goal = None;
         }
     }
 
-    /// Moves the keyboard's place as a key says. Returns false for a key that moves nothing.
+    /// Moves the active row for a key press. Returns false if it is not a navigation key.
     pub(in crate::pages::keys) fn step(self, key: &str) -> bool {
         let Some(inner) = self.inner() else {
             return false;
@@ -112,7 +111,7 @@ impl Keys {
         true
     }
 
-    /// Moves the keyboard's place to the row with this id.
+    /// Makes the row with this id active.
     pub(in crate::pages::keys) fn go(self, id: &str) {
         let Some(inner) = self.inner() else { return };
         {
@@ -148,12 +147,12 @@ impl Keys {
         route.replace(route.current().with("open", open));
     }
 
-    /// Reads more of a level that has much.
+    /// Resumes loading a large level.
     pub(in crate::pages::keys) fn read_on(self, level: &str) {
         self.change(|inner| inner.tree.read_on(level));
     }
 
-    /// Gives the focus to the row that the keyboard is at, once it is there.
+    /// Gives the focus to the active row, once it is there.
     pub(in crate::pages::keys) fn focus(self) {
         self.run(|| {
             after(0, move || {
@@ -165,7 +164,7 @@ impl Keys {
                     .ok()
                     .flatten();
                 if let Some(row) = row.and_then(|row| row.dyn_into::<HtmlElement>().ok()) {
-                    // Fails for no element only.
+                    // Fails only without an element.
                     drop(row.focus());
                 }
             });
@@ -179,7 +178,7 @@ impl Keys {
 }
 
 impl Inner {
-    /// Moves the keyboard's place, and the list so that it is in sight.
+    /// Makes a row active and scrolls it into view.
     fn go(&mut self, place: usize) {
         if let Some(row) = self.tree.rows(place..place + 1).first() {
             self.active = (row.id(), place);
@@ -207,7 +206,7 @@ impl Inner {
         self.keep_anchor();
     }
 
-    /// Scrolls by as much as rows came or went above those in sight.
+    /// Compensates for rows added or removed above the viewport.
     fn hold(&mut self) {
         let (id, above) = self.anchor.clone();
         let place = self.tree.place(&id);
@@ -226,7 +225,7 @@ impl Inner {
         };
     }
 
-    /// Takes what the list's element says. Returns whether other rows are to be shown then.
+    /// Reads the viewport from the element. Returns whether the rows must be redrawn.
     fn measure(&mut self, row: Option<f64>) -> bool {
         let Some(list) = &self.list else {
             return false;

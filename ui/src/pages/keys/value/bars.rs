@@ -1,8 +1,8 @@
-//! What happened meanwhile: others' changes, the fate of one's own writes, what can be had back.
+//! Notices above the value: changes by others, write outcomes, and undo.
 
 use leptos::prelude::{Get, With};
 
-use super::{action, desk::Work, facts::copy_age, is_told, write};
+use super::{action, desk::Work, facts::copy_age, has_failed, write};
 use crate::{
     api::Live,
     dom::{El, View, button, el, switch},
@@ -47,7 +47,7 @@ pub(super) fn bars(work: Work) -> View {
         .child(
             el("div")
                 .attr("role", "alert")
-                .child(part(|state| is_told(&state.saving), told)),
+                .child(part(|state| has_failed(&state.saving), failed)),
         )
         .into()
 }
@@ -77,7 +77,7 @@ fn writing(work: Work) -> View {
     bar("plain", "value-writing", text).into()
 }
 
-fn told(work: Work) -> View {
+fn failed(work: Work) -> View {
     let text = move || {
         work.state.with(|state| match &state.saving {
             Saving::Refused(why) | Saving::Unknown(why) => why.clone(),
@@ -118,7 +118,7 @@ fn who(work: Work) -> String {
     })
 }
 
-/// When that was, and how the sentence ends. It ticks, so it is not read out again and again.
+/// The change's age, followed by `end`. It ticks, so screen readers must not announce it.
 fn when(work: Work, end: &'static str) -> El {
     let live = Live::here();
     let text = move || {

@@ -1,4 +1,4 @@
-//! The draft beside what the cluster has now and what was opened, stretch by stretch.
+//! The three-way merge view: the opened value, the current value and the draft, chunk by chunk.
 
 use std::rc::Rc;
 
@@ -18,11 +18,11 @@ use crate::{
     parts::pieces,
 };
 
-/// Stretches that are drawn; of more, only whole texts can be taken.
+/// Chunks that are drawn; of more, only whole texts can be taken.
 const MOST_CHUNKS: usize = 300;
-/// Lines of one stretch that are drawn.
+/// Lines of one chunk that are drawn.
 const MOST_LINES: usize = 300;
-/// Lines of an equal stretch that are drawn at each of its ends.
+/// Lines of an equal chunk that are drawn at each of its ends.
 const CONTEXT: usize = 2;
 
 const SIDES: [Side; 3] = [Side::Opened, Side::Theirs, Side::Yours];
@@ -65,7 +65,7 @@ fn head(compared: &Compared) -> El {
     el("h3").testid("compare-head").text(&text)
 }
 
-/// For what is no text: how large each is.
+/// Compares binary values by size.
 fn sizes(work: Work, compared: &Compared) -> El {
     let bytes = work.state.with_untracked(|state| {
         let opened = state.opened().map(|record| record.bytes.len());
@@ -105,7 +105,7 @@ fn table(work: Work, compared: &Compared) -> El {
             work,
             at,
             chunk,
-            &format!("Change {change} of {changes}: {}", deed(chunk.kind)),
+            &format!("Change {change} of {changes}: {}", describe(chunk.kind)),
         )
     });
     let rows: Vec<El> = rows.collect();
@@ -126,7 +126,7 @@ fn table(work: Work, compared: &Compared) -> El {
         .child(left_out)
 }
 
-const fn deed(kind: Kind) -> &'static str {
+const fn describe(kind: Kind) -> &'static str {
     match kind {
         Kind::Same => "nobody changed this",
         Kind::Theirs => "only they changed this",
@@ -136,7 +136,7 @@ const fn deed(kind: Kind) -> &'static str {
     }
 }
 
-/// An equal stretch, of which only the lines next to a change are of interest.
+/// An equal chunk, of which only the lines next to a change are of interest.
 fn same(chunk: &Chunk, is_first: bool, is_last: bool) -> El {
     let all = lines(&chunk.opened);
     let head = if is_first { 0 } else { CONTEXT.min(all.len()) };

@@ -1,5 +1,5 @@
-//! The keys that somebody works on. What is unsaved, or on its way, outlives the pane that shows it:
-//! it is there again when the reader comes back from another key or another screen.
+//! Editing state per key. Drafts and in-flight writes outlive the pane, so they survive a visit to another key or
+//! screen.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -33,7 +33,7 @@ thread_local! {
     static DESK: RefCell<Desk> = RefCell::default();
 }
 
-/// One key on the desk.
+/// A handle to one key's editing state.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Work {
     key: StoredValue<String>,
@@ -42,7 +42,7 @@ pub(super) struct Work {
     pub(super) lock: RwSignal<Option<(String, u64)>>,
 }
 
-/// Takes a key onto the desk, until the current part of the page ends and nothing of it is needed.
+/// Opens a key. Its state is kept until the current owner is cleaned up and nothing would be lost.
 pub(super) fn open(key: String) -> Work {
     guard();
     clear(&key);
@@ -67,7 +67,7 @@ fn begin(key: &str) -> Work {
         effect(move || {
             work.state.with(|state| state.draft.is_some());
             route.screen();
-            // After the frame has named the tab by its screen.
+            // Runs after the shell has set the tab's title.
             after(0, mark_title);
         });
         // What was read without a leader is read again when there is one.
@@ -88,7 +88,7 @@ fn begin(key: &str) -> Work {
     work
 }
 
-/// The part of the page that never ends.
+/// Returns the root reactive owner, which lives as long as the page.
 fn root() -> Owner {
     let mut owner = Owner::current().unwrap_or_default();
     while let Some(parent) = owner.parent() {
@@ -97,7 +97,7 @@ fn root() -> Owner {
     owner
 }
 
-/// Lets go of a key whose pane has ended, if nothing of it is needed.
+/// Drops the state of a key whose pane has closed, unless it is still needed.
 fn leave(key: &str) {
     let is_needed = |(work, _): &(Work, Owner)| work.state.with_untracked(Editing::is_needed);
     let ended = DESK.with_borrow_mut(|desk| match desk.kept.get(key) {
@@ -109,7 +109,7 @@ fn leave(key: &str) {
     }
 }
 
-/// Lets go of all keys but one that were kept and are not needed any more.
+/// Drops the unneeded state of all keys except `but`.
 fn clear(but: &str) {
     let others = DESK.with_borrow(|desk| desk.kept.keys().cloned().collect::<Vec<_>>());
     for key in others.iter().filter(|key| *key != but) {
@@ -138,7 +138,7 @@ fn mark_title() {
     }
 }
 
-/// Asks before the tab is closed while something is unsaved or on its way.
+/// Asks before the tab is closed while something is unsaved or in flight.
 fn guard() {
     if DESK.with_borrow_mut(|desk| std::mem::replace(&mut desk.is_guarded, true)) {
         return;
@@ -159,12 +159,12 @@ impl Work {
         self.key.get_value()
     }
 
-    /// Changes the state, unless the key was let go meanwhile.
+    /// Changes the state, unless it was dropped meanwhile.
     pub(super) fn update(self, change: impl FnOnce(&mut Editing)) {
         self.state.try_update(change);
     }
 
-    /// As [`Self::update`], for what may drop a draft: what changed under it is read then.
+    /// Like [`Self::update`], but reloads an outdated value if the change dropped the draft.
     pub(super) fn edit(self, change: impl FnOnce(&mut Editing)) {
         self.update(change);
         if self.state.try_with_untracked(Editing::is_behind) == Some(true) {
@@ -172,7 +172,7 @@ impl Work {
         }
     }
 
-    /// Starts a task that ends only when the key is let go: not while it is writing.
+    /// Spawns a task that lives as long as the key's state, which is never dropped during a write.
     pub(super) fn spawn(self, task: impl Future<Output = ()> + 'static) {
         let owner = DESK.with_borrow(|desk| {
             let kept = desk.kept.get(&self.key());

@@ -24,8 +24,7 @@ use crate::{
 const WHOLE_WITHIN: usize = 256 << 10;
 /// That part, bytes.
 const PART: usize = 64 << 10;
-/// Most bytes read of a chosen file. The node refuses what is too large, and says its limit; this
-/// keeps a film from being read into memory.
+/// Maximum bytes read from a chosen file. This only bounds memory; the node enforces the value limit.
 const FILE_BYTES: u32 = 4 << 20;
 
 /// A way to look at a value.
@@ -55,7 +54,7 @@ impl Look {
         }
     }
 
-    /// The reader's choice where the value allows it, else what fits the value.
+    /// The user's choice where the value allows it, else what fits the value.
     fn of(state: &Editing, chosen: Option<&str>) -> Self {
         let chosen = Self::ALL
             .into_iter()

@@ -1,4 +1,4 @@
-//! What is known of a value beside its bytes.
+//! A value's metadata.
 
 use leptos::prelude::{Get, With};
 
@@ -17,7 +17,7 @@ use crate::{
     route::link,
 };
 
-/// Shows the stamps of what was opened.
+/// Shows the metadata of what was opened.
 pub(super) fn facts(work: Work) -> View {
     let of = move |say: fn(&Record) -> String| {
         move || {

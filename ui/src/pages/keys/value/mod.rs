@@ -1,7 +1,7 @@
-//! The value pane: one key, what it holds, its past, and editing it.
+//! The value pane: one key's value, history and editor.
 //!
-//! `desk` keeps what is unsaved, `write` changes the key, and the rest shows both: `facts`, `bars` for
-//! what happened meanwhile, `editor`, `compare` for conflicts, and `past`.
+//! `desk` keeps unsaved state and `write` changes the key. The rest are views: `facts` (metadata), `bars` (notices),
+//! `editor`, `compare` (conflicts) and `past` (history).
 
 mod bars;
 mod compare;
@@ -30,16 +30,16 @@ use crate::{
 };
 use desk::Work;
 
-/// What the pane asks before it goes on.
+/// Ids of the confirmation dialogs.
 const ASK_DELETE: &str = "delete";
 const ASK_JSON: &str = "json";
 
-/// The pane: its key, and what it asks at this moment.
+/// The pane's key and open confirmation dialog.
 #[derive(Clone, Copy)]
 struct Pane {
     work: Work,
     question: RwSignal<Option<String>>,
-    /// That a text is no JSON any more is asked about once.
+    /// Set once the user has agreed to save invalid JSON.
     is_json_given_up: RwSignal<bool>,
 }
 
@@ -167,7 +167,7 @@ fn content(pane: Pane, part: Part) -> View {
 }
 
 impl Pane {
-    /// Saves the draft, or asks first when it would end the value's being JSON.
+    /// Saves the draft, asking first if it would replace valid JSON with invalid JSON.
     fn save(self) {
         if Live::here().writes_off.with_untracked(Option::is_some) {
             return;
@@ -263,8 +263,8 @@ impl Pane {
             .child(confirm.testid("confirm"))
     }
 
-    /// A button that writes: off, with the reason, while nothing can be written, while a write is on
-    /// its way, and while `no` has a reason.
+    /// A write button. It is disabled, with a reason, while writes are off, a write is in flight, or `no` returns
+    /// one.
     fn action(
         self,
         text: &str,
@@ -296,6 +296,6 @@ fn action(
 }
 
 /// Whether the last write of this key failed or is unknown.
-const fn is_told(saving: &Saving) -> bool {
+const fn has_failed(saving: &Saving) -> bool {
     matches!(saving, Saving::Refused(_) | Saving::Unknown(_))
 }

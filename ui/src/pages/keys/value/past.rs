@@ -1,4 +1,4 @@
-//! The past of a key: who wrote what when, how two versions differ, and writing one back.
+//! A key's history: its versions, a diff of two of them, and restore.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ struct Past {
     oldest: RwSignal<u64>,
 }
 
-/// Shows a switch, and behind it the past.
+/// Shows the history behind a toggle.
 pub(super) fn past(work: Work) -> View {
     let route = Route::here();
     let asked = route.query("past");
@@ -111,7 +111,7 @@ impl Past {
         });
     }
 
-    /// Compares the two newest, unless the reader has chosen two that are still there.
+    /// Compares the two newest, unless the user has chosen two that are still there.
     fn choose(self, history: &KeyHistory) {
         let revisions: Vec<u64> = history
             .versions
@@ -141,7 +141,7 @@ impl Past {
         }
     }
 
-    /// That there is nothing to show, and since when there would be.
+    /// The message for an empty history.
     fn nothing(self) -> String {
         format!("No versions of this key are kept. {}", self.start())
     }
@@ -288,7 +288,7 @@ impl Past {
     }
 }
 
-/// A version's text: empty where the key was gone, none where it is no text.
+/// A version's text: empty where the key was gone, none where it is binary.
 fn text(version: &KeyVersion) -> Option<&str> {
     match &version.record {
         None => Some(""),

@@ -1,5 +1,5 @@
-//! What the pane does to its key. Each write names the revision that its writer has seen, and is told
-//! as done or as refused only when that is certain.
+//! The value pane's writes. Each is conditional on the revision that the user saw, and is reported as applied or
+//! refused only when that is certain.
 
 use std::sync::Arc;
 
@@ -31,16 +31,16 @@ use crate::{
 /// How long a deletion can be undone, milliseconds.
 pub(super) const UNDO_MS: u32 = 10_000;
 
-/// What came of a write.
+/// The outcome of a write.
 enum Outcome {
     Done(Answer),
-    /// The key is not as its writer has seen it.
+    /// The key changed after the user saw it.
     Conflict,
-    /// Said to the reader already.
+    /// Failed, and already reported to the user.
     Over,
 }
 
-/// The page's steady clock.
+/// The page's monotonic clock.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -86,7 +86,7 @@ pub(super) fn save_over(work: Work, over: u64) {
                 let record = saved(&answer, bytes, content_type, ttl_ms);
                 toast(format!("Saved as revision {}.", grouped(record.revision)));
                 work.update(|state| state.saved(Arc::new(record), Some(&draft)));
-                // Its other stamps, and what came after it.
+                // Fetch the remaining metadata and any later change.
                 work.read();
             }
             Outcome::Conflict => compare(work).await,
@@ -135,7 +135,7 @@ fn ttl(left_ms: u64) -> String {
     format!("{}ms", left_ms.max(*limits::KEY_TTL_MS.start()))
 }
 
-/// Lays the draft beside what the cluster has now.
+/// Compares the draft with the current value.
 pub(super) async fn compare(work: Work) {
     match values::value(&work.key()).await {
         Ok(read) => work.update(|state| {
@@ -167,7 +167,7 @@ pub(super) fn delete(work: Work) {
                     work.read();
                 }
             }
-            Outcome::Conflict => not_as_seen(work, "Not deleted"),
+            Outcome::Conflict => report_conflict(work, "Not deleted"),
             Outcome::Over => {}
         }
     });
@@ -199,7 +199,7 @@ pub(super) fn undo(work: Work) {
             }
             Outcome::Conflict => {
                 work.update(|state| state.deleted = None);
-                not_as_seen(work, "Undo failed");
+                report_conflict(work, "Undo failed");
             }
             Outcome::Over => {}
         }
@@ -219,19 +219,19 @@ pub(super) fn restore(work: Work, revision: u64) {
                 toast(format!("Restored revision {}.", grouped(revision)));
                 work.read();
             }
-            Outcome::Conflict => not_as_seen(work, "Not restored"),
+            Outcome::Conflict => report_conflict(work, "Not restored"),
             Outcome::Over => {}
         }
     });
 }
 
-fn not_as_seen(work: Work, what: &str) {
+fn report_conflict(work: Work, what: &str) {
     let sentence = format!("{what}: somebody else changed the key first. Check its current value.");
     work.update(|state| state.saving = Saving::Refused(sentence));
     work.read();
 }
 
-/// Learns what an unknown write came to, by looking at the key.
+/// Resolves an unknown write outcome by reading the key.
 pub(super) fn look(work: Work) {
     work.spawn(async move {
         let Ok(read) = values::value(&work.key()).await else {
@@ -254,7 +254,7 @@ pub(super) fn look(work: Work) {
     });
 }
 
-/// Sends a write; `undone` says of it that it was not done.
+/// Sends a write; `undone` starts the message if it is refused.
 async fn run(work: Work, write: Write, undone: &str) -> Outcome {
     let tell = move |phase| {
         work.update(|state| {
