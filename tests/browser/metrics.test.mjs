@@ -258,13 +258,13 @@ test('F-13 each kind of refusal has words of its own, and one that is not known 
   const shapes = [
     [problem(404, 'route_not_found'), /^why of route_not_found/],
     [problem(409, 'membership_conflict'), /^why of membership_conflict/],
-    [problem(412, 'precondition_failed'), /changed meanwhile: why of precondition_failed/],
-    [problem(413, 'too_large', { limit: 1_048_576 }), /too large: why of too_large/],
-    [problem(429, 'overloaded', { retry_after_ms: 1_500 }), /too much to do: why of overloaded\. Try again in 2 s/],
-    [problem(503, 'no_leader', { retry_after_ms: 1_000 }), /No node leads at this moment: why of no_leader\. Try again in 1 s/],
-    [problem(504, 'outcome_unknown', { applied: 'unknown', request_id: 'r-13' }), /not known whether this took effect: .*Its request id is r-13/],
-    [problem(507, 'disk_full'), /disk is full, reads go on: why of disk_full/],
-    [{ status: 502, contentType: 'text/html', body: 'a proxy of somebody' }, /The node answered 502: a proxy of somebody/],
+    [problem(412, 'precondition_failed'), /Conflict with another write: why of precondition_failed/],
+    [problem(413, 'too_large', { limit: 1_048_576 }), /Too large: why of too_large/],
+    [problem(429, 'overloaded', { retry_after_ms: 1_500 }), /is overloaded: why of overloaded\. Try again in 2 s/],
+    [problem(503, 'no_leader', { retry_after_ms: 1_000 }), /No leader right now: why of no_leader\. Try again in 1 s/],
+    [problem(504, 'outcome_unknown', { applied: 'unknown', request_id: 'r-13' }), /Outcome unknown: .*Request ID: r-13/],
+    [problem(507, 'disk_full'), /Disk full: why of disk_full/],
+    [{ status: 502, contentType: 'text/html', body: 'a proxy of somebody' }, /The node returned HTTP 502: a proxy of somebody/],
   ];
   let shape;
   await page.route('**/api/metrics/series?*', (route) => route.fulfill(shape));

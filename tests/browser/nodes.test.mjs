@@ -178,7 +178,7 @@ test('ND-3 the details of a node have its facts, its log, its changes and its ra
   for (const said of [status.state_hash.hash, status.cluster_id, status.env]) assert.ok(facts.includes(said), `${said} in ${facts}`);
   await says(detail.getByTestId('node-position'), /^Up to date\.$/);
   assert.ok((await detail.locator('.nodes-bar [data-part="applied"]').count()) > 0);
-  await says(detail.getByTestId('node-marks'), new RegExp(`leader of term ${status.term} is ${leader}`));
+  await says(detail.getByTestId('node-marks'), new RegExp(`${leader} became leader [(]term ${status.term}[)]`));
   await detail.getByTestId('node-raw').locator('summary').click();
   const raw = JSON.parse(await detail.getByTestId('node-raw').locator('pre').textContent());
   assert.deepEqual([raw.node, raw.id], [leader, status.id]);

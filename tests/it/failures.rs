@@ -296,11 +296,14 @@ async fn a_leader_that_lost_its_majority_promises_nothing() {
     .await;
     node.get("/api/keys/a?level=stale").await.expect_status(200);
     let ready = node.get("/readyz?verbose").await.expect_status(503);
-    assert!(ready.text().contains("waits for the answers"), "{ready:?}");
+    assert!(
+        ready.text().contains("waiting for a majority to respond"),
+        "{ready:?}"
+    );
     wait_for("it says who answers", RECOVERED_WITHIN, async || {
         let read = node.get("/api/keys/a").await;
         let detail = read.json()["detail"].to_string();
-        let says_it = detail.contains("1 of 3 voters answer");
+        let says_it = detail.contains("1 of 3 voters responded");
         says_it.then_some(()).ok_or(detail)
     })
     .await;

@@ -54,7 +54,7 @@ async fn a_cluster_of_one_with_keys_continues_and_warns() {
     let named = cluster[0].http_address();
     cluster[1].add_args(["-join", &named]);
     cluster[1].start().await;
-    says(&cluster[1], "This node continues in its own").await;
+    says(&cluster[1], "This node stays in its own cluster").await;
     let read = cluster[1].get("/api/keys/a").await;
     assert_eq!(read.expect_status(200).text(), "1");
 }

@@ -38,7 +38,7 @@ async fn start(cluster: &mut Cluster, order: Order) -> Value {
     for (started, index) in indexes.into_iter().enumerate() {
         cluster[index].spawn();
         if !matches!(order, Order::AtOnce) && started + 1 < count {
-            cluster[index].wait_says(&["does not answer"]).await;
+            cluster[index].wait_says(&["is unreachable"]).await;
         }
     }
     assert_one_cluster(cluster).await
@@ -190,8 +190,8 @@ async fn two_of_three_wiped_disks_never_make_another_cluster() {
     }
     // The one with the data is away: they wait for it, and say so.
     let third = cluster[2].http_address();
-    cluster[0].wait_says(&[&third, "does not answer"]).await;
-    cluster[1].wait_says(&[&third, "does not answer"]).await;
+    cluster[0].wait_says(&[&third, "is unreachable"]).await;
+    cluster[1].wait_says(&[&third, "is unreachable"]).await;
 
     cluster[2].spawn();
     cluster[2].wait_says(&["node0", "node1", "empty"]).await;
@@ -220,10 +220,10 @@ async fn nodes_with_other_lists_wait_and_name_the_difference() {
     cluster[0].spawn();
     cluster[1].spawn();
     cluster[0]
-        .wait_says(&["node1", "another -cluster list", &nobody])
+        .wait_says(&["node1", "a different -cluster list", &nobody])
         .await;
     cluster[1]
-        .wait_says(&["node0", "another -cluster list", &nobody])
+        .wait_says(&["node0", "a different -cluster list", &nobody])
         .await;
 }
 

@@ -160,7 +160,7 @@ async fn an_invitation_that_was_never_used_needs_a_join() {
     }
     change_identity(&cluster[0], &[("formation", json!("joined"))]);
     let cluster_id = cluster_id.as_str().expect("a cluster id");
-    let words = ["was invited", cluster_id, "-join", "may be emptied"];
+    let words = ["was invited", cluster_id, "-join", "can also empty it"];
     assert_refuses(&mut cluster[0], &words).await;
 }
 
@@ -194,7 +194,7 @@ async fn cut_off_until_invited_twice(
         assert_eq!(now, Some(invited), "{}", cluster[index].log_tail());
         if cluster[index]
             .stderr()
-            .contains("an earlier leader has not added this node")
+            .contains("a previous leader did not finish adding this node")
         {
             cluster.wait_voters(cluster.nodes().len()).await;
             cluster.assert_converged().await;

@@ -45,7 +45,7 @@ async fn a_leader_whose_large_messages_are_lost_lets_another_voter_take_over() {
         )
         .await;
         let log = cluster[leader].stderr();
-        for said in ["nothing was committed for", "stops leading"] {
+        for said in ["nothing was committed for", "pausing heartbeats"] {
             assert!(log.contains(said), "`{said}` in {log}");
         }
         cluster.links().heal();

@@ -54,7 +54,7 @@ async fn assert_serves_as_removed(node: &Node) {
     // Nothing would ever come.
     assert_problem(&node.get("/api/events").await, 503, "node_removed");
     let ready = node.get("/readyz?verbose").await.expect_status(503);
-    assert!(ready.text().contains("no member"), "{ready:?}");
+    assert!(ready.text().contains("no longer a member"), "{ready:?}");
 }
 
 /// Waits until the process has refused to start in the directory of a removed node.

@@ -150,7 +150,7 @@ async fn a_hand_over_to_a_dead_member_is_refused() {
     let term = cluster[leader].status_number("term").await;
     let answer = cluster[leader].post("/api/cluster/transfer", &body).await;
     assert_problem(&answer, 409, "membership_conflict");
-    assert!(answer.text().contains("does not answer"), "{answer:?}");
+    assert!(answer.text().contains("is unreachable"), "{answer:?}");
     let written = cluster[leader].put("/api/keys/a", "1").await;
     written.expect_status(201);
     assert_eq!(cluster[leader].status_number("term").await, term);
@@ -279,7 +279,7 @@ async fn an_address_that_another_member_has_now_is_no_danger() {
     );
     node.add_args(["-join", &cluster[leader].http_address()]);
     node.start().await;
-    let meant = format!("and not {old_id}");
+    let meant = format!("expected id {old_id}");
     wait_said(
         &node,
         &["`newcomer` has id", &meant, cluster[leader].name()],

@@ -263,8 +263,8 @@ async fn a_paused_node_has_a_gap_in_its_series() {
     let elected = |mark: &Value| {
         let text = mark["text"].as_str().unwrap_or_default();
         mark["kind"] == "leader"
-            && text.starts_with("leader of term ")
-            && text.ends_with(" is node0")
+            && text.starts_with("node0 became leader (term ")
+            && text.ends_with(')')
     };
     assert!(marks.iter().any(elected), "{marks:?}");
     let member = |mark: &Value| mark["kind"] == "member" && mark["text"] == "node0 is a voter";

@@ -94,7 +94,7 @@ async fn one_disk_of_three_brings_back_all_it_has_and_the_old_members_are_refuse
     let last_open = number_after(&report, "log up to entry ");
     assert_eq!(last_open, last, "{report}");
     assert!(first_open <= committed + 1, "{report}");
-    assert!(report.contains("are taken along"), "{report}");
+    assert!(report.contains("are included"), "{report}");
     assert!(report.contains(&format!("after entry {last}")), "{report}");
 
     replace_directory(&cluster[leader], &made);

@@ -137,7 +137,7 @@ async fn a_stopped_node_is_saved_and_damage_is_named() {
     let tried = run(&folder, &["recover", "--data-dir", &data, "--dry-run"], 0).await;
     assert!(tried.stdout.contains("keys 100"), "{}", tried.stdout);
     assert!(
-        tried.stdout.contains("nothing was made"),
+        tried.stdout.contains("nothing was created"),
         "{}",
         tried.stdout
     );
@@ -352,7 +352,7 @@ async fn the_doctor_knows_a_running_node_and_its_cluster() {
     assert!(
         verdict(&found, "directory")
             .1
-            .contains("a process runs on it")
+            .contains("in use by a running process")
     );
     for port in ["port -haddr", "port -raddr"] {
         let (verdict, detail) = verdict(&found, port);

@@ -46,7 +46,7 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
         node.add_args(["-cluster".to_owned(), list.join(",")]);
     }
     cluster[0].spawn();
-    cluster[0].wait_says(&["does not answer"]).await;
+    cluster[0].wait_says(&["is unreachable"]).await;
     let node = &cluster[0];
     let tansu = Request::get("/api/keys/a?stream=true").header("Accept", "text/event-stream");
     let mut events = open(node, &Subscription::all().request()).await;

@@ -25,8 +25,8 @@ const PROBED_WITHIN: Duration = Duration::from_secs(2);
 /// What a node says that ends because leaders did not reach it for long: that looks like a wrong address.
 /// Somebody has to start it again, and how often is told.
 const GAVE_UP: [&str; 2] = [
-    "does not wait to be joined: cannot connect",
-    "does not wait to be joined: it did not take the invitation",
+    "is not waiting to join a cluster: cannot connect",
+    "is not waiting to join a cluster: it did not accept the invitation",
 ];
 /// Nodes that one joins through.
 const THROUGH: usize = 3;

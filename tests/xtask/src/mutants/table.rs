@@ -125,7 +125,7 @@ pub(crate) const MUTANTS: [Mutant; 17] = [
         what: "a wiped node gets its old id again",
         check: "startup::a_wiped_node_rejoins_under_its_name_with_a_new_id",
         // The leader finds that a follower has forgotten what it had acknowledged.
-        words: "this node cannot go on",
+        words: "this node cannot continue",
         budget: 90,
     },
     Mutant {
