@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::dashboard;
 use crate::process::read_lines;
@@ -28,7 +28,10 @@ pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Comman
 ///
 /// When something does not compile, or the compiler or a lint warns.
 pub(crate) fn compile(mut cargo: Command) -> Result<()> {
-    cargo.arg("--message-format=json-render-diagnostics");
+    let status = cargo.status().context("cannot start cargo")?;
+    ensure!(status.success(), "the build failed: see above");
+    // Cargo prints diagnostics either for people or as JSON. The second run only replays them.
+    cargo.args(["--quiet", "--message-format=json"]);
     let mut warnings = 0;
     read_lines(cargo, |line| warnings += u64::from(is_warning(line)))?;
     if warnings > 0 {
