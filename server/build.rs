@@ -89,7 +89,7 @@ fn table(files: &BTreeMap<String, PathBuf>) -> Result<String> {
         }
         writeln!(
             rows,
-            "    File {{ name: {name:?}, tag: {:?}, identity: {}, brotli: {}, gzip: {} }},",
+            "    Asset {{ name: {name:?}, tag: {:?}, identity: {}, brotli: {}, gzip: {} }},",
             hex(&digest[..8]),
             copy(files, &name),
             copy(files, &format!("{name}.br")),

@@ -14,12 +14,12 @@ use serde::Serialize;
 ///
 /// The type has no encoding, which is a bug; the buffer may end with a part of it.
 pub(crate) fn append<T: Serialize>(value: &T, buffer: &mut impl BufMut) -> io::Result<()> {
-    postcard::serialize_with_flavor(value, Appending(buffer)).map_err(io::Error::other)
+    postcard::serialize_with_flavor(value, AppendBuffer(buffer)).map_err(io::Error::other)
 }
 
-struct Appending<'a, B>(&'a mut B);
+struct AppendBuffer<'a, B>(&'a mut B);
 
-impl<B: BufMut> Flavor for Appending<'_, B> {
+impl<B: BufMut> Flavor for AppendBuffer<'_, B> {
     type Output = ();
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {

@@ -13,7 +13,7 @@ mod tests {
     use std::path::{Path, PathBuf};
 
     use super::*;
-    use crate::testing::Random;
+    use crate::testing::Xorshift;
     use crate::{network, storage};
 
     type Target = fn(&[u8]);
@@ -44,9 +44,9 @@ mod tests {
     }
 
     /// An input that is shown when it makes its target panic.
-    struct Shown<'a>(&'a str, &'a [u8]);
+    struct PanicInput<'a>(&'a str, &'a [u8]);
 
-    impl Drop for Shown<'_> {
+    impl Drop for PanicInput<'_> {
         fn drop(&mut self) {
             if std::thread::panicking() {
                 let Self(target, input) = self;
@@ -56,11 +56,11 @@ mod tests {
     }
 
     fn run(name: &str, target: Target, input: &[u8]) {
-        let _shown = Shown(name, input);
+        let _shown = PanicInput(name, input);
         target(input);
     }
 
-    impl Random {
+    impl Xorshift {
         /// Changes an input in one place.
         fn mutate(&mut self, input: &mut Vec<u8>, other: &[u8]) {
             if input.is_empty() {
@@ -88,7 +88,7 @@ mod tests {
     /// Replay with `CONCLAVE_FUZZ_SEED`, as a failure has printed it.
     #[test]
     fn no_target_panics_on_its_seeds_and_on_what_is_made_of_them() {
-        let mut random = Random::from_environment("CONCLAVE_FUZZ_SEED");
+        let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
         for (name, target) in TARGETS {
             let seeds = seeds(name);
             for seed in &seeds {

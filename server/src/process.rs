@@ -7,7 +7,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use conclave_server::config::{self, ConfigError, LogFormat, Parsed, SeedEnvironment, Tool};
+use conclave_server::config::{self, CompatEnvironment, ConfigError, Invocation, LogFormat, Tool};
 use conclave_server::http::Threads;
 use conclave_server::text::escape_controls;
 use conclave_server::{app, telemetry, tools};
@@ -73,17 +73,17 @@ fn allow_files() {
 )]
 pub(crate) fn main() -> ExitCode {
     allow_files();
-    let compat_env = SeedEnvironment {
+    let compat_env = CompatEnvironment {
         port: std::env::var("PORT").ok(),
         cluster: std::env::var("CLUSTER").ok(),
         join: std::env::var("JOIN").ok(),
     };
     let config = match config::parse(std::env::args_os(), &compat_env) {
-        Ok(Parsed::Run(config)) => *config,
-        Ok(Parsed::Show(text)) => {
+        Ok(Invocation::Run(config)) => *config,
+        Ok(Invocation::Show(text)) => {
             return print(&text);
         }
-        Ok(Parsed::Tool(tool)) => return run_tool(&tool),
+        Ok(Invocation::Tool(tool)) => return run_tool(&tool),
         Err(error) => {
             print_stderr(&format!("conclave: {error}"));
             return ExitCode::from(match error {

@@ -1,9 +1,9 @@
 //! Helpers shared by unit tests.
 
 /// xorshift64*: enough to vary inputs, and the same on every machine.
-pub(crate) struct Random(u64);
+pub(crate) struct Xorshift(u64);
 
-impl Random {
+impl Xorshift {
     /// Takes the seed from an environment variable, or any, and prints it.
     pub(crate) fn from_environment(variable: &str) -> Self {
         #[expect(

@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use tokio::runtime::Runtime;
 
-use crate::load::Operation;
+use crate::load::BenchOp;
 use crate::measure;
 use crate::median::Estimate;
 use crate::options::Options;
-use crate::rows::{LOAD, Row, Through};
-use crate::table::Measured;
+use crate::rows::{BenchRow, ClientRouting, LOAD};
+use crate::table::RowResult;
 use crate::target::Target;
 
 /// A build is slower when its true ratio is certainly below this.
@@ -30,15 +30,15 @@ const REST_OF: Duration = Duration::from_millis(100);
 const REST_WITHIN: Duration = Duration::from_secs(60);
 
 /// What "no slower" is about.
-fn rows() -> [Row; 5] {
-    let put = |clients| Row {
-        operation: Operation::Put,
-        through: Through::Leader,
+fn rows() -> [BenchRow; 5] {
+    let put = |clients| BenchRow {
+        operation: BenchOp::Put,
+        through: ClientRouting::Leader,
         clients,
     };
-    let get = |level| Row {
-        operation: Operation::Get(level),
-        through: Through::AllNodes,
+    let get = |level| BenchRow {
+        operation: BenchOp::Get(level),
+        through: ClientRouting::AllNodes,
         clients: 64,
     };
     [
@@ -84,7 +84,7 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
             continue;
         }
         let pairs = in_turns(runtime, options, &mut targets, row)?;
-        let compared = Compared::of(&pairs).with_context(|| row.name())?;
+        let compared = BuildComparison::of(&pairs).with_context(|| row.name())?;
         println!("| {} | {} |", row.name(), compared.cells());
         std::io::stdout().flush()?;
         if compared.is_slower() {
@@ -102,8 +102,8 @@ fn in_turns(
     runtime: &Runtime,
     options: &Options,
     targets: &mut [Target; 2],
-    row: Row,
-) -> Result<Vec<[Measured; 2]>> {
+    row: BenchRow,
+) -> Result<Vec<[RowResult; 2]>> {
     let mut pairs = Vec::new();
     for turn in 0..options.repeat {
         let mut one = |system: usize| {
@@ -145,18 +145,18 @@ fn wait_at_rest(target: &Target) -> Result<()> {
 
 /// A row of both builds.
 #[derive(Debug)]
-struct Compared {
+struct BuildComparison {
     estimate: Estimate,
     /// Operations per second in the middle of all measurements.
     rates: [f64; 2],
     errors: [u64; 2],
 }
 
-impl Compared {
+impl BuildComparison {
     /// # Errors
     ///
     /// A measurement has no operation that succeeded, or there are too few.
-    fn of(pairs: &[[Measured; 2]]) -> Result<Self> {
+    fn of(pairs: &[[RowResult; 2]]) -> Result<Self> {
         let mut ratios = Vec::new();
         let mut rates = [Vec::new(), Vec::new()];
         for pair in pairs {
@@ -197,7 +197,7 @@ impl Compared {
 }
 
 /// Returns operations per second.
-fn rate(measured: &Measured) -> f64 {
+fn rate(measured: &RowResult) -> f64 {
     let total = u32::try_from(measured.outcome.latencies.total()).unwrap_or(u32::MAX);
     f64::from(total) / measured.outcome.took.as_secs_f64().max(1e-9)
 }
@@ -208,11 +208,11 @@ mod tests {
     use crate::table::tests::measured;
 
     /// Operations per second of both builds in recorded pairs.
-    fn compared(pairs: &[(u64, u64)]) -> Compared {
+    fn compared(pairs: &[(u64, u64)]) -> BuildComparison {
         let pairs = pairs
             .iter()
             .map(|&(ours, theirs)| [measured(ours), measured(theirs)]);
-        Compared::of(&pairs.collect::<Vec<_>>()).unwrap()
+        BuildComparison::of(&pairs.collect::<Vec<_>>()).unwrap()
     }
 
     #[test]
@@ -248,9 +248,9 @@ mod tests {
     fn what_never_succeeds_is_not_compared() {
         let pairs = [[measured(0), measured(100)], [measured(100), measured(0)]];
         for pair in pairs {
-            assert!(Compared::of(&vec![pair; 10]).is_err());
+            assert!(BuildComparison::of(&vec![pair; 10]).is_err());
         }
         let too_few = vec![[measured(100), measured(100)]; 5];
-        assert!(Compared::of(&too_few).is_err());
+        assert!(BuildComparison::of(&too_few).is_err());
     }
 }

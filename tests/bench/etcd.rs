@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use crate::grpc::{Grpc, RANGE_KVS};
-use crate::load::{Answer, Request, Session};
+use crate::load::{BenchReply, BenchRequest, BenchSession};
 use crate::protobuf::{find_bytes, find_number};
 
 const STATUS_HEADER: u64 = 1;
@@ -59,16 +59,16 @@ pub(crate) async fn check(addresses: &[String], value_bytes: usize) -> Result<()
     let key = "bench-check";
     for (writer, letter) in addresses.iter().zip(b'a'..) {
         let value = vec![letter; value_bytes];
-        let put = Request::Put { key, value: &value };
+        let put = BenchRequest::Put { key, value: &value };
         let answer = Grpc::open(writer).await?.exchange(put).await?;
-        ensure!(answer == Answer::Done, "put at {writer}: {answer:?}");
+        ensure!(answer == BenchReply::Done, "put at {writer}: {answer:?}");
         for reader in addresses {
             // In this order: a member that has answered the first has applied the put.
             for level in ["consistent", "stale"] {
                 let mut session = Grpc::open(reader).await?;
-                let answer = session.exchange(Request::Get { key, level }).await?;
+                let answer = session.exchange(BenchRequest::Get { key, level }).await?;
                 ensure!(
-                    answer == Answer::Done,
+                    answer == BenchReply::Done,
                     "get {level} at {reader}: {answer:?}"
                 );
                 let pair = find_bytes(session.answer()?, RANGE_KVS)?;

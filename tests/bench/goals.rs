@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use crate::load::Operation;
-use crate::rows::Through;
-use crate::table::{Measured, Pairs, decimal, hundredths, milliseconds};
+use crate::load::BenchOp;
+use crate::rows::ClientRouting;
+use crate::table::{Pairs, RowResult, decimal, hundredths, milliseconds};
 
 /// Most resident bytes of a node after 100,000 keys of 256 bytes.
 const RESIDENT: u64 = 120_000_000;
 /// The keys and bytes that this goal speaks of.
 pub(crate) const LOADED: (usize, usize) = (100_000, 256);
 const NOT_MEASURED: &str = "not measured";
-const OF_ONE: (Operation, Through, usize) = (Operation::Put, Through::Leader, 1);
+const OF_ONE: (BenchOp, ClientRouting, usize) = (BenchOp::Put, ClientRouting::Leader, 1);
 
 /// What is compared with the goals.
 #[derive(Debug)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct GoalInputs<'a> {
     /// The rows beside etcd.
     pub(crate) pairs: &'a [Pairs],
     /// A stale read beside the floor.
@@ -41,7 +41,7 @@ struct Goal {
 }
 
 /// Prints the table of the goals.
-pub(crate) fn print(facts: &Facts<'_>) {
+pub(crate) fn print(facts: &GoalInputs<'_>) {
     println!("\n| goal | bar | measured | |\n|---|---|---|---|");
     for goal in facts.goals() {
         let verdict = match goal.is_met {
@@ -56,23 +56,23 @@ pub(crate) fn print(facts: &Facts<'_>) {
     }
 }
 
-impl Facts<'_> {
+impl GoalInputs<'_> {
     fn goals(&self) -> Vec<Goal> {
-        let put = Operation::Put;
+        let put = BenchOp::Put;
         vec![
             self.rate_of_one(),
             self.latency_of_one(),
             self.beside_etcd(
                 "put, 64 clients",
                 "3 × etcd",
-                (put, Through::Leader, 64),
+                (put, ClientRouting::Leader, 64),
                 300,
             ),
             self.tail("put, 64 clients, p99", 64),
             self.beside_etcd(
                 "put, 256 clients",
                 "4 × etcd",
-                (put, Through::Leader, 256),
+                (put, ClientRouting::Leader, 256),
                 400,
             ),
             self.tail("put, 256 clients, p99", 256),
@@ -80,13 +80,13 @@ impl Facts<'_> {
             self.beside_etcd(
                 "get consistent, 64 clients, all nodes",
                 "3 × etcd's linearizable",
-                (Operation::Get("consistent"), Through::AllNodes, 64),
+                (BenchOp::Get("consistent"), ClientRouting::AllNodes, 64),
                 300,
             ),
             self.beside_etcd(
                 "get stale, 64 clients, all nodes",
                 "3 × etcd's serializable",
-                (Operation::Get("stale"), Through::AllNodes, 64),
+                (BenchOp::Get("stale"), ClientRouting::AllNodes, 64),
                 300,
             ),
             self.beside_floor(),
@@ -94,7 +94,7 @@ impl Facts<'_> {
         ]
     }
 
-    fn find(&self, row: (Operation, Through, usize)) -> Option<(&Measured, &Measured)> {
+    fn find(&self, row: (BenchOp, ClientRouting, usize)) -> Option<(&RowResult, &RowResult)> {
         let pairs = self.pairs.iter().find(|pairs| {
             let of = pairs.row;
             (of.operation, of.through, of.clients) == row
@@ -106,7 +106,7 @@ impl Facts<'_> {
         &self,
         what: &'static str,
         bar: &'static str,
-        row: (Operation, Through, usize),
+        row: (BenchOp, ClientRouting, usize),
         least: u64,
     ) -> Goal {
         let found = self.find(row);
@@ -159,8 +159,8 @@ impl Facts<'_> {
     }
 
     fn tail(&self, what: &'static str, clients: usize) -> Goal {
-        let found = self.find((Operation::Put, Through::Leader, clients));
-        let p99 = |measured: &Measured| measured.outcome.latencies.percentile(99);
+        let found = self.find((BenchOp::Put, ClientRouting::Leader, clients));
+        let p99 = |measured: &RowResult| measured.outcome.latencies.percentile(99);
         let both = found.map(|(ours, theirs)| (p99(ours), p99(theirs)));
         Goal {
             what,
@@ -174,8 +174,8 @@ impl Facts<'_> {
     }
 
     fn through_followers(&self) -> Goal {
-        let through = |through| self.find((Operation::Put, through, 64));
-        let both = through(Through::Followers).zip(through(Through::Leader));
+        let through = |through| self.find((BenchOp::Put, through, 64));
+        let both = through(ClientRouting::Followers).zip(through(ClientRouting::Leader));
         let ratio = both.map(|((ours, _), (leader, _))| hundredths(ours, leader));
         let what = "put through followers, 64 clients";
         Goal::ratio(what, "0.8 × through the leader", ratio, 80)
@@ -230,12 +230,12 @@ impl Goal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows::Row;
+    use crate::rows::BenchRow;
     use crate::table::tests::measured;
 
-    fn pairs(operation: Operation, through: Through, clients: usize, both: [u64; 2]) -> Pairs {
+    fn pairs(operation: BenchOp, through: ClientRouting, clients: usize, both: [u64; 2]) -> Pairs {
         Pairs {
-            row: Row {
+            row: BenchRow {
                 operation,
                 through,
                 clients,
@@ -246,14 +246,19 @@ mod tests {
 
     #[test]
     fn a_goal_is_met_missed_or_not_measured() {
-        let put = Operation::Put;
+        let put = BenchOp::Put;
         let all = [
-            pairs(put, Through::Leader, 64, [300, 100]),
-            pairs(put, Through::Leader, 256, [399, 100]),
-            pairs(put, Through::Followers, 64, [239, 100]),
+            pairs(put, ClientRouting::Leader, 64, [300, 100]),
+            pairs(put, ClientRouting::Leader, 256, [399, 100]),
+            pairs(put, ClientRouting::Followers, 64, [239, 100]),
         ];
-        let floor = pairs(Operation::Get("stale"), Through::AllNodes, 64, [70, 100]);
-        let facts = Facts {
+        let floor = pairs(
+            BenchOp::Get("stale"),
+            ClientRouting::AllNodes,
+            64,
+            [70, 100],
+        );
+        let facts = GoalInputs {
             pairs: &all,
             floor: Some(&floor),
             sync: Duration::from_millis(1),

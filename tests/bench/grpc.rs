@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::http2::{self, Http2};
-use crate::load::{Answer, Request, Session, connect};
+use crate::load::{BenchReply, BenchRequest, BenchSession, connect};
 use crate::protobuf::{find, frame, put_bytes, put_number, unframe};
 
 const PUT_KEY: u32 = 1;
@@ -24,7 +24,7 @@ pub(crate) struct Grpc {
     message: Vec<u8>,
 }
 
-impl Session for Grpc {
+impl BenchSession for Grpc {
     async fn open(address: &str) -> io::Result<Self> {
         Ok(Self {
             connection: Http2::new(connect(address).await?),
@@ -35,14 +35,14 @@ impl Session for Grpc {
         })
     }
 
-    async fn exchange(&mut self, request: Request<'_>) -> io::Result<Answer> {
+    async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply> {
         self.message.clear();
         frame(&mut self.message, |message| match request {
-            Request::Put { key, value } | Request::MultiPut { key, value } => {
+            BenchRequest::Put { key, value } | BenchRequest::MultiPut { key, value } => {
                 put_bytes(message, PUT_KEY, key.as_bytes());
                 put_bytes(message, PUT_VALUE, value);
             }
-            Request::Get { key, level } => {
+            BenchRequest::Get { key, level } => {
                 put_bytes(message, RANGE_KEY, key.as_bytes());
                 if level == "stale" {
                     put_number(message, RANGE_SERIALIZABLE, 1);
@@ -50,18 +50,18 @@ impl Session for Grpc {
             }
         });
         let head = match request {
-            Request::Put { .. } | Request::MultiPut { .. } => &self.put,
-            Request::Get { .. } => &self.range,
+            BenchRequest::Put { .. } | BenchRequest::MultiPut { .. } => &self.put,
+            BenchRequest::Get { .. } => &self.range,
         };
         let status = self.connection.call(head, &self.message).await?;
         if status != b"0" {
             return Ok(refused(&status));
         }
         let message = self.answer()?;
-        if matches!(request, Request::Get { .. }) && find(message, RANGE_KVS)?.is_none() {
-            return Ok(Answer::Refused("the key is not there".to_owned()));
+        if matches!(request, BenchRequest::Get { .. }) && find(message, RANGE_KVS)?.is_none() {
+            return Ok(BenchReply::Refused("the key is not there".to_owned()));
         }
-        Ok(Answer::Done)
+        Ok(BenchReply::Done)
     }
 }
 
@@ -92,7 +92,7 @@ impl Grpc {
     }
 }
 
-fn refused(status: &[u8]) -> Answer {
+fn refused(status: &[u8]) -> BenchReply {
     let status = String::from_utf8_lossy(status);
-    Answer::Refused(format!("gRPC status `{status}`"))
+    BenchReply::Refused(format!("gRPC status `{status}`"))
 }

@@ -9,12 +9,12 @@ const BUCKETS: usize = SUB * 40;
 
 /// Counts of nanoseconds.
 #[derive(Debug, Clone)]
-pub(crate) struct Histogram {
+pub(crate) struct NanoHistogram {
     counts: Vec<u64>,
     total: u64,
 }
 
-impl Default for Histogram {
+impl Default for NanoHistogram {
     fn default() -> Self {
         Self {
             counts: vec![0; BUCKETS],
@@ -23,7 +23,7 @@ impl Default for Histogram {
     }
 }
 
-impl Histogram {
+impl NanoHistogram {
     pub(crate) fn record(&mut self, value: Duration) {
         let nanos = u64::try_from(value.as_nanos()).unwrap_or(u64::MAX);
         self.counts[bucket(nanos)] += 1;

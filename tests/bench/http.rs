@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::load::{Answer, Request, Session, connect};
+use crate::load::{BenchReply, BenchRequest, BenchSession, connect};
 
 /// One connection.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) struct Http {
     answer: Vec<u8>,
 }
 
-impl Session for Http {
+impl BenchSession for Http {
     async fn open(address: &str) -> io::Result<Self> {
         Ok(Self {
             stream: connect(address).await?,
@@ -27,12 +27,12 @@ impl Session for Http {
         })
     }
 
-    async fn exchange(&mut self, request: Request<'_>) -> io::Result<Answer> {
+    async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply> {
         self.render(request)?;
         self.stream.write_all(&self.request).await?;
         match self.read_answer().await? {
-            200 | 201 => Ok(Answer::Done),
-            _ => Ok(Answer::Refused(
+            200 | 201 => Ok(BenchReply::Done),
+            _ => Ok(BenchReply::Refused(
                 String::from_utf8_lossy(&self.answer).into_owned(),
             )),
         }
@@ -40,18 +40,18 @@ impl Session for Http {
 }
 
 impl Http {
-    fn render(&mut self, request: Request<'_>) -> io::Result<()> {
+    fn render(&mut self, request: BenchRequest<'_>) -> io::Result<()> {
         let host = &self.host;
         let rendered = &mut self.request;
         rendered.clear();
         match request {
-            Request::Get { key, level } => write!(
+            BenchRequest::Get { key, level } => write!(
                 rendered,
                 "GET /api/keys/{key}?level={level} HTTP/1.1\r\nHost: {host}\r\n\r\n"
             ),
-            Request::Put { key, value } | Request::MultiPut { key, value } => {
+            BenchRequest::Put { key, value } | BenchRequest::MultiPut { key, value } => {
                 let keys = match request {
-                    Request::MultiPut { .. } => "/api/multi/keys",
+                    BenchRequest::MultiPut { .. } => "/api/multi/keys",
                     _ => "/api/keys",
                 };
                 write!(

@@ -56,7 +56,7 @@ pub(crate) struct Http2 {
 
 /// A frame without its head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Frame<'a> {
+struct Http2Frame<'a> {
     kind: u8,
     flags: u8,
     stream: u32,
@@ -145,8 +145,8 @@ impl Http2 {
         Ok(status)
     }
 
-    fn take_frame(&mut self, frame: Frame<'_>, stream: u32) -> io::Result<Option<Vec<u8>>> {
-        let Frame {
+    fn take_frame(&mut self, frame: Http2Frame<'_>, stream: u32) -> io::Result<Option<Vec<u8>>> {
+        let Http2Frame {
             kind,
             flags,
             payload,
@@ -171,7 +171,7 @@ impl Http2 {
         Ok(None)
     }
 
-    fn take_data(&mut self, frame: Frame<'_>, stream: u32) -> io::Result<()> {
+    fn take_data(&mut self, frame: Http2Frame<'_>, stream: u32) -> io::Result<()> {
         let length = u32::try_from(frame.payload.len()).unwrap_or(u32::MAX);
         self.received += length;
         if self.received > MORE_WINDOW / 2 {
@@ -225,7 +225,7 @@ fn put_frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]
 }
 
 /// Returns the first frame and what follows it; `None` when it is not yet whole.
-fn split_frame(input: &[u8]) -> io::Result<Option<(Frame<'_>, &[u8])>> {
+fn split_frame(input: &[u8]) -> io::Result<Option<(Http2Frame<'_>, &[u8])>> {
     let Some((&[a, b, c, kind, flags, s, t, u, v], rest)) = input.split_first_chunk::<FRAME_HEAD>()
     else {
         return Ok(None);
@@ -237,7 +237,7 @@ fn split_frame(input: &[u8]) -> io::Result<Option<(Frame<'_>, &[u8])>> {
     let Some((payload, rest)) = rest.split_at_checked(length) else {
         return Ok(None);
     };
-    let frame = Frame {
+    let frame = Http2Frame {
         kind,
         flags,
         stream: u32::from_be_bytes([s, t, u, v]) & LAST_STREAM,

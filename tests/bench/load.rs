@@ -15,12 +15,12 @@ use tokio::net::TcpStream;
 use tokio::task::LocalSet;
 
 use crate::grpc::Grpc;
-use crate::histogram::Histogram;
+use crate::histogram::NanoHistogram;
 use crate::http::Http;
 
 /// What each request does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Operation {
+pub(crate) enum BenchOp {
     Put,
     /// A put of a multi-master key.
     MultiPut,
@@ -40,7 +40,7 @@ pub(crate) enum Protocol {
 
 /// One request, whatever the protocol.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Request<'a> {
+pub(crate) enum BenchRequest<'a> {
     Put { key: &'a str, value: &'a [u8] },
     MultiPut { key: &'a str, value: &'a [u8] },
     Get { key: &'a str, level: &'a str },
@@ -48,14 +48,14 @@ pub(crate) enum Request<'a> {
 
 /// What a server said.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum BenchReply {
     Done,
     /// It said no, or a get found nothing.
     Refused(String),
 }
 
 /// A connection that carries one request at a time.
-pub(crate) trait Session: Sized {
+pub(crate) trait BenchSession: Sized {
     /// Connects.
     ///
     /// # Errors
@@ -68,14 +68,14 @@ pub(crate) trait Session: Sized {
     /// # Errors
     ///
     /// The connection is of no more use.
-    async fn exchange(&mut self, request: Request<'_>) -> io::Result<Answer>;
+    async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply>;
 }
 
 /// One row of the table.
 #[derive(Debug, Clone)]
-pub(crate) struct Load {
+pub(crate) struct BenchLoad {
     pub(crate) protocol: Protocol,
-    pub(crate) operation: Operation,
+    pub(crate) operation: BenchOp,
     pub(crate) clients: usize,
     /// `host:port`; client n uses the n-th, round and round.
     pub(crate) addresses: Vec<String>,
@@ -87,8 +87,8 @@ pub(crate) struct Load {
 
 /// What came out.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Outcome {
-    pub(crate) latencies: Histogram,
+pub(crate) struct LoadResult {
+    pub(crate) latencies: NanoHistogram,
     pub(crate) errors: u64,
     pub(crate) took: Duration,
     /// Processor time of the generator.
@@ -102,22 +102,22 @@ pub(crate) struct Outcome {
 /// # Errors
 ///
 /// There is no runtime to be had.
-pub(crate) fn run(load: &Load) -> io::Result<Outcome> {
+pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let tasks = LocalSet::new();
-    let outcome = Rc::new(RefCell::new(Outcome::default()));
+    let outcome = Rc::new(RefCell::new(LoadResult::default()));
     let cpu_before = usage::own_cpu_time();
     let started = Instant::now();
     for number in 0..load.clients {
-        let client = Client {
+        let client = BenchClient {
             number,
             random: Random::new(number as u64),
             load: load.clone(),
             key: String::new(),
             value: vec![b'v'; load.value_bytes],
-            outcome: Outcome::default(),
+            outcome: LoadResult::default(),
             end: started + load.duration,
         };
         let outcome = Rc::clone(&outcome);
@@ -139,18 +139,18 @@ pub(crate) fn run(load: &Load) -> io::Result<Outcome> {
     Ok(outcome)
 }
 
-struct Client {
+struct BenchClient {
     number: usize,
     random: Random,
-    load: Load,
+    load: BenchLoad,
     key: String,
     value: Vec<u8>,
-    outcome: Outcome,
+    outcome: LoadResult,
     end: Instant,
 }
 
-impl Client {
-    async fn run<S: Session>(mut self) -> Outcome {
+impl BenchClient {
+    async fn run<S: BenchSession>(mut self) -> LoadResult {
         while Instant::now() < self.end {
             let address = &self.load.addresses[self.number % self.load.addresses.len()];
             let failure = match S::open(address).await {
@@ -168,10 +168,10 @@ impl Client {
     }
 
     /// Sends requests over one connection until the end.
-    async fn requests<S: Session>(&mut self, session: &mut S) -> io::Result<()> {
+    async fn requests<S: BenchSession>(&mut self, session: &mut S) -> io::Result<()> {
         let mut key = self.number;
         loop {
-            if self.load.operation == Operation::Load {
+            if self.load.operation == BenchOp::Load {
                 if key >= self.load.keys {
                     return Ok(());
                 }
@@ -184,8 +184,8 @@ impl Client {
                 return Ok(());
             }
             match session.exchange(self.request()).await? {
-                Answer::Done => self.outcome.latencies.record(sent.elapsed()),
-                Answer::Refused(text) => self.fail(text),
+                BenchReply::Done => self.outcome.latencies.record(sent.elapsed()),
+                BenchReply::Refused(text) => self.fail(text),
             }
             key += self.load.clients;
         }
@@ -196,7 +196,7 @@ impl Client {
         let written = write!(self.key, "bench/{key:08}");
         // Writing into a string cannot fail.
         debug_assert!(written.is_ok());
-        if !matches!(self.load.operation, Operation::Get(_)) {
+        if !matches!(self.load.operation, BenchOp::Get(_)) {
             let noise = self.random.number().to_le_bytes();
             for (byte, noise) in self.value.iter_mut().zip(noise) {
                 *byte = b'a' + noise % 26;
@@ -204,17 +204,17 @@ impl Client {
         }
     }
 
-    fn request(&self) -> Request<'_> {
+    fn request(&self) -> BenchRequest<'_> {
         match self.load.operation {
-            Operation::Get(level) => Request::Get {
+            BenchOp::Get(level) => BenchRequest::Get {
                 key: &self.key,
                 level,
             },
-            Operation::MultiPut => Request::MultiPut {
+            BenchOp::MultiPut => BenchRequest::MultiPut {
                 key: &self.key,
                 value: &self.value,
             },
-            Operation::Put | Operation::Load => Request::Put {
+            BenchOp::Put | BenchOp::Load => BenchRequest::Put {
                 key: &self.key,
                 value: &self.value,
             },

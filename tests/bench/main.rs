@@ -35,11 +35,11 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::runtime::Runtime;
 
-use goals::Facts;
-use load::{Load, Operation};
-use options::{Options, USAGE, Watch};
-use rows::{LOAD, MULTI_MASTER, Row, Through, rows};
-use table::{Measured, Pairs};
+use goals::GoalInputs;
+use load::{BenchLoad, BenchOp};
+use options::{Options, USAGE, WatchMode};
+use rows::{BenchRow, ClientRouting, LOAD, MULTI_MASTER, rows};
+use table::{Pairs, RowResult};
 use target::Target;
 
 /// Before each measurement beside etcd, for what the system measured before still has to write.
@@ -85,8 +85,10 @@ fn main() -> Result<()> {
         options.seconds.as_secs()
     );
     match &options.watch {
-        Some(Watch::Readers(rows)) => return watching::measure(&runtime, &options, &target, rows),
-        Some(Watch::Stalled(count)) => {
+        Some(WatchMode::Readers(rows)) => {
+            return watching::measure(&runtime, &options, &target, rows);
+        }
+        Some(WatchMode::Stalled(count)) => {
             return stalled::measure(&runtime, &options, &target, *count);
         }
         None => {}
@@ -155,7 +157,7 @@ fn beside_etcd(
         table::row_beside_etcd(&pairs);
         std::io::stdout().flush()?;
         all.push(pairs);
-        if row.operation == Operation::Load {
+        if row.operation == BenchOp::Load {
             loaded = targets.iter().map(Target::resident_bytes).collect();
         }
     }
@@ -188,7 +190,7 @@ fn beside_etcd(
             let first = all.first().filter(|_| is_loaded);
             first.cloned().unwrap_or_default()
         };
-        goals::print(&Facts {
+        goals::print(&GoalInputs {
             pairs: &all,
             floor: Some(&floor),
             sync,
@@ -204,9 +206,9 @@ fn beside_etcd(
 /// Measures stale reads beside the floor, while nobody asks anything of etcd.
 fn beside_floor(runtime: &Runtime, options: &Options, conclave: Target) -> Result<Pairs> {
     let floor = runtime.block_on(Target::open_floor(options.value_bytes))?;
-    let row = Row {
-        operation: Operation::Get("stale"),
-        through: Through::AllNodes,
+    let row = BenchRow {
+        operation: BenchOp::Get("stale"),
+        through: ClientRouting::AllNodes,
         clients: 64,
     };
     let pairs = measure_both(runtime, options, &mut [conclave, floor], row)?;
@@ -214,7 +216,7 @@ fn beside_floor(runtime: &Runtime, options: &Options, conclave: Target) -> Resul
     Ok(pairs)
 }
 
-fn chosen(options: &Options) -> impl Iterator<Item = Row> {
+fn chosen(options: &Options) -> impl Iterator<Item = BenchRow> {
     rows()
         .into_iter()
         .chain(options.etcd.is_none().then_some(MULTI_MASTER))
@@ -227,7 +229,7 @@ fn measure_both(
     runtime: &Runtime,
     options: &Options,
     [conclave, other]: &mut [Target; 2],
-    row: Row,
+    row: BenchRow,
 ) -> Result<Pairs> {
     let one = |target: &mut Target| {
         runtime.block_on(async { tokio::time::sleep(SETTLE).await });
@@ -235,8 +237,8 @@ fn measure_both(
     };
     let turns = match row.operation {
         // A second one would find the keys there.
-        Operation::Load => 1,
-        Operation::Put | Operation::MultiPut | Operation::Get(_) => options.repeat,
+        BenchOp::Load => 1,
+        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.repeat,
     };
     let mut pairs = Vec::new();
     for turn in 0..turns {
@@ -255,15 +257,15 @@ fn measure(
     runtime: &Runtime,
     target: &mut Target,
     options: &Options,
-    row: Row,
-) -> Result<Measured> {
+    row: BenchRow,
+) -> Result<RowResult> {
     runtime.block_on(target.leader_first())?;
     let duration = match row.operation {
-        Operation::Load => Duration::from_secs(600),
-        Operation::Put | Operation::MultiPut | Operation::Get(_) => options.seconds,
+        BenchOp::Load => Duration::from_secs(600),
+        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.seconds,
     };
     let before = target.cpu_time();
-    let outcome = load::run(&Load {
+    let outcome = load::run(&BenchLoad {
         protocol: target.protocol,
         operation: row.operation,
         clients: row.clients,
@@ -272,7 +274,7 @@ fn measure(
         value_bytes: options.value_bytes,
         duration,
     })?;
-    Ok(Measured {
+    Ok(RowResult {
         outcome,
         servers_cpu: used_since(before, target),
     })

@@ -59,13 +59,13 @@ pub(crate) struct Options {
     pub(crate) beside: Option<PathBuf>,
     pub(crate) repeat: u64,
     pub(crate) goals: bool,
-    pub(crate) watch: Option<Watch>,
+    pub(crate) watch: Option<WatchMode>,
     pub(crate) rate: u64,
 }
 
 /// Which change streams are measured.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Watch {
+pub(crate) enum WatchMode {
     /// So many watchers that read, a row for each number.
     Readers(Vec<usize>),
     /// So many that never read.
@@ -109,16 +109,16 @@ impl Options {
                 "--beside" => options.beside = Some(value()?.into()),
                 "--goals" => options.goals = true,
                 "--watch" if options.watch.is_none() => {
-                    options.watch = Some(Watch::Readers(vec![1, 100, 1_000]));
+                    options.watch = Some(WatchMode::Readers(vec![1, 100, 1_000]));
                 }
                 "--watch" => {}
                 "--watchers" => {
                     let watchers = usize::try_from(number(&value()?)?.max(1))?;
-                    options.watch = Some(Watch::Readers(vec![watchers]));
+                    options.watch = Some(WatchMode::Readers(vec![watchers]));
                 }
                 "--stalled" => {
                     let stalled = usize::try_from(number(&value()?)?)?;
-                    options.watch = Some(Watch::Stalled(stalled));
+                    options.watch = Some(WatchMode::Stalled(stalled));
                 }
                 "--rate" => options.rate = number(&value()?)?.max(1),
                 "--repeat" => repeat = Some(number(&value()?)?.max(1)),

@@ -7,9 +7,9 @@ use anyhow::Result;
 use conclave_tests::cluster::usage::{self, Times};
 use tokio::runtime::Runtime;
 
-use crate::load::Operation;
+use crate::load::BenchOp;
 use crate::options::Options;
-use crate::rows::{Row, Through};
+use crate::rows::{BenchRow, ClientRouting};
 use crate::target::Target;
 
 /// Threads that took less than this of a put together are left out.
@@ -26,9 +26,9 @@ pub(crate) fn print(
     target: &mut Target,
     clients: usize,
 ) -> Result<()> {
-    let row = Row {
-        operation: Operation::Put,
-        through: Through::Leader,
+    let row = BenchRow {
+        operation: BenchOp::Put,
+        through: ClientRouting::Leader,
         clients,
     };
     runtime.block_on(target.leader_first())?;

@@ -10,7 +10,7 @@ const VARINT: usize = 10;
 
 /// A field of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Value<'a> {
+pub(crate) enum ProtoValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
     /// Four or eight bytes, which nothing here looks at.
@@ -67,18 +67,18 @@ fn put_varint(buffer: &mut Vec<u8>, mut number: u64) {
 /// # Errors
 ///
 /// The bytes are no message.
-pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<Value<'_>>> {
+pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<ProtoValue<'_>>> {
     let mut found = None;
     while !message.is_empty() {
         let tag = take_varint(&mut message)?;
         let value = match tag & 7 {
-            0 => Value::Number(take_varint(&mut message)?),
-            1 => take(&mut message, 8).map(|_| Value::Fixed)?,
+            0 => ProtoValue::Number(take_varint(&mut message)?),
+            1 => take(&mut message, 8).map(|_| ProtoValue::Fixed)?,
             2 => {
                 let length = take_varint(&mut message)?;
-                Value::Bytes(take(&mut message, length)?)
+                ProtoValue::Bytes(take(&mut message, length)?)
             }
-            5 => take(&mut message, 4).map(|_| Value::Fixed)?,
+            5 => take(&mut message, 4).map(|_| ProtoValue::Fixed)?,
             _ => return Err(bad("a field of unknown kind")),
         };
         if tag >> 3 == wanted {
@@ -95,7 +95,7 @@ pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<Value<'
 /// The bytes are no message.
 pub(crate) fn find_bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
     match find(message, wanted)? {
-        Some(Value::Bytes(bytes)) => Ok(bytes),
+        Some(ProtoValue::Bytes(bytes)) => Ok(bytes),
         _ => Ok(&[]),
     }
 }
@@ -107,7 +107,7 @@ pub(crate) fn find_bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
 /// The bytes are no message.
 pub(crate) fn find_number(message: &[u8], wanted: u64) -> io::Result<u64> {
     match find(message, wanted)? {
-        Some(Value::Number(number)) => Ok(number),
+        Some(ProtoValue::Number(number)) => Ok(number),
         _ => Ok(0),
     }
 }
@@ -200,7 +200,7 @@ mod tests {
         let message = b"\x09abcdefgh\x15abcd\x20\x05\x1a\x01x\x20\x06";
         assert_eq!(find_number(message, 4).unwrap(), 6);
         assert_eq!(find_bytes(message, 3).unwrap(), b"x");
-        assert_eq!(find(message, 2).unwrap(), Some(Value::Fixed));
+        assert_eq!(find(message, 2).unwrap(), Some(ProtoValue::Fixed));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use crate::histogram::Histogram;
+use crate::histogram::NanoHistogram;
 
 /// Puts that are measured.
 const PUTS: u64 = 2_000;
@@ -35,7 +35,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// # Errors
 ///
 /// The device or the loopback do not take them, or a value does not fit into a datagram.
-pub(crate) fn measure(value_bytes: usize) -> Result<Histogram> {
+pub(crate) fn measure(value_bytes: usize) -> Result<NanoHistogram> {
     anyhow::ensure!(value_bytes + HEAD <= MOST, "a value of {value_bytes} bytes");
     let [client, leader, one, other] = [socket()?, socket()?, socket()?, socket()?];
     let at = leader.local_addr()?;
@@ -62,8 +62,8 @@ fn socket() -> Result<UdpSocket> {
     Ok(socket)
 }
 
-fn put_all(client: &UdpSocket, leader: SocketAddr, value_bytes: usize) -> Result<Histogram> {
-    let mut latencies = Histogram::default();
+fn put_all(client: &UdpSocket, leader: SocketAddr, value_bytes: usize) -> Result<NanoHistogram> {
+    let mut latencies = NanoHistogram::default();
     let mut message = vec![b'v'; HEAD + value_bytes];
     let mut answer = [0; HEAD];
     for number in 1..=PUTS {

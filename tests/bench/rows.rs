@@ -1,16 +1,16 @@
 //! The rows of the table: which operation, by how many clients, through which nodes.
 
-use crate::load::Operation;
+use crate::load::BenchOp;
 
 /// Where the clients of a row connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Through {
+pub(crate) enum ClientRouting {
     Leader,
     Followers,
     AllNodes,
 }
 
-impl Through {
+impl ClientRouting {
     const fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -31,34 +31,34 @@ impl Through {
 
 /// A row before it is measured.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Row {
-    pub(crate) operation: Operation,
-    pub(crate) through: Through,
+pub(crate) struct BenchRow {
+    pub(crate) operation: BenchOp,
+    pub(crate) through: ClientRouting,
     pub(crate) clients: usize,
 }
 
 /// Fills the systems, and is measured like any other.
-pub(crate) const LOAD: Row = Row {
-    operation: Operation::Load,
-    through: Through::Leader,
+pub(crate) const LOAD: BenchRow = BenchRow {
+    operation: BenchOp::Load,
+    through: ClientRouting::Leader,
     clients: 64,
 };
 
 /// Not measured beside etcd, which has no such keys.
-pub(crate) const MULTI_MASTER: Row = Row {
-    operation: Operation::MultiPut,
-    through: Through::AllNodes,
+pub(crate) const MULTI_MASTER: BenchRow = BenchRow {
+    operation: BenchOp::MultiPut,
+    through: ClientRouting::AllNodes,
     clients: 64,
 };
 
-impl Row {
+impl BenchRow {
     /// Returns the name with what etcd does where it has another word or nothing of the kind.
     pub(crate) fn name_beside_etcd(self) -> String {
         let note = match self.operation {
-            Operation::Put | Operation::MultiPut | Operation::Load => "",
-            Operation::Get("stale") => " (etcd: serializable)",
-            Operation::Get("default") => " (etcd has no lease reads: linearizable)",
-            Operation::Get(_) => " (etcd: linearizable)",
+            BenchOp::Put | BenchOp::MultiPut | BenchOp::Load => "",
+            BenchOp::Get("stale") => " (etcd: serializable)",
+            BenchOp::Get("default") => " (etcd has no lease reads: linearizable)",
+            BenchOp::Get(_) => " (etcd: linearizable)",
         };
         self.name() + note
     }
@@ -66,12 +66,12 @@ impl Row {
     /// Returns what the table calls it.
     pub(crate) fn name(self) -> String {
         let what = match self.operation {
-            Operation::Put => "put",
-            Operation::MultiPut => "multi-master put",
-            Operation::Load => "load",
-            Operation::Get("stale") => "get stale",
-            Operation::Get("default") => "get default",
-            Operation::Get(_) => "get consistent",
+            BenchOp::Put => "put",
+            BenchOp::MultiPut => "multi-master put",
+            BenchOp::Load => "load",
+            BenchOp::Get("stale") => "get stale",
+            BenchOp::Get("default") => "get default",
+            BenchOp::Get(_) => "get consistent",
         };
         let plural = if self.clients == 1 { "" } else { "s" };
         format!(
@@ -83,27 +83,31 @@ impl Row {
 }
 
 /// Returns all rows after the load.
-pub(crate) fn rows() -> Vec<Row> {
+pub(crate) fn rows() -> Vec<BenchRow> {
     let mut rows = Vec::new();
-    for through in [Through::Leader, Through::Followers, Through::AllNodes] {
+    for through in [
+        ClientRouting::Leader,
+        ClientRouting::Followers,
+        ClientRouting::AllNodes,
+    ] {
         // One client of all nodes would be one of the leader.
-        let few = if through == Through::AllNodes {
+        let few = if through == ClientRouting::AllNodes {
             &[][..]
         } else {
             &[1][..]
         };
         for &clients in few.iter().chain(&[16, 64, 256]) {
-            rows.push(Row {
-                operation: Operation::Put,
+            rows.push(BenchRow {
+                operation: BenchOp::Put,
                 through,
                 clients,
             });
         }
     }
     for level in ["stale", "default", "consistent"] {
-        for through in [Through::AllNodes, Through::Leader] {
-            rows.push(Row {
-                operation: Operation::Get(level),
+        for through in [ClientRouting::AllNodes, ClientRouting::Leader] {
+            rows.push(BenchRow {
+                operation: BenchOp::Get(level),
                 through,
                 clients: 64,
             });

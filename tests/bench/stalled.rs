@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use conclave_tests::cluster::usage;
-use conclave_tests::load::stalled::Stalled;
+use conclave_tests::load::stalled::StalledClient;
 use tokio::runtime::Runtime;
 
 use crate::options::Options;
-use crate::stamped::{Writers, Writing};
-use crate::stamps::Stamps;
+use crate::stamped::{TimedWriters, WriteLoad};
+use crate::stamps::WriteTimes;
 use crate::table::milliseconds;
 use crate::target::Target;
-use crate::watch::{Seen, Watchers, locally, target as events};
+use crate::watch::{DeliveryStats, Watchers, locally, target as events};
 
 /// Watchers that read.
 const HEALTHY: usize = 20;
@@ -40,17 +40,17 @@ const LAST: usize = 40;
 const LOOKED_AT: usize = 10;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-struct Run<'a> {
+struct StallRun<'a> {
     options: &'a Options,
     address: &'a str,
     process: u32,
-    stamps: Arc<Stamps>,
+    stamps: Arc<WriteTimes>,
     watchers: Watchers,
 }
 
 /// One load.
-struct Phase {
-    seen: Seen,
+struct LoadPhase {
+    seen: DeliveryStats,
     written: u64,
     took: Duration,
     /// Resident bytes of the serving node.
@@ -84,9 +84,9 @@ pub(crate) fn measure(
     );
     println!("|---:|---:|---:|---:|---:|---:|---:|---:|---:|");
     locally(runtime, async {
-        let stamps = Arc::new(Stamps::new(MOST));
+        let stamps = Arc::new(WriteTimes::new(MOST));
         let watchers = Watchers::open(address, HEALTHY, &stamps).await?;
-        let run = Run {
+        let run = StallRun {
             options,
             address,
             process,
@@ -97,7 +97,7 @@ pub(crate) fn measure(
     })
 }
 
-impl Run<'_> {
+impl StallRun<'_> {
     async fn all(&self, count: usize) -> Result<()> {
         self.load(&mut [], WARM_UP).await?;
         let mut before = self.resident();
@@ -110,7 +110,7 @@ impl Run<'_> {
         let mut crowd = Vec::new();
         for _ in 0..count {
             let target = format!("{}&since={since}", events());
-            crowd.push(Stalled::open(self.address, &target).await?);
+            crowd.push(StalledClient::open(self.address, &target).await?);
         }
         tokio::time::sleep(SETTLE).await;
         let cost = self.resident().saturating_sub(before);
@@ -141,11 +141,11 @@ impl Run<'_> {
         usage::resident_bytes(self.process).unwrap_or(0)
     }
 
-    async fn load(&self, crowd: &mut [Stalled], duration: Duration) -> Result<Phase> {
+    async fn load(&self, crowd: &mut [StalledClient], duration: Duration) -> Result<LoadPhase> {
         self.watchers.take();
         let before = self.stamps.acknowledged();
         let started = Instant::now();
-        let writing = Writing {
+        let writing = WriteLoad {
             addresses: vec![self.address.to_owned()],
             clients: CLIENTS,
             rate: None,
@@ -153,9 +153,9 @@ impl Run<'_> {
             value_bytes: self.options.value_bytes,
             duration,
         };
-        let writers = Writers::start(writing, Arc::clone(&self.stamps));
-        let mut phase = Phase {
-            seen: Seen::default(),
+        let writers = TimedWriters::start(writing, Arc::clone(&self.stamps));
+        let mut phase = LoadPhase {
+            seen: DeliveryStats::default(),
             written: 0,
             took: duration,
             resident: VecDeque::new(),
@@ -178,12 +178,12 @@ impl Run<'_> {
     }
 
     /// Replaces those that the node has closed.
-    async fn replace(&self, crowd: &mut [Stalled], phase: &mut Phase) -> Result<()> {
-        let open = usage::open_connections(crowd.first().map_or(0, Stalled::server));
+    async fn replace(&self, crowd: &mut [StalledClient], phase: &mut LoadPhase) -> Result<()> {
+        let open = usage::open_connections(crowd.first().map_or(0, StalledClient::server));
         for stalled in crowd {
             if !open.contains(&stalled.client()) {
                 phase.closed.push(stalled.opened().elapsed());
-                let new = Stalled::open(self.address, &events()).await?;
+                let new = StalledClient::open(self.address, &events()).await?;
                 let old = std::mem::replace(stalled, new);
                 if phase.ends.len() < LOOKED_AT {
                     phase.ends.push(old.read_end().await);
@@ -194,7 +194,7 @@ impl Run<'_> {
     }
 }
 
-impl Phase {
+impl LoadPhase {
     fn median(&self) -> u64 {
         let mut last: Vec<_> = self.resident.iter().rev().take(LAST).copied().collect();
         last.sort_unstable();
@@ -206,7 +206,7 @@ impl Phase {
     }
 }
 
-fn print(stalled: usize, before: u64, phase: &Phase) {
+fn print(stalled: usize, before: u64, phase: &LoadPhase) {
     let per_second = |count: u64| count * 1_000 / (phase.took.as_millis() as u64).max(1);
     let seen = &phase.seen;
     let mut ages = phase.closed.clone();

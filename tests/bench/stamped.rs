@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
 
 use crate::http::Http;
-use crate::load::{Answer, Request, Session as _};
-use crate::stamps::Stamps;
+use crate::load::{BenchReply, BenchRequest, BenchSession as _};
+use crate::stamps::WriteTimes;
 
 /// What all keys begin with.
 pub(crate) const PREFIX: &str = "watched/";
 
 /// What is written.
 #[derive(Debug, Clone)]
-pub(crate) struct Writing {
+pub(crate) struct WriteLoad {
     /// Client n uses the n-th, round and round.
     pub(crate) addresses: Vec<String>,
     pub(crate) clients: usize,
@@ -31,14 +31,14 @@ pub(crate) struct Writing {
 
 /// Writers on a thread of their own.
 #[derive(Debug)]
-pub(crate) struct Writers {
+pub(crate) struct TimedWriters {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<io::Result<Vec<String>>>,
 }
 
-impl Writers {
+impl TimedWriters {
     /// Starts to write.
-    pub(crate) fn start(writing: Writing, stamps: Arc<Stamps>) -> Self {
+    pub(crate) fn start(writing: WriteLoad, stamps: Arc<WriteTimes>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let thread = {
             let stop = Arc::clone(&stop);
@@ -64,7 +64,11 @@ impl Writers {
     }
 }
 
-fn run(writing: &Writing, stamps: &Arc<Stamps>, stop: &Arc<AtomicBool>) -> io::Result<Vec<String>> {
+fn run(
+    writing: &WriteLoad,
+    stamps: &Arc<WriteTimes>,
+    stop: &Arc<AtomicBool>,
+) -> io::Result<Vec<String>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -72,7 +76,7 @@ fn run(writing: &Writing, stamps: &Arc<Stamps>, stop: &Arc<AtomicBool>) -> io::R
     let started = Instant::now();
     let clients: Vec<_> = (0..writing.clients)
         .map(|number| {
-            let client = Client {
+            let client = TimedClient {
                 number,
                 writing: writing.clone(),
                 stamps: Arc::clone(stamps),
@@ -91,15 +95,15 @@ fn run(writing: &Writing, stamps: &Arc<Stamps>, stop: &Arc<AtomicBool>) -> io::R
     Ok(failures)
 }
 
-struct Client {
+struct TimedClient {
     number: usize,
-    writing: Writing,
-    stamps: Arc<Stamps>,
+    writing: WriteLoad,
+    stamps: Arc<WriteTimes>,
     stop: Arc<AtomicBool>,
     started: Instant,
 }
 
-impl Client {
+impl TimedClient {
     async fn run(self) -> Vec<String> {
         let mut failures = Vec::new();
         let mut sent = 0;
@@ -132,13 +136,13 @@ impl Client {
             *sent += 1;
             let key = number % self.writing.keys;
             let key = format!("{PREFIX}{key:08}");
-            let request = Request::Put {
+            let request = BenchRequest::Put {
                 key: &key,
                 value: &value,
             };
             match session.exchange(request).await? {
-                Answer::Done => self.stamps.acknowledge(number),
-                Answer::Refused(text) => failures.push(text),
+                BenchReply::Done => self.stamps.acknowledge(number),
+                BenchReply::Refused(text) => failures.push(text),
             }
         }
     }

@@ -11,7 +11,7 @@ const DIGITS: usize = 12;
 
 /// The moments of all writes of a run by their numbers. Shared by threads.
 #[derive(Debug)]
-pub(crate) struct Stamps {
+pub(crate) struct WriteTimes {
     start: Instant,
     next: AtomicUsize,
     acknowledged: AtomicU64,
@@ -19,7 +19,7 @@ pub(crate) struct Stamps {
     moments: Vec<[AtomicU64; 2]>,
 }
 
-impl Stamps {
+impl WriteTimes {
     /// Makes room for so many writes.
     pub(crate) fn new(most: usize) -> Self {
         let mut moments = Vec::new();
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_write_is_known_by_its_value() {
-        let stamps = Stamps::new(2);
+        let stamps = WriteTimes::new(2);
         let mut value = [b'v'; 16];
         assert_eq!(stamps.send(&mut value), Some(0));
         assert_eq!(stamps.send(&mut value), Some(1));

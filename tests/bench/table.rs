@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use crate::load::Outcome;
-use crate::rows::Row;
+use crate::load::LoadResult;
+use crate::rows::BenchRow;
 
 /// One row of one system.
 #[derive(Debug, Clone)]
-pub(crate) struct Measured {
-    pub(crate) outcome: Outcome,
+pub(crate) struct RowResult {
+    pub(crate) outcome: LoadResult,
     /// Processor time of all its nodes; not known of nodes elsewhere.
     pub(crate) servers_cpu: Option<Duration>,
 }
 
-impl Measured {
+impl RowResult {
     pub(crate) fn per_second(&self) -> u64 {
         let millis = u64::try_from(self.outcome.took.as_millis()).unwrap_or(u64::MAX);
         self.outcome.latencies.total() * 1_000 / millis.max(1)
@@ -63,13 +63,13 @@ impl Measured {
 /// The same row of both systems, each as often as was asked for: Conclave and etcd by turns.
 #[derive(Debug)]
 pub(crate) struct Pairs {
-    pub(crate) row: Row,
-    pub(crate) pairs: Vec<[Measured; 2]>,
+    pub(crate) row: BenchRow,
+    pub(crate) pairs: Vec<[RowResult; 2]>,
 }
 
 impl Pairs {
     /// Returns the measurement in the middle of those of one system.
-    pub(crate) fn median(&self, system: usize) -> Option<&Measured> {
+    pub(crate) fn median(&self, system: usize) -> Option<&RowResult> {
         let mut of_system: Vec<_> = self.pairs.iter().map(|pair| &pair[system]).collect();
         of_system.sort_by_key(|measured| measured.per_second());
         of_system.get(of_system.len() / 2).copied()
@@ -81,7 +81,7 @@ impl Pairs {
     }
 
     /// Returns the ratio of the medians, and that of the worst and the best pair.
-    fn ratios(&self, ours: &Measured, theirs: &Measured) -> String {
+    fn ratios(&self, ours: &RowResult, theirs: &RowResult) -> String {
         let mut ratios: Vec<_> = self
             .pairs
             .iter()
@@ -101,7 +101,7 @@ pub(crate) fn header() {
     println!("|---|---:|---:|---:|---:|");
 }
 
-pub(crate) fn row(row: Row, measured: &Measured) {
+pub(crate) fn row(row: BenchRow, measured: &RowResult) {
     let errors = measured.outcome.errors;
     println!("| {} | {} | {errors} |", row.name(), measured.cells());
     if let Some(line) = measured.example() {
@@ -130,7 +130,7 @@ pub(crate) fn row_beside_etcd(pairs: &Pairs) {
         pairs.errors(0),
         pairs.errors(1),
     );
-    let mut examples = pairs.pairs.iter().flatten().filter_map(Measured::example);
+    let mut examples = pairs.pairs.iter().flatten().filter_map(RowResult::example);
     if let Some(line) = examples.next() {
         println!("|   such as: {line} | | | | | | | | |");
     }
@@ -207,7 +207,7 @@ pub(crate) fn milliseconds(duration: Duration) -> String {
 }
 
 /// Returns the ratio of the rates, in hundredths.
-pub(crate) fn hundredths(ours: &Measured, theirs: &Measured) -> u64 {
+pub(crate) fn hundredths(ours: &RowResult, theirs: &RowResult) -> u64 {
     ours.per_second() * 100 / theirs.per_second().max(1)
 }
 
@@ -221,16 +221,16 @@ pub(crate) mod tests {
     use crate::rows::LOAD;
 
     /// One second with so many operations of a millisecond each.
-    pub(crate) fn measured(operations: u64) -> Measured {
-        let mut outcome = Outcome {
+    pub(crate) fn measured(operations: u64) -> RowResult {
+        let mut outcome = LoadResult {
             took: Duration::from_secs(1),
             own_cpu: Duration::from_millis(operations),
-            ..Outcome::default()
+            ..LoadResult::default()
         };
         for _ in 0..operations {
             outcome.latencies.record(Duration::from_millis(1));
         }
-        Measured {
+        RowResult {
             outcome,
             servers_cpu: None,
         }

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use conclave_tests::cluster::usage;
 use conclave_tests::etcd::Members;
-use conclave_tests::{Client, Cluster, Node, Request};
+use conclave_tests::{Client, Cluster, Request, TestNode};
 use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::etcd;
 use crate::floor::Handlers;
-use crate::histogram::Histogram;
+use crate::histogram::NanoHistogram;
 use crate::load::Protocol;
 use crate::options::Options;
 
@@ -32,12 +32,12 @@ pub(crate) struct Target {
     pub(crate) name: &'static str,
     pub(crate) protocol: Protocol,
     pub(crate) addresses: Vec<String>,
-    own: Own,
+    own: OwnedProcesses,
 }
 
 /// Processes that are dropped, and so killed, at the end.
 #[derive(Debug)]
-enum Own {
+enum OwnedProcesses {
     Conclave(Cluster),
     Etcd(Members),
     Floor(Handlers),
@@ -59,7 +59,7 @@ impl Target {
             name: "Conclave",
             protocol: Protocol::Http,
             addresses: options.urls.clone(),
-            own: Own::Nothing,
+            own: OwnedProcesses::Nothing,
         };
         target.leader_first().await?;
         Ok(target)
@@ -78,7 +78,7 @@ impl Target {
             name: "Conclave",
             protocol: Protocol::Http,
             addresses: cluster.addresses(),
-            own: Own::Conclave(cluster),
+            own: OwnedProcesses::Conclave(cluster),
         };
         target.leader_first().await?;
         Ok(target)
@@ -95,7 +95,7 @@ impl Target {
             name: "etcd",
             protocol: Protocol::Grpc,
             addresses: members.addresses(),
-            own: Own::Etcd(members),
+            own: OwnedProcesses::Etcd(members),
         };
         target.leader_first().await?;
         etcd::check(&target.addresses, value_bytes).await?;
@@ -113,7 +113,7 @@ impl Target {
             name: "empty handler",
             protocol: Protocol::Http,
             addresses: handlers.addresses(),
-            own: Own::Floor(handlers),
+            own: OwnedProcesses::Floor(handlers),
         };
         for address in &target.addresses {
             wait_open(address).await?;
@@ -128,7 +128,7 @@ impl Target {
     /// None leads.
     pub(crate) async fn leader_first(&mut self) -> Result<()> {
         let end = Instant::now() + LEADER_WITHIN;
-        if matches!(self.own, Own::Floor(_)) {
+        if matches!(self.own, OwnedProcesses::Floor(_)) {
             return Ok(());
         }
         loop {
@@ -138,7 +138,7 @@ impl Target {
                     return Ok(());
                 }
             }
-            if let Own::Etcd(members) = &mut self.own {
+            if let OwnedProcesses::Etcd(members) = &mut self.own {
                 members.check_alive()?;
             }
             anyhow::ensure!(Instant::now() < end, "none of {:?} leads", self.addresses);
@@ -159,13 +159,13 @@ impl Target {
     /// Returns the name and the process of each own node; nothing for nodes elsewhere.
     fn processes(&self) -> Vec<(String, u32)> {
         match &self.own {
-            Own::Conclave(cluster) => {
-                let process = |node: &Node| (node.name().to_owned(), node.process_id());
+            OwnedProcesses::Conclave(cluster) => {
+                let process = |node: &TestNode| (node.name().to_owned(), node.process_id());
                 cluster.nodes().iter().map(process).collect()
             }
-            Own::Etcd(members) => members.processes(),
-            Own::Floor(handlers) => handlers.processes(),
-            Own::Nothing => Vec::new(),
+            OwnedProcesses::Etcd(members) => members.processes(),
+            OwnedProcesses::Floor(handlers) => handlers.processes(),
+            OwnedProcesses::Nothing => Vec::new(),
         }
     }
 
@@ -180,7 +180,7 @@ impl Target {
 
     /// Returns the process of the own node at an address.
     pub(crate) fn process_at(&self, address: &str) -> Option<u32> {
-        let Own::Conclave(cluster) = &self.own else {
+        let OwnedProcesses::Conclave(cluster) = &self.own else {
             return None;
         };
         let mut nodes = cluster.nodes().iter();
@@ -229,10 +229,10 @@ async fn role(address: &str) -> Option<String> {
 /// # Errors
 ///
 /// The device does not take them.
-pub(crate) fn measure_device(value_bytes: usize) -> Result<Histogram> {
+pub(crate) fn measure_device(value_bytes: usize) -> Result<NanoHistogram> {
     let mut file = tempfile::tempfile().context("a temporary file")?;
     let block = vec![b'v'; value_bytes];
-    let mut latencies = Histogram::default();
+    let mut latencies = NanoHistogram::default();
     for _ in 0..SYNCS {
         let started = Instant::now();
         file.write_all(&block)?;

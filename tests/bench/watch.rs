@@ -6,32 +6,32 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use conclave_tests::load::feed::{Feed, FeedEvent};
+use conclave_tests::load::feed::{FeedEvent, RawFeed};
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 
-use crate::histogram::Histogram;
+use crate::histogram::NanoHistogram;
 use crate::stamped::PREFIX;
-use crate::stamps::{Stamps, number_in};
+use crate::stamps::{WriteTimes, number_in};
 
 /// Longest time until all watchers have their `hello`.
 const OPEN_WITHIN: Duration = Duration::from_secs(60);
 
 /// What watchers got since the last look, all together.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Seen {
+pub(crate) struct DeliveryStats {
     pub(crate) deliveries: u64,
     /// The newest revision.
     pub(crate) revision: u64,
     /// From the moment that the write was sent to its arrival.
-    pub(crate) since_sent: Histogram,
+    pub(crate) since_sent: NanoHistogram,
     /// From the moment that its acknowledgement came; zero where the change came before.
-    pub(crate) since_acknowledged: Histogram,
+    pub(crate) since_acknowledged: NanoHistogram,
     /// Revisions that came twice or in the wrong order, ends of streams, and anything else that must not be.
     pub(crate) wrong: u64,
     pub(crate) example: Option<String>,
 }
 
-impl Seen {
+impl DeliveryStats {
     fn wrong(&mut self, what: String) {
         self.wrong += 1;
         self.example.get_or_insert(what);
@@ -41,7 +41,7 @@ impl Seen {
 /// Watchers of the bench's keys, all at one address. They end when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Watchers {
-    seen: Rc<RefCell<Seen>>,
+    seen: Rc<RefCell<DeliveryStats>>,
     counts: Vec<Rc<Cell<u64>>>,
     tasks: Vec<JoinHandle<()>>,
 }
@@ -63,7 +63,7 @@ impl Watchers {
     pub(crate) async fn open(
         address: &str,
         watchers: usize,
-        stamps: &Arc<Stamps>,
+        stamps: &Arc<WriteTimes>,
     ) -> io::Result<Self> {
         let mut all = Self {
             seen: Rc::default(),
@@ -72,7 +72,7 @@ impl Watchers {
         };
         for _ in 0..watchers {
             let count = Rc::new(Cell::new(0));
-            let watcher = Watcher {
+            let watcher = BenchWatcher {
                 feed: tokio::time::timeout(OPEN_WITHIN, begun(address)).await??,
                 stamps: Arc::clone(stamps),
                 seen: Rc::clone(&all.seen),
@@ -86,7 +86,7 @@ impl Watchers {
     }
 
     /// Returns what came since the last call.
-    pub(crate) fn take(&self) -> Seen {
+    pub(crate) fn take(&self) -> DeliveryStats {
         self.seen.take()
     }
 
@@ -114,8 +114,8 @@ pub(crate) fn target() -> String {
 }
 
 /// Opens a stream and waits for its `hello`: changes from then on are told.
-async fn begun(address: &str) -> io::Result<Feed> {
-    let mut feed = Feed::open(address, &target()).await?;
+async fn begun(address: &str) -> io::Result<RawFeed> {
+    let mut feed = RawFeed::open(address, &target()).await?;
     let mut has_begun = false;
     while !has_begun {
         feed.read(|event| has_begun |= event.name == b"hello")
@@ -124,15 +124,15 @@ async fn begun(address: &str) -> io::Result<Feed> {
     Ok(feed)
 }
 
-struct Watcher {
-    feed: Feed,
-    stamps: Arc<Stamps>,
-    seen: Rc<RefCell<Seen>>,
+struct BenchWatcher {
+    feed: RawFeed,
+    stamps: Arc<WriteTimes>,
+    seen: Rc<RefCell<DeliveryStats>>,
     count: Rc<Cell<u64>>,
     last: u64,
 }
 
-impl Watcher {
+impl BenchWatcher {
     async fn run(self) {
         let Self {
             mut feed,

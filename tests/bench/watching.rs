@@ -9,8 +9,8 @@ use conclave_tests::cluster::usage;
 use tokio::runtime::Runtime;
 
 use crate::options::Options;
-use crate::stamped::{Writers, Writing};
-use crate::stamps::Stamps;
+use crate::stamped::{TimedWriters, WriteLoad};
+use crate::stamps::WriteTimes;
 use crate::table::milliseconds;
 use crate::target::Target;
 use crate::watch::{Watchers, locally};
@@ -54,7 +54,7 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
     let seconds = options.seconds.as_secs();
     let most = usize::try_from(options.rate * (seconds + 1))?;
     ensure!(most <= MOST, "more than {MOST} writes");
-    let stamps = Arc::new(Stamps::new(most));
+    let stamps = Arc::new(WriteTimes::new(most));
     let watchers = Watchers::open(address, count, &stamps).await?;
     let node = target.process_at(address);
     let cpu = || {
@@ -66,7 +66,7 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
     };
     let before = cpu();
     let started = Instant::now();
-    let writing = Writing {
+    let writing = WriteLoad {
         addresses: vec![address.clone()],
         clients: CLIENTS,
         rate: Some(options.rate),
@@ -74,7 +74,7 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
         value_bytes: options.value_bytes,
         duration: options.seconds,
     };
-    let writers = Writers::start(writing, Arc::clone(&stamps));
+    let writers = TimedWriters::start(writing, Arc::clone(&stamps));
     while !writers.is_finished() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

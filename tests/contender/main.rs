@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_tests::load::lock_contenders::{Contender, Contest, Entry, Lapse};
+use conclave_tests::load::lock_contenders::{Contender, ContenderEntry, Contest, LockLoss};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -22,7 +22,7 @@ async fn main() -> ExitCode {
         while matches!(stdin().read(&mut nothing), Ok(1..)) {}
         stop.store(true, Ordering::Relaxed);
     });
-    let tell = |entry: Entry| {
+    let tell = |entry: ContenderEntry| {
         let mut stdout = stdout().lock();
         let told = writeln!(stdout, "{}", entry.line()).and_then(|()| stdout.flush());
         if told.is_err() {
@@ -30,7 +30,7 @@ async fn main() -> ExitCode {
             stopped.store(true, Ordering::Relaxed);
         }
     };
-    let contender = Contender::new(&contest, number, Lapse::FromOutside);
+    let contender = Contender::new(&contest, number, LockLoss::FromOutside);
     contender
         .run(|| stopped.load(Ordering::Relaxed), tell)
         .await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Node, wait_for};
+use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::Value;
 
 const TAKES_NO_ENTRIES: [&str; 2] = ["-disk-reserve-bytes", "18446744073709551615"];
@@ -15,7 +15,7 @@ const VALUE_BYTES: usize = 100_000;
 /// Longest time until a leader has heard of its followers.
 const SHOWN_WITHIN: Duration = Duration::from_secs(20);
 
-async fn write_much(node: &Node) {
+async fn write_much(node: &TestNode) {
     let value = "x".repeat(VALUE_BYTES);
     for key in 0..VALUES {
         let written = node.put(&format!("/api/keys/much-{key}"), &value).await;
@@ -24,7 +24,7 @@ async fn write_much(node: &Node) {
 }
 
 /// Waits until the leader shows a follower that answers and is behind.
-async fn wait_behind(leader: &Node, name: &str) {
+async fn wait_behind(leader: &TestNode, name: &str) {
     let what = format!("{name} answers, and is behind");
     wait_for(&what, SHOWN_WITHIN, async || {
         let status = leader.try_status().await?;
@@ -39,7 +39,7 @@ async fn wait_behind(leader: &Node, name: &str) {
 }
 
 /// Returns the state of a member, as a node sees it.
-async fn state(node: &Node, name: &str) -> Value {
+async fn state(node: &TestNode, name: &str) -> Value {
     let cluster = node.get("/api/cluster").await.json();
     let members = cluster["members"].as_array().expect("a list of members");
     let member = members.iter().find(|member| member["node"] == name);
@@ -47,7 +47,7 @@ async fn state(node: &Node, name: &str) -> Value {
 }
 
 /// Waits until a node counts so many voters, healthy ones, and voters that can be lost.
-async fn wait_quorum(node: &Node, wanted: [u64; 3]) {
+async fn wait_quorum(node: &TestNode, wanted: [u64; 3]) {
     let what = format!("voters, healthy, can lose: {wanted:?} at {}", node.name());
     wait_for(&what, SHOWN_WITHIN, async || {
         let quorum = node.get("/api/cluster").await.json()["quorum"].clone();

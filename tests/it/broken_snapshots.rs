@@ -3,7 +3,7 @@
 use std::fs;
 
 use conclave_tests::said::measured;
-use conclave_tests::{Cluster, Node, Writers, wait_closely_for, wait_for};
+use conclave_tests::{Cluster, TestNode, Writers, wait_closely_for, wait_for};
 
 use crate::large_snapshots::{FLAGS, SENT_WITHIN, leave_behind, load};
 
@@ -13,7 +13,7 @@ const VALUES: usize = 40;
 const RATE: u64 = 2_500_000;
 
 /// Returns the size of the file that a node would send.
-fn newest_snapshot(node: &Node) -> u64 {
+fn newest_snapshot(node: &TestNode) -> u64 {
     let files = fs::read_dir(node.data_dir().join("snapshots")).expect("a node's snapshots");
     let files = files.flatten().filter_map(|file| file.metadata().ok());
     let newest = files.max_by_key(|file| file.modified().expect("a time"));

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use conclave_tests::cluster::run::{Exit, run_in};
-use conclave_tests::{Cluster, Node};
+use conclave_tests::{Cluster, TestNode};
 use tempfile::TempDir;
 
 use crate::tools::{DONE_WITHIN, run, text};
@@ -89,7 +89,7 @@ async fn what_is_wrong_in_a_file_is_named_with_its_line() {
     assert_eq!(left, 1, "nothing was started");
 }
 
-fn write_file(node: &Node, path: &Path) {
+fn write_file(node: &TestNode, path: &Path) {
     let (http, raft, data) = (
         node.http_address(),
         node.raft_address(),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::said::measured;
-use conclave_tests::{Cluster, Node, Random, Request, Writers, settings, wait_for};
+use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
 
 const FLAGS: [&str; 2] = ["-snapshot-log-keep", "100"];
 const CLIENTS: usize = 3;
@@ -30,13 +30,13 @@ const PARTS: [&str; 4] = ["raft", "snapshots", "history", "node.json"];
 struct Damage {
     part: &'static str,
     file: PathBuf,
-    kind: Kind,
+    kind: DamageKind,
     at: usize,
     length: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum DamageKind {
     Flipped,
     CutShort,
 }
@@ -52,17 +52,17 @@ impl Damage {
             }
         };
         let kind = match part != "raft" && random.one_in(3) {
-            true => Kind::CutShort,
-            false => Kind::Flipped,
+            true => DamageKind::CutShort,
+            false => DamageKind::Flipped,
         };
         let mut bytes = fs::read(&file).expect("a readable file");
         let (length, at) = (bytes.len(), random.below(bytes.len()));
         match kind {
-            Kind::Flipped => {
+            DamageKind::Flipped => {
                 bytes[at] ^= 1 << random.below(8);
                 fs::write(&file, &bytes).expect("a written file");
             }
-            Kind::CutShort => {
+            DamageKind::CutShort => {
                 let file = File::options().write(true).open(&file);
                 let cut = file.and_then(|file| file.set_len(at as u64));
                 cut.expect("a shorter file");
@@ -97,8 +97,8 @@ impl fmt::Display for Damage {
             file, at, length, ..
         } = self;
         let what = match self.kind {
-            Kind::Flipped => "a bit flipped",
-            Kind::CutShort => "cut short",
+            DamageKind::Flipped => "a bit flipped",
+            DamageKind::CutShort => "cut short",
         };
         write!(f, "{} {what} at {at} of {length}", file.display())
     }
@@ -118,7 +118,7 @@ fn files_of(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Starts a node whose files are damaged. Returns what it said when it has refused to start.
-async fn start(node: &mut Node, damage: &Damage) -> Option<String> {
+async fn start(node: &mut TestNode, damage: &Damage) -> Option<String> {
     let before = node.stderr().len();
     node.spawn();
     let what = format!("ready or ended with {damage}");
@@ -165,7 +165,7 @@ async fn replace(cluster: &mut Cluster, dead: usize) {
 
 /// What came of all rounds.
 #[derive(Debug, Default)]
-struct Counts {
+struct DamageCounts {
     flipped: usize,
     cut_short: usize,
     refused: usize,
@@ -173,7 +173,7 @@ struct Counts {
 }
 
 /// Damages a follower's files while the others are written to, and has it back.
-async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut Counts) {
+async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut DamageCounts) {
     let addresses = cluster.addresses();
     let writers = Writers::start_with_values(&addresses, CLIENTS, MOST_VALUE_BYTES);
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
@@ -188,8 +188,8 @@ async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut Counts) 
     }
     let damage = Damage::make(&cluster[victim].data_dir(), random);
     match damage.kind {
-        Kind::Flipped => counts.flipped += 1,
-        Kind::CutShort => counts.cut_short += 1,
+        DamageKind::Flipped => counts.flipped += 1,
+        DamageKind::CutShort => counts.cut_short += 1,
     }
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
     let refusal = start(&mut cluster[victim], &damage).await;
@@ -219,12 +219,12 @@ async fn damage_on_a_stopped_follower_is_refused_by_name_or_without_effect() {
     let rounds = settings::rounds(6, 300);
     let mut random = Random::new(settings::seed());
     let mut cluster = Cluster::builder().args(&FLAGS).start().await;
-    let mut counts = Counts::default();
+    let mut counts = DamageCounts::default();
     for _ in 0..rounds {
         round(&mut cluster, &mut random, &mut counts).await;
     }
     cluster.assert_converged().await;
-    let Counts {
+    let DamageCounts {
         flipped,
         cut_short,
         refused,

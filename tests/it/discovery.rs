@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::faults::bridge::Bridge;
 use conclave_tests::faults::far_host;
 use conclave_tests::said::{measured, skipped};
-use conclave_tests::{Cluster, Node, Ports, settings};
+use conclave_tests::{Cluster, Ports, TestNode, settings};
 
 /// A lost member's name is free after 10 s, and a join is tried again all the time.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
@@ -20,7 +20,7 @@ fn environment() -> String {
     format!("test-{}-{}", std::process::id(), Ports::reserve().http)
 }
 
-fn discover(node: &mut Node, environment: &str) {
+fn discover(node: &mut TestNode, environment: &str) {
     node.add_args(["-discover", "mdns", "-env", environment]);
 }
 
@@ -33,7 +33,7 @@ async fn assert_works(cluster: &Cluster) {
 }
 
 /// Kills a node, empties its directory and starts it again.
-fn wipe(node: &mut Node) {
+fn wipe(node: &mut TestNode) {
     node.kill();
     fs::remove_dir_all(node.data_dir()).expect("wipe");
     node.spawn();

@@ -28,12 +28,12 @@ const SILENCE: Duration = Duration::from_secs(6);
 const FORMED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Hears what is sent on the network of a bridge.
-struct Listener {
+struct BridgeSniffer {
     socket: UdpSocket,
     hosts: BTreeSet<IpAddr>,
 }
 
-impl Listener {
+impl BridgeSniffer {
     fn on(bridge: &Bridge) -> io::Result<Self> {
         let hosts: BTreeSet<_> = bridge.hosts().iter().map(Host::address).collect();
         let [a, b, c, _] = hosts.first().expect("a host").octets();
@@ -76,7 +76,7 @@ async fn nodes_ask_ever_more_rarely_and_members_not_at_all() {
         return skipped(&format!("the pace of discovery needs {what}"));
     }
     let bridge = Bridge::create(2);
-    let listener = Listener::on(&bridge).expect("a socket for multicast DNS");
+    let listener = BridgeSniffer::on(&bridge).expect("a socket for multicast DNS");
     let mut cluster = Cluster::builder().nodes(2).prepare().await;
     let environment = format!("pace-{}-{}", std::process::id(), Ports::reserve().http);
     for (node, host) in cluster.nodes_mut().iter_mut().zip(bridge.hosts()) {

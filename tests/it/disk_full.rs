@@ -10,12 +10,12 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::filler::Filler;
 use conclave_tests::faults::loop_disk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::http::openmetrics::Page;
+use conclave_tests::http::openmetrics::MetricsPage;
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::WriteLog;
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::rounds;
-use conclave_tests::{Client, Cluster, Node, Request, Response, Writers, wait_for};
+use conclave_tests::{Client, Cluster, Request, Response, TestNode, Writers, wait_for};
 
 /// Size of a node's disk. Its reserve is 8 MiB then, the least.
 const DISK_MIB: u64 = 96;
@@ -38,7 +38,7 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 
 /// A cluster on small disks and all that was written to it.
-struct Bench {
+struct FullDiskRig {
     cluster: Cluster,
     history: Option<WriteLog>,
     cycles: usize,
@@ -50,7 +50,7 @@ struct Bench {
     longest: Duration,
 }
 
-impl Bench {
+impl FullDiskRig {
     async fn start(nodes: usize) -> Self {
         let cluster = Cluster::builder()
             .nodes(nodes)
@@ -80,7 +80,7 @@ impl Bench {
         let prefix = format!("cycle-{}/", self.cycles);
         let multi = MultiValues::start(&prefix, &self.cluster.addresses(), 1, self.cycles as u64);
         writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
-        let nodes: Vec<&Node> = full.iter().map(|&node| &self.cluster[node]).collect();
+        let nodes: Vec<&TestNode> = full.iter().map(|&node| &self.cluster[node]).collect();
         let fillers = Filler::fill(&nodes);
         for node in nodes {
             wait_disk(node, &["low", "full"]).await;
@@ -192,7 +192,7 @@ impl Bench {
     }
 }
 
-async fn answer(node: &Node, request: &Request) -> Result<Response, String> {
+async fn answer(node: &TestNode, request: &Request) -> Result<Response, String> {
     let mut client = Client::new(node.http_address()).with_timeout(ANSWER_WITHIN);
     client
         .send(request)
@@ -201,7 +201,7 @@ async fn answer(node: &Node, request: &Request) -> Result<Response, String> {
 }
 
 /// Waits until a node says that its disk is in one of these states.
-async fn wait_disk(node: &Node, states: &[&str]) {
+async fn wait_disk(node: &TestNode, states: &[&str]) {
     let what = format!("the disk of {} is {states:?}", node.name());
     wait_for(&what, NOTICED_WITHIN, async || {
         let status = node.try_status().await?;
@@ -219,7 +219,7 @@ async fn full_disks_refuse_changes_and_recover_by_themselves() {
     if let Some(what) = loop_disk::missing() {
         return skipped(&format!("full disks need {what}"));
     }
-    let mut bench = Bench::start(3).await;
+    let mut bench = FullDiskRig::start(3).await;
     for round in 0..rounds(4, 20) {
         let leader = bench.cluster.leader().await;
         let follower = bench.cluster.followers().await[0];
@@ -238,7 +238,7 @@ async fn a_single_node_with_a_full_disk_refuses_changes_and_recovers_by_itself()
     if let Some(what) = loop_disk::missing() {
         return skipped(&format!("a full disk needs {what}"));
     }
-    let mut bench = Bench::start(1).await;
+    let mut bench = FullDiskRig::start(1).await;
     for _ in 0..rounds(3, 20) {
         bench.cycle(&[0]).await;
     }
@@ -273,7 +273,7 @@ async fn below_its_reserve_a_node_takes_no_changes_and_says_so() {
     }
     node.get("/readyz").await.expect_status(200);
     assert_eq!(node.status().await["disk"]["state"], "full");
-    let page = Page::parse(&node.get("/metrics").await.text());
+    let page = MetricsPage::parse(&node.get("/metrics").await.text());
     assert_eq!(page.value("conclave_disk_state{state=\"full\"}"), 1.0);
     assert!(page.value("conclave_disk_free_bytes") > 0.0);
     assert!(node.stderr().contains("the disk is full"));

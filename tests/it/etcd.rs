@@ -7,13 +7,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_tests::campaign::{Campaign, Kind, System as _, find_stale_read};
+use conclave_tests::campaign::{Campaign, FaultKind, System as _, find_stale_read};
 use conclave_tests::etcd::{self, EtcdCluster};
-use conclave_tests::history::{self, Limits};
+use conclave_tests::history::{self, SearchLimits};
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::{CAMPAIGN_SECONDS, number, rounds, seed};
 use conclave_tests::sse::Subscription;
-use conclave_tests::watch::{Break, Plan, Watcher, Written, check};
+use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 
 /// An election of etcd takes one to two seconds, in which nobody gets an answer.
 const ANSWERS_A_SECOND: u64 = 400;
@@ -23,7 +23,7 @@ const WATCHED_ANSWERS_A_SECOND: u64 = 150;
 const RESUMES_A_MINUTE: u64 = 200;
 /// Longest wait for those that are missing after the campaign.
 const RESUMED_WITHIN: Duration = Duration::from_secs(90);
-const KINDS: [Kind; 2] = [Kind::Kill, Kind::Pause];
+const KINDS: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Pause];
 
 #[tokio::test]
 async fn etcd_is_judged_as_its_documents_say() {
@@ -50,7 +50,7 @@ async fn consistent_reads_and_writes_are_linearizable(binary: &Path, seconds: u6
     let mut etcd = EtcdCluster::start(binary).await;
     let campaign = campaign(seconds, ANSWERS_A_SECOND, seed);
     let record = campaign.run(&mut etcd).await;
-    let checked = history::check(&record.history, Limits::default());
+    let checked = history::check(&record.history, SearchLimits::default());
     measured(&format!("etcd: {record}; {checked}"));
     checked.assert_linearizable();
     record.assert_covered();
@@ -64,7 +64,7 @@ async fn serializable_reads_are_found_not_linearizable(binary: &Path, seed: u64)
 
 /// Returns what the watchers ask for and how they break off. The keys of a campaign begin with its
 /// seed and are numbered.
-fn plans(seed: u64) -> Vec<Plan> {
+fn plans(seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
     let ones = format!("c/{seed:x}/1");
     let asked = [
@@ -76,15 +76,16 @@ fn plans(seed: u64) -> Vec<Plan> {
         ("deletes", all().types(&["delete"]), Break::Often),
         ("some keys", all().prefix(&ones), Break::Often),
     ];
-    Plan::each(asked, 0, seed)
+    WatcherPlan::each(asked, 0, seed)
 }
 
 async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, seed: u64) {
     let mut etcd = EtcdCluster::start(binary).await;
     let addresses = etcd.all_addresses();
     let plans = plans(seed);
-    let start =
-        |plan: &Plan| Watcher::start_speaking(EtcdCluster::DIALECT, &addresses, plan.clone());
+    let start = |plan: &WatcherPlan| {
+        Watcher::start_speaking(EtcdCluster::DIALECT, &addresses, plan.clone())
+    };
     let watchers: Vec<_> = plans.iter().map(start).collect();
     let campaign = campaign(seconds, WATCHED_ANSWERS_A_SECOND, seed);
     let record = campaign.run(&mut etcd).await;
@@ -93,7 +94,7 @@ async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, 
     let resumes: u64 = watchers.iter().map(Watcher::resumes).sum();
 
     // All has settled: the newest write of the clients is the end of the history.
-    let written = Written::of(&record.history);
+    let written = WriteIntent::of(&record.history);
     let end = written.iter().filter_map(|write| write.revision).max();
     let end = end.expect("a write");
     let canon = etcd::canon(&addresses[0], end).await;

@@ -7,7 +7,7 @@ use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::faults::bridge::Bridge;
 use conclave_tests::faults::far_host;
 use conclave_tests::said::skipped;
-use conclave_tests::{Cluster, Node, wait_for};
+use conclave_tests::{Cluster, TestNode, wait_for};
 
 /// Longest time until a node gives up.
 const REFUSED_WITHIN: Duration = Duration::from_secs(15);
@@ -21,7 +21,7 @@ async fn two_clusters() -> Cluster {
     cluster
 }
 
-async fn says(node: &Node, word: &str) {
+async fn says(node: &TestNode, word: &str) {
     wait_for(word, READY_WITHIN, async || {
         let said = node.stderr();
         said.contains(word).then_some(()).ok_or(said)

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use conclave_tests::http::transcript::{Engine, Transcript};
-use conclave_tests::{Cluster, Node, Ports, Random, run_node, settings, wait_for};
+use conclave_tests::{Cluster, Ports, Random, TestNode, run_node, settings, wait_for};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -19,25 +19,29 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 /// In which order the nodes are started.
 #[derive(Debug, Clone, Copy)]
-enum Order {
+enum StartOrder {
     AtOnce,
     /// The next one only when the one before it waits.
     OneByOne,
     Reversed,
 }
 
-const ORDERS: [Order; 3] = [Order::AtOnce, Order::OneByOne, Order::Reversed];
+const ORDERS: [StartOrder; 3] = [
+    StartOrder::AtOnce,
+    StartOrder::OneByOne,
+    StartOrder::Reversed,
+];
 
 /// Starts all prepared nodes and waits until they are one cluster.
-async fn start(cluster: &mut Cluster, order: Order) -> Value {
+async fn start(cluster: &mut Cluster, order: StartOrder) -> Value {
     let count = cluster.nodes().len();
     let mut indexes: Vec<usize> = (0..count).collect();
-    if matches!(order, Order::Reversed) {
+    if matches!(order, StartOrder::Reversed) {
         indexes.reverse();
     }
     for (started, index) in indexes.into_iter().enumerate() {
         cluster[index].spawn();
-        if !matches!(order, Order::AtOnce) && started + 1 < count {
+        if !matches!(order, StartOrder::AtOnce) && started + 1 < count {
             cluster[index].wait_says(&["is unreachable"]).await;
         }
     }
@@ -103,7 +107,7 @@ async fn nodes_killed_while_they_form_become_one_cluster() {
 #[tokio::test]
 async fn a_wiped_member_of_a_list_joins_again_by_itself() {
     let mut cluster = listed(3).await;
-    start(&mut cluster, Order::AtOnce).await;
+    start(&mut cluster, StartOrder::AtOnce).await;
     let wiped = cluster.leader().await;
     let old = cluster[wiped].status_number("id").await;
     cluster[wiped].kill();
@@ -116,7 +120,7 @@ async fn a_wiped_member_of_a_list_joins_again_by_itself() {
 }
 
 /// Leaves of a member's directory what it had before it knew that its cluster was formed.
-fn back_to_its_pledge(node: &Node) {
+fn back_to_its_pledge(node: &TestNode) {
     let path = node.data_dir();
     let text = fs::read_to_string(path.join("node.json")).expect("an identity");
     let identity: Value = serde_json::from_str(&text).expect("JSON");
@@ -135,7 +139,7 @@ fn back_to_its_pledge(node: &Node) {
 #[tokio::test]
 async fn a_founder_that_was_removed_before_it_knew_its_place_becomes_a_new_member() {
     let mut cluster = listed(3).await;
-    start(&mut cluster, Order::AtOnce).await;
+    start(&mut cluster, StartOrder::AtOnce).await;
     let leader = cluster.leader().await;
     // The first founder led the attempt: it is the one to be asked.
     let text = fs::read_to_string(cluster[0].data_dir().join("node.json")).expect("an identity");
@@ -160,7 +164,7 @@ async fn nodes_in_memory_form_from_a_list_and_replace_themselves() {
     for node in cluster.nodes_mut() {
         node.add_args(["-inmem"]);
     }
-    start(&mut cluster, Order::AtOnce).await;
+    start(&mut cluster, StartOrder::AtOnce).await;
     cluster[0].put("/a", "1").await.expect_status(201);
     let old = cluster[1].status_number("id").await;
     cluster[1].kill();
@@ -177,12 +181,12 @@ async fn nodes_in_memory_form_from_a_list_and_replace_themselves() {
 #[tokio::test]
 async fn two_of_three_wiped_disks_never_make_another_cluster() {
     let mut cluster = listed(3).await;
-    let formed = start(&mut cluster, Order::AtOnce).await;
+    let formed = start(&mut cluster, StartOrder::AtOnce).await;
     for node in cluster.nodes_mut() {
         node.kill();
     }
     // Set aside instead of wiped, to bring them back later.
-    let aside = |node: &Node| node.data_dir().with_extension("aside");
+    let aside = |node: &TestNode| node.data_dir().with_extension("aside");
     for index in [0, 1] {
         let node = &cluster[index];
         fs::rename(node.data_dir(), aside(node)).expect("set aside");
@@ -230,13 +234,13 @@ async fn nodes_with_other_lists_wait_and_name_the_difference() {
 #[tokio::test]
 async fn a_list_of_only_itself_is_a_cluster_of_one() {
     let mut cluster = listed(1).await;
-    start(&mut cluster, Order::AtOnce).await;
+    start(&mut cluster, StartOrder::AtOnce).await;
 }
 
 #[tokio::test]
 async fn a_later_node_joins_a_listed_cluster() {
     let mut cluster = listed(2).await;
-    start(&mut cluster, Order::AtOnce).await;
+    start(&mut cluster, StartOrder::AtOnce).await;
     let index = cluster.add_node();
     // Not all members need be listed, and one that is away is not waited for.
     let nobody = format!("localhost:{}", Ports::reserve().http);
@@ -264,7 +268,7 @@ fn as_consens(cluster: &mut Cluster) {
 
 async fn play_consens(cluster: &Cluster) {
     let names = ["node0", "node1", "node2"];
-    let nodes = cluster.nodes().iter().map(Node::http_address);
+    let nodes = cluster.nodes().iter().map(TestNode::http_address);
     let places: Vec<_> = names.into_iter().zip(nodes).collect();
     let transcript = Transcript::parse(CONSENS);
     for engine in Engine::available() {
@@ -324,7 +328,7 @@ async fn consens_document_as_it_is_written() {
     }
     let mut cluster = Cluster::builder().nodes(3).prepare().await;
     for (index, ports) in ports.into_iter().enumerate() {
-        cluster[index] = Node::new(&format!("node{index}"), cluster.folder(), ports);
+        cluster[index] = TestNode::new(&format!("node{index}"), cluster.folder(), ports);
         cluster[index].set_args(Vec::<String>::new());
     }
     let url = |port: &str| format!("http://localhost:{port}");
@@ -332,7 +336,7 @@ async fn consens_document_as_it_is_written() {
     cluster[0].set_env(&[("CLUSTER", &format!("{second},{third}"))]);
     cluster[1].set_env(&[("CLUSTER", &format!("{first},{third}")), ("PORT", "4000")]);
     cluster[2].set_env(&[("CLUSTER", &format!("{first},{second}")), ("PORT", "5000")]);
-    start(&mut cluster, Order::AtOnce).await;
+    start(&mut cluster, StartOrder::AtOnce).await;
     play_consens(&cluster).await;
 }
 

@@ -19,14 +19,14 @@ const KEPT: usize = 40;
 
 /// What a connection is for.
 #[derive(Clone, Copy)]
-enum Purpose {
+enum LinkPurpose {
     Append = 0,
     Control = 1,
 }
 
 /// Returns the first frame of a connection from one member to another. The bytes are those of the peer
 /// protocol, whose first frame never changes.
-fn hello(purpose: Purpose, from: &Value, to: &Value) -> Vec<u8> {
+fn hello(purpose: LinkPurpose, from: &Value, to: &Value) -> Vec<u8> {
     let id = |status: &Value| {
         let id = status["id"].as_u64().and_then(|id| u8::try_from(id).ok());
         id.filter(|id| *id < 128).expect("an id of one byte")
@@ -69,7 +69,8 @@ async fn connections_of_a_peer_that_vanished_do_not_keep_it_out() {
     let member = members.iter().find(|member| member["node"] == to["node"]);
     let address = member.and_then(|member| member["raft"].as_str());
     let address = address.expect("an address");
-    let hellos = [Purpose::Append, Purpose::Control].map(|purpose| hello(purpose, &from, &to));
+    let hellos =
+        [LinkPurpose::Append, LinkPurpose::Control].map(|purpose| hello(purpose, &from, &to));
     let connections: Vec<_> = (0..CONNECTIONS)
         .map(|n| connect(address, &hellos[n % hellos.len()]))
         .collect();

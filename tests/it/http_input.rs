@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::http::{Connection, assert_problem};
+use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::{Cluster, Request};
 
 const KEY_BYTES: usize = 1_024;
@@ -142,7 +142,7 @@ async fn values_have_at_most_a_mebibyte_and_bodies_eight() {
 
     // Refused from the length that is announced, before any of it is sent.
     for target in ["/key", "/api/keys/a"] {
-        let mut connection = Connection::open(&node.http_address())
+        let mut connection = ClientSocket::open(&node.http_address())
             .await
             .expect("a connection");
         let length = BODY_BYTES + 1;
@@ -158,7 +158,7 @@ async fn values_have_at_most_a_mebibyte_and_bodies_eight() {
 async fn a_body_of_chunks_without_end_is_refused_at_the_limit() {
     let cluster = Cluster::single().await;
     let address = cluster[0].http_address();
-    let mut connection = Connection::open(&address).await.expect("a connection");
+    let mut connection = ClientSocket::open(&address).await.expect("a connection");
     let head = b"POST /key HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n";
     connection.send_raw(head).await.expect("sent");
     let chunk = [b"10000\r\n".as_slice(), &[b' '; 0x1_0000], b"\r\n"].concat();
@@ -378,7 +378,7 @@ async fn a_request_that_is_no_http_is_refused_and_closed() {
         b"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: x\r\n\r\n",
         b"PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab",
     ] {
-        let mut connection = Connection::open(&address).await.expect("a connection");
+        let mut connection = ClientSocket::open(&address).await.expect("a connection");
         connection.send_raw(bytes).await.expect("sent");
         let said = connection
             .closed_within(CLOSED_WITHIN)
@@ -388,7 +388,7 @@ async fn a_request_that_is_no_http_is_refused_and_closed() {
         assert!(said.is_empty() || said.starts_with("HTTP/1.1 4"), "{said}");
     }
     // A head without end is cut off at some size.
-    let mut connection = Connection::open(&address).await.expect("a connection");
+    let mut connection = ClientSocket::open(&address).await.expect("a connection");
     let mut head = b"GET / HTTP/1.1\r\nHost: h\r\nX: ".to_vec();
     head.extend(vec![b'x'; 1 << 20]);
     if connection.send_raw(&head).await.is_ok() {
@@ -413,7 +413,7 @@ async fn requests_that_stop_halfway_are_closed_and_hold_nobody_up() {
             b"PUT /api/keys/half HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nhalf",
             b"POST /key HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n10\r\nhalf",
         ] {
-            let mut connection = Connection::open(&node.http_address())
+            let mut connection = ClientSocket::open(&node.http_address())
                 .await
                 .expect("a connection");
             connection.send_raw(half).await.expect("sent");

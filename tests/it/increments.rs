@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::load::increments::{Increments, Plan, Tally};
+use conclave_tests::load::increments::{CounterPlan, CounterTally, Increments};
 use conclave_tests::said::measured;
 use conclave_tests::{Cluster, Links, Random, settings, wait_for};
 
@@ -36,10 +36,10 @@ async fn increments_count_once_each_whatever_is_cut() {
 
 /// Has clients count while everything fails once, or twenty times, and checks that each increment
 /// counts once.
-async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> Tally {
+async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> CounterTally {
     let rounds = settings::rounds(1, 20);
     let wanted = 5_000 * rounds as u64;
-    let plan = Plan {
+    let plan = CounterPlan {
         seed: random.number(),
         prefix: format!("counter/{run}/"),
         clients: 12,
@@ -47,7 +47,7 @@ async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> Tally 
         increments: wanted,
     };
     let links = cluster.links();
-    let faults = (0..rounds).flat_map(|_| Fault::shuffled(random));
+    let faults = (0..rounds).flat_map(|_| CounterFault::shuffled(random));
     let faults: Vec<_> = faults.collect();
     let increments = Increments::start(&cluster.addresses(), plan);
     let step = wanted / (faults.len() as u64 + 1);
@@ -78,7 +78,7 @@ async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> Tally 
 
 /// What is done to a cluster while it counts.
 #[derive(Debug, Clone, Copy)]
-enum Fault {
+enum CounterFault {
     IsolateLeader,
     IsolateFollower,
     /// A follower hears nothing of the leader, neither answers nor heartbeats.
@@ -91,7 +91,7 @@ enum Fault {
     KillLeader,
 }
 
-impl Fault {
+impl CounterFault {
     /// Returns each fault once, in some order.
     fn shuffled(random: &mut Random) -> Vec<Self> {
         let mut faults = [

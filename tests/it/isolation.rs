@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::Faults;
 use conclave_tests::http::assert_is_problem;
-use conclave_tests::load::stale_reads::{Readers, Writer, age_of, judge};
+use conclave_tests::load::stale_reads::{Readers, RegisterWriter, age_of, judge};
 use conclave_tests::said::measured;
 use conclave_tests::spread::Spread;
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::wait::before_retry;
-use conclave_tests::{Cluster, Node, Request, Writers, settings, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, Writers, settings, wait_for};
 
 /// Longest election timeout, which is the leader's lease.
 const LEASE: Duration = Duration::from_millis(800);
@@ -100,7 +100,7 @@ async fn a_cut_off_leader_refuses_what_needs_a_quorum_and_tells_its_age() {
 }
 
 /// Reads `consistent` until the watch ends, expects 503 and returns the longest wait for it.
-async fn slowest_refusal(node: &Node, cut: Instant) -> Duration {
+async fn slowest_refusal(node: &TestNode, cut: Instant) -> Duration {
     let mut worst = Duration::ZERO;
     let mut client = node.client();
     while cut.elapsed() < WATCHED {
@@ -118,7 +118,7 @@ async fn slowest_refusal(node: &Node, cut: Instant) -> Duration {
 
 /// Reads `default` until the watch ends, expects 200 or 503 and returns how long after the cut
 /// the last 200 came.
-async fn last_default_answer(node: &Node, cut: Instant) -> Duration {
+async fn last_default_answer(node: &TestNode, cut: Instant) -> Duration {
     let mut last = Duration::ZERO;
     let mut client = node.client();
     while cut.elapsed() < WATCHED {
@@ -134,7 +134,7 @@ async fn last_default_answer(node: &Node, cut: Instant) -> Duration {
     last
 }
 
-async fn stale(node: &Node, key: &str) -> conclave_tests::Response {
+async fn stale(node: &TestNode, key: &str) -> conclave_tests::Response {
     let response = node.get(&format!("/api/keys/{key}?level=stale")).await;
     let response = response.expect_status(200);
     assert_eq!(response.expect_header("conclave-consistency"), "stale");
@@ -146,7 +146,7 @@ async fn stale(node: &Node, key: &str) -> conclave_tests::Response {
 
 /// Reads `stale` from a moment after the cut until the watch ends: always 200, and an age that
 /// grows as the clock does.
-async fn assert_age_keeps_pace(node: &Node, cut: Instant) {
+async fn assert_age_keeps_pace(node: &TestNode, cut: Instant) {
     let mut first = None;
     let mut samples = 0;
     let mut longest = Duration::ZERO;
@@ -285,7 +285,7 @@ async fn no_stale_read_is_older_than_it_says() {
     let cluster = Cluster::builder().links().alone().start().await;
     let addresses = cluster.addresses();
     let started = Instant::now();
-    let writer = Writer::start(KEY, &addresses);
+    let writer = RegisterWriter::start(KEY, &addresses);
     let mut faults = Faults::new(&cluster, seed);
     let closely = faults.unsettled();
     let readers = Readers::start(KEY, &addresses, READERS_PER_NODE, &closely);

@@ -3,21 +3,21 @@
 use std::fs;
 use std::time::Duration;
 
-use conclave_tests::{Client, Cluster, Node, Ports, Request, wait_closely_for, wait_for};
+use conclave_tests::{Client, Cluster, Ports, Request, TestNode, wait_closely_for, wait_for};
 use serde_json::{Value, json};
 
 /// Longest time until a start that cannot succeed has ended.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 const JOINED_WITHIN: Duration = Duration::from_secs(30);
 
-fn identity(node: &Node) -> Value {
+fn identity(node: &TestNode) -> Value {
     let path = node.data_dir().join("node.json");
     let text = fs::read_to_string(path).expect("an identity");
     serde_json::from_str(&text).expect("JSON")
 }
 
 /// Changes what a stopped node's directory says of it, and takes the checksum out, as nothing is damaged.
-fn change_identity(node: &Node, changes: &[(&str, Value)]) {
+fn change_identity(node: &TestNode, changes: &[(&str, Value)]) {
     let mut identity = identity(node);
     if let Some(fields) = identity.as_object_mut() {
         fields.remove("checksum");
@@ -30,7 +30,7 @@ fn change_identity(node: &Node, changes: &[(&str, Value)]) {
 }
 
 /// Has it look like that of a node whose leader died before it had added it, and which was told so.
-fn as_never_added(node: &Node) {
+fn as_never_added(node: &TestNode) {
     change_identity(
         node,
         &[
@@ -40,7 +40,7 @@ fn as_never_added(node: &Node) {
     );
 }
 
-async fn assert_refuses(node: &mut Node, words: &[&str]) {
+async fn assert_refuses(node: &mut TestNode, words: &[&str]) {
     node.spawn();
     let status = node.wait_exit(REFUSED_WITHIN).await;
     assert_eq!(status.code(), Some(1), "{}", node.log_tail());
@@ -169,7 +169,7 @@ async fn an_invitation_that_was_never_used_needs_a_join() {
 /// the node and has it added; `tell` asks the next leader for it, too.
 async fn cut_off_until_invited_twice(
     join: impl AsyncFn(&mut Cluster, usize, usize),
-    tell: impl AsyncFn(&Node, &Node) -> String,
+    tell: impl AsyncFn(&TestNode, &TestNode) -> String,
 ) {
     const ROUNDS: usize = 12;
     let mut cluster = Cluster::start().await;
@@ -208,7 +208,7 @@ async fn cut_off_until_invited_twice(
     panic!("no join was cut off in {ROUNDS} rounds");
 }
 
-fn asked_for(node: &Node) -> String {
+fn asked_for(node: &TestNode) -> String {
     let (name, http, raft) = (node.name(), node.http_address(), node.raft_address());
     json!({"name": name, "http": http, "raft": raft}).to_string()
 }
@@ -223,7 +223,7 @@ async fn a_join_whose_leader_dies_is_finished_by_the_next_one() {
         cluster[index].spawn();
     };
     // It asks by itself.
-    let tell = async |_member: &Node, _node: &Node| String::new();
+    let tell = async |_member: &TestNode, _node: &TestNode| String::new();
     cut_off_until_invited_twice(join, tell).await;
 }
 
@@ -242,7 +242,7 @@ async fn a_node_whose_leader_dies_while_it_adds_it_is_added_by_the_next_one() {
             {}
         });
     };
-    let tell = async |member: &Node, node: &Node| {
+    let tell = async |member: &TestNode, node: &TestNode| {
         let target = "/api/cluster/members?replace=true";
         let answer = member.send(&Request::post(target, asked_for(node))).await;
         format!("{answer:?}")
@@ -251,7 +251,7 @@ async fn a_node_whose_leader_dies_while_it_adds_it_is_added_by_the_next_one() {
 }
 
 /// Waits until a node has written down who it is, and returns its id.
-async fn wait_for_identity(node: &Node) -> u64 {
+async fn wait_for_identity(node: &TestNode) -> u64 {
     let path = node.data_dir().join("node.json");
     wait_closely_for("an identity", JOINED_WITHIN, async || match path.exists() {
         true => Ok(identity(node)["node_id"].as_u64().expect("an id")),

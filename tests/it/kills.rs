@@ -31,7 +31,7 @@ enum Victim {
 const VICTIMS: [Victim; 3] = [Victim::Leader, Victim::Other, Victim::All];
 
 /// A cluster that is killed, and what came of it.
-struct Killed {
+struct KillRig {
     cluster: Cluster,
     random: Random,
     kills: [usize; VICTIMS.len()],
@@ -42,7 +42,7 @@ struct Killed {
     outages: Vec<Duration>,
 }
 
-impl Killed {
+impl KillRig {
     /// Kills so many times, with about so many writes between two kills.
     async fn run(random: Random, kills: usize, writes: usize) -> Self {
         let mut killed = Self {
@@ -121,10 +121,10 @@ async fn kills_of_the_leader_of_another_and_of_all_lose_no_acknowledged_write() 
     let (local, mut running) = (LocalSet::new(), JoinSet::new());
     for _ in 0..clusters {
         let random = Random::new(random.number());
-        running.spawn_local_on(Killed::run(random, kills, writes), &local);
+        running.spawn_local_on(KillRig::run(random, kills, writes), &local);
     }
     let all = local.run_until(running.join_all()).await;
-    let total = |count: fn(&Killed) -> usize| all.iter().map(count).sum::<usize>();
+    let total = |count: fn(&KillRig) -> usize| all.iter().map(count).sum::<usize>();
     let leaders = total(|killed| killed.kills[0]);
     let others = total(|killed| killed.kills[1]);
     let every = total(|killed| killed.kills[2]);

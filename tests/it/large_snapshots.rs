@@ -5,7 +5,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::usage::peak_resident_bytes;
-use conclave_tests::cluster::{Node, RECOVERED_WITHIN};
+use conclave_tests::cluster::{RECOVERED_WITHIN, TestNode};
 use conclave_tests::http::Client;
 use conclave_tests::load::marks::{self, Marks};
 use conclave_tests::said::measured;
@@ -27,7 +27,7 @@ const MORE_KILLS: usize = 12;
 
 /// What the kills have met.
 #[derive(Default)]
-struct Met {
+struct KillCounts {
     /// Kills of the receiver and of the sender.
     receivers: usize,
     senders: usize,
@@ -59,7 +59,7 @@ async fn a_large_snapshot_arrives_whole_or_not_at_all() {
     .await;
 
     let away = cluster.followers().await[0];
-    let mut met = Met::default();
+    let mut met = KillCounts::default();
     // The first one is not disturbed: it shows how long it takes, and what memory.
     let behind = leave_behind(&mut cluster, away, &writers).await;
     let began = Instant::now();
@@ -207,11 +207,11 @@ pub(super) async fn leave_behind(cluster: &mut Cluster, away: usize, writers: &W
 /// Looks at a node until it has the snapshot, or, with `until`, until that moment. Returns whether
 /// it has it.
 async fn arrives(
-    node: &Node,
+    node: &TestNode,
     behind: u64,
     large: usize,
     until: Option<Instant>,
-    met: &mut Met,
+    met: &mut KillCounts,
 ) -> bool {
     let end = Instant::now() + SENT_WITHIN;
     wait_for("the snapshot", SENT_WITHIN, async || {
@@ -230,7 +230,7 @@ async fn arrives(
 }
 
 /// Checks that what a node shows is a state that was one. False when it does not answer.
-async fn look(node: &Node, large: usize) -> bool {
+async fn look(node: &TestNode, large: usize) -> bool {
     let target = "/api/keys?prefix=big/&limit=1&keys=true&count=true&level=stale";
     let Ok(page) = node.try_get(target).await else {
         return false;
@@ -250,7 +250,7 @@ async fn leader_of(cluster: &Cluster, away: usize) -> usize {
 
 /// Chooses when something is killed: half of the times at any moment, half as soon as the snapshot is
 /// seen to come, or a little later.
-async fn moment(node: &Node, round: usize, took: Duration, random: &mut Random) -> Instant {
+async fn moment(node: &TestNode, round: usize, took: Duration, random: &mut Random) -> Instant {
     let share = random.below(1_000) as f64 / 1_000.0;
     if round % 4 >= 2 {
         return Instant::now() + took.mul_f64(share);
@@ -267,7 +267,7 @@ async fn moment(node: &Node, round: usize, took: Duration, random: &mut Random) 
     Instant::now() + took.mul_f64(share / 10.0)
 }
 
-fn has_unfinished(node: &Node) -> bool {
+fn has_unfinished(node: &TestNode) -> bool {
     let entries = fs::read_dir(node.data_dir().join("snapshots"));
     let entries = entries.into_iter().flatten();
     entries

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use conclave_tests::Cluster;
 use conclave_tests::campaign::{Campaign, Clocks, find_stale_read, pause_leaders};
-use conclave_tests::faults::clocks::{self, Faked};
-use conclave_tests::history::{self, Checked, Counts, Limits};
+use conclave_tests::faults::clocks::{self, FakedClocks};
+use conclave_tests::history::{self, CheckSummary, Counts, SearchLimits};
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::{self, CAMPAIGN_SECONDS};
 
@@ -26,7 +26,7 @@ async fn consistent_reads_and_writes_are_linearizable_under_kills_pauses_and_cut
         .answers(answers);
     let mut cluster = Cluster::builder().links().start().await;
     let record = campaign.run(&mut cluster).await;
-    let checked = history::check(&record.history, Limits::default());
+    let checked = history::check(&record.history, SearchLimits::default());
     measured(&format!("{record}; {checked}"));
     checked.assert_linearizable();
     record.assert_covered();
@@ -45,9 +45,9 @@ async fn freeze_leaders(
     level: &'static str,
     clocks: Clocks,
     pauses: usize,
-) -> (Counts, Checked) {
+) -> (Counts, CheckSummary) {
     let paused = pause_leaders(cluster, level, clocks, pauses, settings::seed()).await;
-    let checked = history::check(&paused.history, Limits::default());
+    let checked = history::check(&paused.history, SearchLimits::default());
     let late = paused.late;
     report(&format!(
         "level {level}, clocks {clocks:?}, {pauses} pauses, late reads: {late}\n{checked}"
@@ -101,7 +101,7 @@ async fn a_thawed_leader_answers_no_default_read_from_before_its_pause() {
 
 #[tokio::test]
 async fn a_leader_whose_clock_stood_still_is_caught_at_default_and_safe_at_consistent() {
-    let Some(library) = clocks::library(Faked::All) else {
+    let Some(library) = clocks::library(FakedClocks::All) else {
         skipped("a leader whose clock stands still needs libfaketime");
         return;
     };

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use conclave_tests::http::assert_problem;
-use conclave_tests::load::writers::Outcome;
-use conclave_tests::{Cluster, Node, Request, Response, Writers};
+use conclave_tests::load::writers::WriteOutcome;
+use conclave_tests::{Cluster, Request, Response, TestNode, Writers};
 use serde_json::Value;
 
 /// Returns the keys of a page, in its order.
@@ -49,7 +49,7 @@ fn next(page: &Response) -> Option<String> {
     Some(target.trim_start_matches('<').to_owned())
 }
 
-async fn fill(node: &Node, prefix: &str, count: usize) {
+async fn fill(node: &TestNode, prefix: &str, count: usize) {
     let mut client = node.client();
     for first in (0..count).step_by(100) {
         let fields: Vec<_> = (first..count.min(first + 100))
@@ -104,7 +104,7 @@ async fn pages_show_one_revision_while_writes_go_on() {
     // Exactly what was there at that revision, judged by each key's own creation.
     let revision = revision.as_u64().expect("a revision");
     for attempt in writers.stop().await.attempts {
-        if let Outcome::Acknowledged { revision: created } = attempt.outcome {
+        if let WriteOutcome::Acknowledged { revision: created } = attempt.outcome {
             assert_eq!(
                 listed.contains(&attempt.key),
                 created <= revision,

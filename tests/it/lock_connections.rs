@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::sse::{EventStream, Next, Opened};
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::sse::{EventStream, SseItem, SseResponse};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
 use crate::locks::{LATE, SOON, again, is_free, page, queue, waiting};
 
@@ -14,7 +14,7 @@ fn connection(name: &str) -> Request {
     Request::get(&format!("/api/locks/{name}")).header("Accept", "text/event-stream")
 }
 
-async fn connect(node: &Node, request: &Request) -> EventStream {
+async fn connect(node: &TestNode, request: &Request) -> EventStream {
     EventStream::expect_open(&node.http_address(), request).await
 }
 
@@ -133,7 +133,7 @@ async fn only_who_asks_for_a_stream_takes_the_lock() {
         with("Accept", "text/event-stream").header("Origin", "http://elsewhere.example"),
     ] {
         match EventStream::open(&node.http_address(), &request).await {
-            Ok(Opened::Refused(response)) => {
+            Ok(SseResponse::Refused(response)) => {
                 let status = response.status;
                 let foreign = request
                     .headers
@@ -179,7 +179,7 @@ async fn a_connection_whose_node_is_killed_loses_its_lock_in_time() {
     cluster[node].kill();
     assert!(matches!(
         holder.next(SOON).await,
-        Next::Event(_) | Next::End(_)
+        SseItem::Event(_) | SseItem::End(_)
     ));
     waiter.expect("granted", CONNECTION_TTL + LATE).await;
     let took = killed.elapsed();
@@ -203,7 +203,7 @@ async fn a_claim_through_a_follower_is_granted_once() {
         let newest = cluster[node].status_number("last_log_index").await;
         cluster.wait_applied(newest).await;
         match claim.next(Duration::from_millis(300)).await {
-            Next::Silence => {}
+            SseItem::Silence => {}
             other => panic!("{other:?}"),
         }
     }

@@ -13,8 +13,8 @@ use conclave_tests::settings::{rounds, seed};
 use conclave_tests::spread::Spread;
 use conclave_tests::sse::Subscription;
 use conclave_tests::wait::before_retry;
-use conclave_tests::watch::Canon;
-use conclave_tests::{Client, Cluster, Node, Random, Request, wait_for};
+use conclave_tests::watch::ReferenceLog;
+use conclave_tests::{Client, Cluster, Random, Request, TestNode, wait_for};
 
 /// Kills of the leader.
 const KILLS: usize = 3;
@@ -31,7 +31,7 @@ const AT_ONCE: usize = 25;
 async fn a_token_that_is_too_old_never_writes() {
     let seed = seed();
     let mut cluster = Cluster::start().await;
-    let addresses: Vec<_> = cluster.nodes().iter().map(Node::http_address).collect();
+    let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
     let contest = Contest {
         addresses: addresses.clone(),
         lock: "fence".to_owned(),
@@ -61,7 +61,7 @@ async fn a_token_that_is_too_old_never_writes() {
 
     cluster.assert_converged().await;
     let end = cluster[0].put("/api/keys/end", "x").await.json()["revision"].as_u64();
-    let canon = Canon::read(&addresses[0], end.expect("a revision")).await;
+    let canon = ReferenceLog::read(&addresses[0], end.expect("a revision")).await;
     let changes = canon.select(&Subscription::all().prefix("fence"));
     let fence = judge(&entries, &changes);
     measured(&format!(

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::http::assert_is_problem;
 use conclave_tests::wait::before_retry;
-use conclave_tests::{Client, Cluster, Node, Request, Response, wait_for};
+use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 use serde_json::{Value, json};
 
 pub(crate) const SOON: Duration = Duration::from_secs(5);
@@ -23,13 +23,13 @@ pub(crate) fn again(name: &str, session: &str, wait_ms: u64) -> Request {
 
 /// A claim that was granted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Held {
+struct Holding {
     name: String,
     session: String,
     token: u64,
 }
 
-fn held(answer: &Response) -> Held {
+fn held(answer: &Response) -> Holding {
     assert_eq!(answer.status, 200, "{answer:?}");
     let body = answer.json();
     let text = |field: &str| {
@@ -38,7 +38,7 @@ fn held(answer: &Response) -> Held {
             .to_owned()
     };
     assert!(body["ttl_ms"].is_u64(), "{answer:?}");
-    Held {
+    Holding {
         name: text("name"),
         session: text("session"),
         token: body["token"]
@@ -56,12 +56,12 @@ fn told(answer: &Response) -> Value {
     lock
 }
 
-async fn take(node: &Node, name: &str, owner: &str) -> Held {
+async fn take(node: &TestNode, name: &str, owner: &str) -> Holding {
     held(&node.send(&claim(name, owner, 60_000, 0)).await)
 }
 
 /// Joins the queue and gives up at once; the place stays for the TTL. Returns the session.
-pub(crate) async fn queue(node: &Node, name: &str, owner: &str, position: u64) -> String {
+pub(crate) async fn queue(node: &TestNode, name: &str, owner: &str, position: u64) -> String {
     let answer = node.send(&claim(name, owner, 60_000, 1)).await;
     let body = told(&answer);
     assert_eq!(body["position"], position, "{body}");
@@ -71,8 +71,8 @@ pub(crate) async fn queue(node: &Node, name: &str, owner: &str, position: u64) -
     session.to_owned()
 }
 
-async fn release(node: &Node, held: &Held) -> Response {
-    let Held {
+async fn release(node: &TestNode, held: &Holding) -> Response {
+    let Holding {
         name,
         session,
         token,
@@ -84,20 +84,20 @@ async fn release(node: &Node, held: &Held) -> Response {
 }
 
 /// Returns what a lock's page says, whoever asks.
-pub(crate) async fn page(node: &Node, name: &str) -> Response {
+pub(crate) async fn page(node: &TestNode, name: &str) -> Response {
     let request = Request::get(&format!("/api/locks/{name}?level=consistent"));
     node.send(&request.header("Accept", "application/json"))
         .await
 }
 
-pub(crate) async fn is_free(node: &Node, name: &str) -> bool {
+pub(crate) async fn is_free(node: &TestNode, name: &str) -> bool {
     let body = page(node, name).await.expect_status(200).json();
     assert!(body.get("holder").is_some(), "{body}");
     body["holder"].is_null()
 }
 
 /// Returns the owners that wait for a lock, in order.
-pub(crate) async fn waiting(node: &Node, name: &str) -> Vec<String> {
+pub(crate) async fn waiting(node: &TestNode, name: &str) -> Vec<String> {
     let body = page(node, name).await.expect_status(200).json();
     let next = body["next"]
         .as_array()
@@ -282,15 +282,15 @@ async fn only_the_holder_releases_unless_somebody_forces_it() {
     let new = take(node, "l", "new").await;
     for wrong in [
         old.clone(),
-        Held {
+        Holding {
             token: new.token + 1,
             ..new.clone()
         },
-        Held {
+        Holding {
             token: old.token,
             ..new.clone()
         },
-        Held {
+        Holding {
             session: old.session.clone(),
             ..new.clone()
         },

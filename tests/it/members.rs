@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Client, Cluster, Node, Ports, Request, Writers, said, wait_for};
+use conclave_tests::{Client, Cluster, Ports, Request, TestNode, Writers, said, wait_for};
 use serde_json::Value;
 
 /// Longest time until a node that was removed knows it.
@@ -19,12 +19,12 @@ const SILENT_WITHIN: Duration = Duration::from_secs(20);
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Returns the target that is about a member.
-fn member(node: &Node, query: &str) -> String {
+fn member(node: &TestNode, query: &str) -> String {
     format!("/api/cluster/members/{}{query}", node.name())
 }
 
 /// Waits until a node says that it was removed.
-async fn wait_removed(node: &Node) {
+async fn wait_removed(node: &TestNode) {
     let what = format!("{} knows that it was removed", node.name());
     wait_for(&what, LEARNT_WITHIN, async || {
         let status = node.try_status().await?;
@@ -37,7 +37,7 @@ async fn wait_removed(node: &Node) {
 }
 
 /// Checks that a removed node serves its state as stale, and says why it does nothing else.
-async fn assert_serves_as_removed(node: &Node) {
+async fn assert_serves_as_removed(node: &TestNode) {
     let target = "/api/keys/a";
     let stale = node.get(&format!("{target}?level=stale")).await;
     // A node that was killed may not know of its last entries that they are committed.
@@ -58,7 +58,7 @@ async fn assert_serves_as_removed(node: &Node) {
 }
 
 /// Waits until the process has refused to start in the directory of a removed node.
-async fn assert_refused_as_removed(node: &mut Node) {
+async fn assert_refused_as_removed(node: &mut TestNode) {
     node.spawn();
     let status = node.wait_exit(REFUSED_WITHIN).await;
     assert_eq!(status.code(), Some(1), "{}", node.log_tail());
@@ -80,7 +80,7 @@ fn voters(status: &Value) -> Vec<(String, u64)> {
 }
 
 /// Returns the state of a member as a node shows it.
-async fn shown_state(asked: &Node, name: &str) -> String {
+async fn shown_state(asked: &TestNode, name: &str) -> String {
     let view = asked.get("/api/cluster").await.json();
     let members = view["members"].as_array().cloned().unwrap_or_default();
     let found = members.iter().find(|member| member["node"] == name);
@@ -248,7 +248,7 @@ async fn a_live_member_is_replaced_only_when_that_is_asked_for() {
         cluster[old].status_number("id").await,
     );
     // A second directory under the same name, which waits to be joined.
-    let mut new = Node::new(&name, &cluster.folder().join("second"), Ports::reserve());
+    let mut new = TestNode::new(&name, &cluster.folder().join("second"), Ports::reserve());
     let nobody = format!("localhost:{}", Ports::reserve().http);
     new.add_args(["-join", &nobody]);
     new.spawn();
@@ -415,7 +415,7 @@ async fn a_leader_that_moves_to_another_address_is_found_there() {
     let moved = cluster.leader().await;
     let name = cluster[moved].name().to_owned();
     cluster[moved].stop().await;
-    let mut node = Node::new(&name, cluster.folder(), Ports::reserve());
+    let mut node = TestNode::new(&name, cluster.folder(), Ports::reserve());
     node.start().await;
     cluster[moved] = node;
     let expected = cluster[moved].raft_address();

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::load::writers::WriteLog;
-use conclave_tests::{Cluster, Node, Ports, Random, Request, Writers, said, settings, wait_for};
+use conclave_tests::{
+    Cluster, Ports, Random, Request, TestNode, Writers, said, settings, wait_for,
+};
 
 /// Members at the beginning; from one fewer to one more later.
 const MEMBERS: usize = 5;
@@ -18,7 +20,7 @@ const KEYS_AT_ONCE: usize = 128;
 const AGREED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Change {
+enum ChurnStep {
     RemoveLeader,
     Add,
     WipeAndRejoin,
@@ -28,14 +30,14 @@ enum Change {
     Kill,
 }
 
-const ALL: [Change; 7] = [
-    Change::RemoveLeader,
-    Change::Add,
-    Change::WipeAndRejoin,
-    Change::Move,
-    Change::Transfer,
-    Change::StopCleanly,
-    Change::Kill,
+const ALL: [ChurnStep; 7] = [
+    ChurnStep::RemoveLeader,
+    ChurnStep::Add,
+    ChurnStep::WipeAndRejoin,
+    ChurnStep::Move,
+    ChurnStep::Transfer,
+    ChurnStep::StopCleanly,
+    ChurnStep::Kill,
 ];
 
 struct Churn {
@@ -49,7 +51,7 @@ struct Churn {
 
 impl Churn {
     /// Returns the changes in their order: each kind once before any comes again.
-    fn plan(&mut self, count: usize) -> Vec<Change> {
+    fn plan(&mut self, count: usize) -> Vec<ChurnStep> {
         let mut plan = Vec::new();
         while plan.len() < count {
             let mut round = ALL;
@@ -87,7 +89,7 @@ impl Churn {
     }
 
     /// Makes a change, now and then with another member down.
-    async fn make(&mut self, change: Change) {
+    async fn make(&mut self, change: ChurnStep) {
         if self.members.len() >= MEMBERS && self.random.one_in(3) {
             let index = self.any();
             self.cluster[index].kill();
@@ -99,21 +101,21 @@ impl Churn {
         }
     }
 
-    async fn make_now(&mut self, change: Change) {
+    async fn make_now(&mut self, change: ChurnStep) {
         match change {
-            Change::RemoveLeader if self.members.len() >= MEMBERS => self.remove_leader().await,
-            Change::Add if self.members.len() > MEMBERS => self.remove_leader().await,
-            Change::RemoveLeader | Change::Add => self.add().await,
-            Change::WipeAndRejoin => self.wipe_and_rejoin().await,
-            Change::Move => self.move_one().await,
-            Change::Transfer => self.transfer().await,
-            Change::StopCleanly => {
+            ChurnStep::RemoveLeader if self.members.len() >= MEMBERS => self.remove_leader().await,
+            ChurnStep::Add if self.members.len() > MEMBERS => self.remove_leader().await,
+            ChurnStep::RemoveLeader | ChurnStep::Add => self.add().await,
+            ChurnStep::WipeAndRejoin => self.wipe_and_rejoin().await,
+            ChurnStep::Move => self.move_one().await,
+            ChurnStep::Transfer => self.transfer().await,
+            ChurnStep::StopCleanly => {
                 let index = self.any();
                 let status = self.cluster[index].stop().await;
                 assert_eq!(status.code(), Some(0), "{}", self.cluster[index].log_tail());
                 self.cluster[index].start().await;
             }
-            Change::Kill => {
+            ChurnStep::Kill => {
                 let index = self.any();
                 self.cluster[index].kill();
                 self.cluster[index].start().await;
@@ -197,7 +199,7 @@ impl Churn {
         let index = self.any();
         let name = self.cluster[index].name().to_owned();
         self.cluster[index].kill();
-        let mut node = Node::new(&name, self.cluster.folder(), Ports::reserve());
+        let mut node = TestNode::new(&name, self.cluster.folder(), Ports::reserve());
         node.start().await;
         self.cluster[index] = node;
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 const SAID_WITHIN: Duration = Duration::from_secs(15);
 
 /// Waits until a line of a node's log has all of the words.
-async fn wait_said(node: &Node, words: &[&str]) {
+async fn wait_said(node: &TestNode, words: &[&str]) {
     let what = format!("{} says {words:?}", node.name());
     wait_for(&what, SAID_WITHIN, async || {
         let log = node.stderr();
@@ -220,7 +220,7 @@ async fn an_address_that_another_cluster_has_now_is_reported_on_both_sides() {
     let moved = cluster.followers().await[0];
     let leader = cluster.leader().await;
     cluster[moved].stop().await;
-    let mut other = Node::new(
+    let mut other = TestNode::new(
         "stranger",
         &cluster.folder().join("other"),
         cluster[moved].ports(),
@@ -272,7 +272,7 @@ async fn an_address_that_another_member_has_now_is_no_danger() {
     let leader = cluster.leader().await;
     let old_id = cluster[dead].status_number("id").await.to_string();
     cluster[dead].kill();
-    let mut node = Node::new(
+    let mut node = TestNode::new(
         "newcomer",
         &cluster.folder().join("new"),
         cluster[dead].ports(),

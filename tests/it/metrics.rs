@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use conclave_tests::http::assert_problem;
-use conclave_tests::http::openmetrics::Page;
-use conclave_tests::{Cluster, Node, wait_for};
+use conclave_tests::http::openmetrics::MetricsPage;
+use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::Value;
 
 /// Longest wait for something that comes with the next sample, on a busy machine.
 const SOON: Duration = Duration::from_secs(20);
 
-async fn scrape(node: &Node) -> Page {
+async fn scrape(node: &TestNode) -> MetricsPage {
     let response = node.get("/metrics").await.expect_status(200);
     assert_eq!(
         response.expect_header("content-type"),
         "application/openmetrics-text; version=1.0.0; charset=utf-8"
     );
-    Page::parse(&response.text())
+    MetricsPage::parse(&response.text())
 }
 
 /// Returns what a node's `/metrics` says of requests for keys that came since.
-fn requests(now: &Page, before: &Page) -> BTreeMap<String, f64> {
+fn requests(now: &MetricsPage, before: &MetricsPage) -> BTreeMap<String, f64> {
     let mut grown = now.grown(before, "conclave_http_requests_total");
     grown.retain(|name, _| name.contains("route=\"keys\""));
     grown
@@ -79,7 +79,8 @@ async fn counters_say_exactly_what_was_done() {
     assert_eq!(requests(&after.1, &before.1), BTreeMap::from(wanted));
 
     // All twelve were proposed by the leader, and applied by both.
-    let proposed = |after: &Page, before: &Page| after.grown(before, "conclave_proposals_total");
+    let proposed =
+        |after: &MetricsPage, before: &MetricsPage| after.grown(before, "conclave_proposals_total");
     let committed = "conclave_proposals_total{outcome=\"committed\"}".to_owned();
     let twelve = BTreeMap::from([(committed, 12.0)]);
     assert_eq!(proposed(&after.0, &before.0), twelve);
@@ -169,7 +170,7 @@ async fn the_leader_counts_the_voters_that_are_dead_to_it() {
     counts(&cluster, 0.0).await;
 }
 
-async fn series(node: &Node, query: &str) -> Value {
+async fn series(node: &TestNode, query: &str) -> Value {
     let target = format!("/api/metrics/series?{query}");
     node.get(&target).await.expect_status(200).json()
 }

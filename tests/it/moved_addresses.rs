@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_tests::cluster::{Node, Ports};
+use conclave_tests::cluster::{Ports, TestNode};
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::{Cluster, wait_for};
 
@@ -16,7 +16,7 @@ async fn go_on_after_moving(moved: impl FnOnce(&[Ports]) -> Vec<(usize, Ports)>)
     let mut cluster = Cluster::start().await;
     let kept = cluster[0].put("/api/keys/kept", "1").await;
     kept.expect_status(201);
-    let before: Vec<_> = cluster.nodes().iter().map(Node::ports).collect();
+    let before: Vec<_> = cluster.nodes().iter().map(TestNode::ports).collect();
     let moved = moved(&before);
     for (node, _) in &moved {
         cluster[*node].stop().await;
@@ -37,7 +37,7 @@ async fn go_on_after_moving(moved: impl FnOnce(&[Ports]) -> Vec<(usize, Ports)>)
     wait_for("the new addresses", LISTED_WITHIN, async || {
         let status = cluster[0].try_status().await?;
         let members = status["members"].as_array().map_or(&[][..], Vec::as_slice);
-        let is_listed = |node: &Node| {
+        let is_listed = |node: &TestNode| {
             let address = node.http_address();
             members.iter().any(|member| member["http"] == *address)
         };

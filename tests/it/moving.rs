@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::time::Duration;
 
-use conclave_tests::{Cluster, Node, Ports};
+use conclave_tests::{Cluster, Ports, TestNode};
 
 const JOINED_WITHIN: Duration = Duration::from_secs(30);
 /// Longest time until a start that cannot succeed has ended.
@@ -134,7 +134,7 @@ async fn a_node_that_holds_nothing_moves_into_another_cluster() {
 async fn a_move_that_would_lose_anything_is_refused_and_changes_nothing() {
     let mut cluster = strangers().await;
     let before = cluster[1].status().await["cluster_id"].clone();
-    let refused = async |node: &Node, address: &str, word: &str| {
+    let refused = async |node: &TestNode, address: &str, word: &str| {
         let answer = node.post("/cluster/join", &peers(address)).await;
         let problem = answer.expect_status(409).json();
         assert_eq!(problem["Status"], "error");
@@ -166,7 +166,7 @@ async fn a_move_that_would_lose_anything_is_refused_and_changes_nothing() {
 
     // The other cluster refuses it: a live member has its name.
     let index = cluster.add_node();
-    let twin = Node::new(
+    let twin = TestNode::new(
         "node1",
         &cluster.folder().join("twin"),
         cluster[index].ports(),
@@ -203,7 +203,7 @@ async fn a_removed_node_that_another_cluster_refuses_goes_on_as_it_was() {
         .expect_status(200);
 
     // Somebody has its name in the other cluster.
-    let mut twin = Node::new(&name, &cluster.folder().join("twin"), Ports::reserve());
+    let mut twin = TestNode::new(&name, &cluster.folder().join("twin"), Ports::reserve());
     twin.add_args(["-join", &first]);
     twin.start().await;
     let answer = cluster[index].post("/cluster/join", &peers(&first)).await;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Node, Request};
+use conclave_tests::{Cluster, Request, TestNode};
 use serde_json::Value;
 
 use crate::tools::{contents, run, text};
@@ -31,12 +31,12 @@ async fn filled() -> Cluster {
     cluster
 }
 
-async fn listing(node: &Node) -> Value {
+async fn listing(node: &TestNode) -> Value {
     node.get(KEYS).await.expect_status(200).json()
 }
 
 /// Starts a stopped node on another data directory.
-async fn start_on(node: &mut Node, directory: &Path) {
+async fn start_on(node: &mut TestNode, directory: &Path) {
     fs::remove_dir_all(node.data_dir()).expect("the old directory");
     fs::rename(directory, node.data_dir()).expect("the new directory");
     node.start().await;

@@ -4,21 +4,21 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use conclave_tests::faults::clocks::{self, Faked, WallClock};
+use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::rounds;
 use conclave_tests::wait::before_retry;
-use conclave_tests::{Cluster, Node, Request, Response, wait_for};
+use conclave_tests::{Cluster, Request, Response, TestNode, wait_for};
 use serde_json::Value;
 
 const KEYS: &str = "/api/multi/keys";
 /// Longest time until a change is everywhere.
 const SOON: Duration = Duration::from_secs(10);
 
-async fn write(node: &Node, key: &str, value: &str) -> Response {
+async fn write(node: &TestNode, key: &str, value: &str) -> Response {
     let written = node.put(&format!("{KEYS}/{key}"), value).await;
     assert!(
         written.status < 300,
@@ -46,7 +46,7 @@ async fn wait_shown(cluster: &Cluster, nodes: &[usize], key: &str, value: Option
 }
 
 /// Returns a field of `/api/multi`.
-async fn figure(node: &Node, field: &str) -> Value {
+async fn figure(node: &TestNode, field: &str) -> Value {
     node.get("/api/multi").await.json()[field].clone()
 }
 
@@ -298,7 +298,7 @@ async fn both_sides_of_a_partition_become_equal_after_many_writes() {
 
 #[tokio::test]
 async fn a_write_replaces_a_value_from_a_clock_that_is_an_hour_ahead() {
-    let Some(library) = clocks::library(Faked::Wall) else {
+    let Some(library) = clocks::library(FakedClocks::Wall) else {
         return skipped("a clock that is ahead needs libfaketime");
     };
     let mut cluster = Cluster::builder().prepare().await;

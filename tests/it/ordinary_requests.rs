@@ -3,8 +3,8 @@
 use std::io::Read;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::http::{Connection, assert_problem};
-use conclave_tests::{Client, Cluster, Node, Request, Response, wait_for};
+use conclave_tests::http::{ClientSocket, assert_problem};
+use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 use flate2::Compression;
 use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 
@@ -29,14 +29,14 @@ pub(crate) fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 /// Writes a value and reads it back.
-async fn stored(node: &Node, write: &Request) -> Response {
+async fn stored(node: &TestNode, write: &Request) -> Response {
     let written = node.send(write).await;
     assert!(written.status < 300, "{write:?}: {written:?}");
     node.get(&write.target).await
 }
 
-async fn raw(node: &Node, request: &str) -> Response {
-    let mut connection = Connection::open(&node.http_address())
+async fn raw(node: &TestNode, request: &str) -> Response {
+    let mut connection = ClientSocket::open(&node.http_address())
         .await
         .expect("a connection");
     connection
@@ -210,7 +210,9 @@ async fn the_revision_in_a_changed_entity_tag_counts() {
 async fn options_is_a_health_check() {
     let mut cluster = Cluster::builder().nodes(2).start().await;
     for target in ["/", "/livez", "/readyz?level=stale", "*"] {
-        let mut connection = Connection::open(&cluster[0].http_address()).await.unwrap();
+        let mut connection = ClientSocket::open(&cluster[0].http_address())
+            .await
+            .unwrap();
         let request = format!("OPTIONS {target} HTTP/1.0\r\n\r\n");
         connection.send_raw(request.as_bytes()).await.unwrap();
         let answer =

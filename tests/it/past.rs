@@ -3,21 +3,21 @@
 use std::fs;
 
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
-async fn put(node: &Node, key: &str, value: &str) -> u64 {
+async fn put(node: &TestNode, key: &str, value: &str) -> u64 {
     let answer = node.put(&format!("/api/keys/{key}"), value).await;
     assert!(matches!(answer.status, 200 | 201), "{answer:?}");
     answer.json()["revision"].as_u64().expect("a number")
 }
 
-async fn history(node: &Node, key: &str) -> Value {
+async fn history(node: &TestNode, key: &str) -> Value {
     let target = format!("/api/keys/{key}?history=true&level=consistent");
     node.get(&target).await.expect_status(200).json()
 }
 
-async fn value_at(node: &Node, key: &str, revision: u64) -> Option<String> {
+async fn value_at(node: &TestNode, key: &str, revision: u64) -> Option<String> {
     let answer = node
         .get(&format!("/api/keys/{key}?revision={revision}"))
         .await;
@@ -128,7 +128,7 @@ async fn a_value_is_read_as_it_was_at_a_time() {
     }
 }
 
-async fn wall_time(node: &Node, key: &str) -> u64 {
+async fn wall_time(node: &TestNode, key: &str) -> u64 {
     history(node, key).await["versions"][0]["wall_time_ms"]
         .as_u64()
         .expect("a number")

@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::faults::loop_disk;
-use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, Native};
+use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, NativeProgram};
 use conclave_tests::faults::power::{Cut, Neighbour, PowerSwitch};
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::{WriteLog, Writers};
@@ -36,7 +36,7 @@ const JUST_BEFORE: Duration = Duration::from_millis(50);
 const RECOVERED_WITHIN: Duration = Duration::from_secs(30);
 
 /// A cluster on disks of its own and all that was written to it.
-struct Bench {
+struct PowerRig {
     cluster: Cluster,
     switch: PowerSwitch,
     random: Random,
@@ -49,7 +49,7 @@ struct Bench {
     just_before: usize,
 }
 
-impl Bench {
+impl PowerRig {
     async fn start(seed: u64) -> Self {
         let cluster = Cluster::builder()
             .args(&FLAGS)
@@ -161,7 +161,7 @@ async fn power_cuts_of_one_node_lose_no_acknowledged_write() {
         return skipped(&format!("power cuts of one node need {what}"));
     }
     let started = Instant::now();
-    let mut bench = Bench::start(settings::seed()).await;
+    let mut bench = PowerRig::start(settings::seed()).await;
     for round in 0..rounds(4, 500) {
         // The leader every other time; the election after it makes another one.
         let node = if round % 2 == 0 {
@@ -181,7 +181,7 @@ async fn power_cuts_of_all_nodes_at_once_lose_no_acknowledged_write() {
         return skipped(&format!("power cuts of all nodes need {what}"));
     }
     let started = Instant::now();
-    let mut bench = Bench::start(settings::seed()).await;
+    let mut bench = PowerRig::start(settings::seed()).await;
     for _ in 0..rounds(4, 100) {
         bench.round(&[0, 1, 2]).await;
     }
@@ -210,7 +210,7 @@ async fn power_cuts_find_acknowledgements_before_the_sync() {
 
 /// Runs all nodes with a library that breaks syncs, cuts them at once up to `most` times, and returns
 /// what a cut has broken.
-async fn found_by_cuts(library: &Native, most: usize) -> String {
+async fn found_by_cuts(library: &NativeProgram, most: usize) -> String {
     let mut cluster = Cluster::builder().disks(DISK_MIB).start().await;
     let switch = PowerSwitch::new(cluster.folder());
     let library = library.compile(cluster.folder());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
 /// Longest time until a member that was asked to leads.
@@ -38,7 +38,7 @@ fn changes() -> Vec<Request> {
     ]
 }
 
-async fn assert_takes_no_changes(node: &Node) {
+async fn assert_takes_no_changes(node: &TestNode) {
     for change in changes() {
         let answer = node.send(&change).await;
         assert_problem(&answer, 403, "read_only");
@@ -57,7 +57,7 @@ async fn assert_takes_no_changes(node: &Node) {
     }
 }
 
-async fn assert_serves_reads(node: &Node) {
+async fn assert_serves_reads(node: &TestNode) {
     // After a `consistent` read this node has it for `stale` too.
     for level in ["consistent", "default", "stale"] {
         let read = node.get(&format!("/api/keys/a?level={level}")).await;

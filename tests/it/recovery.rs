@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use conclave_tests::{Client, Cluster, Node, Request, wait_for};
+use conclave_tests::{Client, Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
 use crate::tools::{contents, run, text};
 
 const SOON: Duration = Duration::from_secs(20);
 
-async fn cluster_id(node: &Node) -> String {
+async fn cluster_id(node: &TestNode) -> String {
     let id = node.status().await["cluster_id"].clone();
     id.as_str().expect("an id").to_owned()
 }
@@ -28,7 +28,7 @@ fn number_after(report: &str, word: &str) -> u64 {
 }
 
 /// Gives a node what was made as its data directory, and keeps the old one as `dead`.
-fn replace_directory(node: &Node, made: &Path) {
+fn replace_directory(node: &TestNode, made: &Path) {
     let data = node.data_dir();
     fs::rename(&data, data.with_file_name("dead")).expect("the old directory");
     fs::rename(made, &data).expect("the new directory");
@@ -158,10 +158,10 @@ async fn an_old_member_is_refused(cluster: &mut Cluster, new: usize, ids: [&str;
 }
 
 /// What a writer did: (revision, key, value), each acknowledged.
-type Written = Vec<(u64, String, String)>;
+type AckedWrites = Vec<(u64, String, String)>;
 
 /// Writes a few keys over and over until it is told to stop.
-async fn write(address: String, stop: Arc<AtomicBool>, done: Arc<AtomicUsize>) -> Written {
+async fn write(address: String, stop: Arc<AtomicBool>, done: Arc<AtomicUsize>) -> AckedWrites {
     const KEYS: usize = 40;
     let mut client = Client::new(address);
     let mut written = Vec::new();
@@ -189,7 +189,7 @@ async fn reach(done: &AtomicUsize, count: usize) {
 }
 
 /// Returns value and revision of every key of a node.
-async fn listing(node: &Node) -> BTreeMap<String, (String, u64)> {
+async fn listing(node: &TestNode) -> BTreeMap<String, (String, u64)> {
     let page = node.get("/api/keys?limit=1000&level=consistent").await;
     let page: Value = page.expect_status(200).json();
     let keys = page["keys"].as_array().expect("keys").iter();

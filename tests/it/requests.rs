@@ -6,9 +6,9 @@ use std::time::Duration;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::repeats::{
-    Sent, assert_repeated, assert_same_outcome, send_every_kind, under,
+    SentWrite, assert_repeated, assert_same_outcome, send_every_kind, under,
 };
-use conclave_tests::{Cluster, Links, Node, Request, Response, Writers, wait_for};
+use conclave_tests::{Cluster, Links, Request, Response, TestNode, Writers, wait_for};
 
 /// Longest wait for as many writes as a purge of the log takes, on a busy machine.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(120);
@@ -214,7 +214,7 @@ async fn a_write_whose_answer_was_cut_off_is_settled_as_applied() {
     assert_eq!(again.expect_header("conclave-replayed"), "true");
     links.heal();
     cluster.assert_converged().await;
-    let sent = Sent {
+    let sent = SentWrite {
         id: "cut-off".to_owned(),
         request: write,
         first: again,
@@ -317,7 +317,7 @@ async fn linked() -> (Cluster, Links) {
 }
 
 /// Has a node connect to the leader: while a link is cut, it cannot.
-async fn connect(node: &Node) {
+async fn connect(node: &TestNode) {
     let written = node.put("/api/keys/connected", "1").await;
     let written = written.expect_status(201);
     assert_eq!(written.expect_header("conclave-forwarded"), "true");
@@ -339,7 +339,7 @@ async fn new_leader(cluster: &Cluster, among: &[usize]) {
 }
 
 /// Repeats all requests at each running node.
-async fn assert_repeated_everywhere(cluster: &Cluster, sent: &[Sent]) {
+async fn assert_repeated_everywhere(cluster: &Cluster, sent: &[SentWrite]) {
     for node in cluster.nodes().iter().filter(|node| node.is_started()) {
         cluster.assert_converged().await;
         assert_repeated(node, sent).await;
@@ -347,7 +347,7 @@ async fn assert_repeated_everywhere(cluster: &Cluster, sent: &[Sent]) {
     cluster.assert_converged().await;
 }
 
-async fn state_hash(node: &Node) -> String {
+async fn state_hash(node: &TestNode) -> String {
     // After a start it waits until all that the log holds is applied.
     node.get("/api/keys/none?level=consistent").await;
     let status = node.status().await;
@@ -356,16 +356,16 @@ async fn state_hash(node: &Node) -> String {
         .to_owned()
 }
 
-async fn look_up(node: &Node, id: &str) -> serde_json::Value {
+async fn look_up(node: &TestNode, id: &str) -> serde_json::Value {
     answered(node, Request::get(&format!("/api/requests/{id}"))).await
 }
 
 /// Has an id settled. A node that has just lost its leader is asked again: the answer is final.
-async fn settle(node: &Node, id: &str) -> serde_json::Value {
+async fn settle(node: &TestNode, id: &str) -> serde_json::Value {
     answered(node, Request::delete(&format!("/api/requests/{id}"))).await
 }
 
-async fn answered(node: &Node, request: Request) -> serde_json::Value {
+async fn answered(node: &TestNode, request: Request) -> serde_json::Value {
     wait_for(&request.to_string(), RECOVERED_WITHIN, async || {
         let answer = node.send(&request).await;
         match answer.status {

@@ -12,10 +12,10 @@ use std::time::Duration;
 use conclave_tests::campaign::Campaign;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
-use conclave_tests::history::{self, Limits};
+use conclave_tests::history::{self, SearchLimits};
 use conclave_tests::load::writers::WriteLog;
 use conclave_tests::said::measured;
-use conclave_tests::{Cluster, Node, Random, Writers, settings, wait_for};
+use conclave_tests::{Cluster, Random, TestNode, Writers, settings, wait_for};
 
 const NODES: usize = 3;
 const CLIENTS: usize = 3;
@@ -26,13 +26,13 @@ const REASONS: [&str; 2] = ["has format", "peer protocol"];
 
 /// Which node is restarted next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Order {
+enum RestartOrder {
     LeaderFirst,
     LeaderLast,
     Random,
 }
 
-impl Order {
+impl RestartOrder {
     fn shown(self) -> &'static str {
         match self {
             Self::LeaderFirst => "the leader first",
@@ -69,7 +69,7 @@ impl fmt::Display for Downgrade {
     }
 }
 
-async fn stop(node: &mut Node) {
+async fn stop(node: &mut TestNode) {
     let status = node.stop().await;
     assert_eq!(status.code(), Some(0), "{}", node.log_tail());
 }
@@ -128,7 +128,7 @@ async fn downgrade(cluster: &mut Cluster, node: usize, earlier: Option<&Path>) -
 /// Restarts all nodes, takes one back to the earlier server and forward again, with writes all the time.
 async fn roll(
     cluster: &mut Cluster,
-    order: Order,
+    order: RestartOrder,
     earlier: Option<&Path>,
     random: &mut Random,
 ) -> (Downgrade, WriteLog) {
@@ -159,7 +159,7 @@ async fn roll(
     (back, writers.stop().await)
 }
 
-async fn loses_nothing(order: Order) {
+async fn loses_nothing(order: RestartOrder) {
     let seed = settings::seed();
     let mut random = Random::new(seed);
     let earlier = settings::earlier_binary();
@@ -170,7 +170,7 @@ async fn loses_nothing(order: Order) {
         .answers(1_500);
     let work = async |cluster: &mut Cluster| roll(cluster, order, earlier, &mut random).await;
     let ((back, log), seen) = readers.during(&mut cluster, work).await;
-    let checked = history::check(&seen, Limits::default());
+    let checked = history::check(&seen, SearchLimits::default());
     checked.assert_linearizable();
     for node in cluster.nodes() {
         log.assert_kept(node, "stale").await;
@@ -188,15 +188,15 @@ async fn loses_nothing(order: Order) {
 
 #[tokio::test]
 async fn a_rolling_restart_that_begins_with_the_leader_loses_nothing() {
-    loses_nothing(Order::LeaderFirst).await;
+    loses_nothing(RestartOrder::LeaderFirst).await;
 }
 
 #[tokio::test]
 async fn a_rolling_restart_that_ends_with_the_leader_loses_nothing() {
-    loses_nothing(Order::LeaderLast).await;
+    loses_nothing(RestartOrder::LeaderLast).await;
 }
 
 #[tokio::test]
 async fn a_rolling_restart_in_random_order_loses_nothing() {
-    loses_nothing(Order::Random).await;
+    loses_nothing(RestartOrder::Random).await;
 }

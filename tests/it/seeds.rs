@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_tests::http::transcript::{Engine, Streaming, Transcript, fill};
 use conclave_tests::sse::Event;
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
 const RAFTDB: &str = include_str!("../golden/raftdb.txt");
@@ -305,7 +305,7 @@ async fn consens_one_node_disconnected_still_writes_and_majority_gone_does_not()
 }
 
 /// Writes `YzmaDB`'s configuration file for the ports of a node, and returns the flags that name it.
-fn yzma_file(node: &Node) -> Vec<String> {
+fn yzma_file(node: &TestNode) -> Vec<String> {
     let (http, raft) = (node.ports().http, node.ports().raft);
     let file = format!(
         r#"{{

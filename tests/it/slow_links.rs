@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::cluster::Node;
+use conclave_tests::cluster::TestNode;
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::said::measured;
 use conclave_tests::{Cluster, Links, wait_for};
@@ -81,7 +81,7 @@ async fn a_follower_catches_up_over_a_slow_link() {
     cluster.assert_converged().await;
 }
 
-async fn wait_applied(node: &Node, index: u64, deadline: Duration) {
+async fn wait_applied(node: &TestNode, index: u64, deadline: Duration) {
     let what = format!("index {index} applied by {}", node.name());
     wait_for(&what, deadline, async || {
         let status = node.try_status().await?;

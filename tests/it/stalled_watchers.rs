@@ -4,10 +4,10 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::usage::open_connections;
-use conclave_tests::load::feed::{Feed, FeedEvent};
-use conclave_tests::load::stalled::Stalled;
+use conclave_tests::load::feed::{FeedEvent, RawFeed};
+use conclave_tests::load::stalled::StalledClient;
 use conclave_tests::said::measured;
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -38,7 +38,7 @@ async fn watchers_that_never_read_cost_little_and_are_closed() {
     let node = &cluster[0];
     let mut healthy = Vec::new();
     for _ in 0..HEALTHY {
-        healthy.push(Healthy::start(node).await);
+        healthy.push(HealthyWatcher::start(node).await);
     }
     let mut written = write(node, LOAD, BEHIND).await;
     let last = *written.last().expect("writes");
@@ -76,11 +76,11 @@ async fn watchers_that_never_read_cost_little_and_are_closed() {
 }
 
 /// Opens the stalled watchers at a place in the past.
-async fn stall(node: &Node, since: u64) -> Vec<Stalled> {
+async fn stall(node: &TestNode, since: u64) -> Vec<StalledClient> {
     let target = format!("{TARGET}&since={since}");
     let mut stalled = Vec::new();
     for _ in 0..STALLED {
-        let one = Stalled::open(&node.http_address(), &target).await;
+        let one = StalledClient::open(&node.http_address(), &target).await;
         stalled.push(one.expect("a connection"));
     }
     wait_for("all of them watch", SETTLED_WITHIN, async || {
@@ -94,7 +94,7 @@ async fn stall(node: &Node, since: u64) -> Vec<Stalled> {
 }
 
 /// Waits until the node's memory has stayed the same for a while, and returns it.
-async fn settled_memory(node: &Node) -> u64 {
+async fn settled_memory(node: &TestNode) -> u64 {
     const WHILE: Duration = Duration::from_secs(1);
     const SAME: u64 = 64 << 10;
     let (mut last, mut since) = (0, Instant::now());
@@ -113,7 +113,7 @@ async fn settled_memory(node: &Node) -> u64 {
 }
 
 /// Waits until the node has closed all of them, and returns how long each was open, shortest first.
-async fn closed(stalled: &[Stalled]) -> Vec<Duration> {
+async fn closed(stalled: &[StalledClient]) -> Vec<Duration> {
     let mut closed: Vec<Option<Duration>> = vec![None; stalled.len()];
     wait_for("they are closed", CLOSED_WITHIN, async || {
         let open = open_connections(stalled[0].server());
@@ -137,7 +137,7 @@ async fn closed(stalled: &[Stalled]) -> Vec<Duration> {
 }
 
 /// Writes for a while, and until there are so many writes, and returns the revisions in order.
-async fn write(node: &Node, time: Duration, least: u64) -> Vec<u64> {
+async fn write(node: &TestNode, time: Duration, least: u64) -> Vec<u64> {
     let until = Instant::now() + time;
     let least = least.div_ceil(CLIENTS);
     let client = |number: u64| {
@@ -164,15 +164,15 @@ async fn write(node: &Node, time: Duration, least: u64) -> Vec<u64> {
 }
 
 /// A watcher that reads. It ends when this is dropped.
-struct Healthy {
+struct HealthyWatcher {
     told: watch::Receiver<Vec<u64>>,
     task: JoinHandle<()>,
 }
 
-impl Healthy {
+impl HealthyWatcher {
     /// Opens a stream, and returns when it has begun.
-    async fn start(node: &Node) -> Self {
-        let feed = Feed::open(&node.http_address(), TARGET).await;
+    async fn start(node: &TestNode) -> Self {
+        let feed = RawFeed::open(&node.http_address(), TARGET).await;
         let mut feed = feed.expect("a stream");
         let mut has_begun = false;
         while !has_begun {
@@ -208,7 +208,7 @@ impl Healthy {
     }
 }
 
-impl Drop for Healthy {
+impl Drop for HealthyWatcher {
     fn drop(&mut self) {
         self.task.abort();
     }

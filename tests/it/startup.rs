@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::run::{Exit, run_in};
 use conclave_tests::said::skipped;
-use conclave_tests::{Cluster, Node, Ports, run_node, wait_for};
+use conclave_tests::{Cluster, Ports, TestNode, run_node, wait_for};
 use tempfile::TempDir;
 
 /// Longest time until a start that cannot succeed has ended.
@@ -320,7 +320,7 @@ async fn a_used_directory_takes_new_addresses_through_the_log() {
     cluster[moved].stop().await;
     let ports = Ports::reserve();
     let name = cluster[moved].name().to_owned();
-    let mut node = Node::new(&name, cluster.folder(), ports);
+    let mut node = TestNode::new(&name, cluster.folder(), ports);
     node.start().await;
     cluster[moved] = node;
     cluster.leader().await;

@@ -11,25 +11,26 @@ use tables::{EVERYTHING, FORBIDDEN, MODULES, OWNED_CRATES};
 
 mod flags;
 mod links;
+mod names;
 mod tables;
 
 /// Lines of a file before its tests.
 const LINES: usize = 500;
 
 /// One rule that one line breaks.
-struct Violation {
+struct TidyViolation {
     file: PathBuf,
     line: usize,
     rule: String,
 }
 
 /// A file of the repository: its path from the root, and its lines.
-struct Source {
+struct SourceFile {
     path: PathBuf,
     text: String,
 }
 
-impl Source {
+impl SourceFile {
     /// Returns the numbered lines before the tests, without comments.
     fn code(&self) -> impl Iterator<Item = (usize, &str)> {
         let before_tests = self
@@ -45,8 +46,8 @@ impl Source {
             .is_some_and(|extension| extension == "rs")
     }
 
-    fn violation(&self, line: usize, rule: impl Into<String>) -> Violation {
-        Violation {
+    fn violation(&self, line: usize, rule: impl Into<String>) -> TidyViolation {
+        TidyViolation {
             file: self.path.clone(),
             line,
             rule: rule.into(),
@@ -71,7 +72,7 @@ fn without_comment(line: &str) -> &str {
 }
 
 /// Returns all text files that people write, in order.
-fn sources() -> Vec<Source> {
+fn sources() -> Vec<SourceFile> {
     const SKIPPED: [&str; 5] = ["target", "node_modules", "dist", "data", "golden"];
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
@@ -103,7 +104,7 @@ fn sources() -> Vec<Source> {
     sources
 }
 
-fn read_source(root: &Path, path: &Path) -> Option<Source> {
+fn read_source(root: &Path, path: &Path) -> Option<SourceFile> {
     let extension = path.extension().and_then(|extension| extension.to_str());
     let written = matches!(
         extension,
@@ -112,7 +113,7 @@ fn read_source(root: &Path, path: &Path) -> Option<Source> {
     // Files of another kind without an extension are not UTF-8 or do no harm.
     let text = fs::read_to_string(path).ok().filter(|_| written)?;
     let path = path.strip_prefix(root).ok()?.to_owned();
-    Some(Source { path, text })
+    Some(SourceFile { path, text })
 }
 
 /// Returns whether a file such as `node/status` is `owner` or below it.
@@ -122,10 +123,10 @@ fn is_within(module: &str, owner: &str) -> bool {
         .is_some_and(|rest| !rest.starts_with(is_word))
 }
 
-fn assert_none(violations: &[Violation]) {
+fn assert_none(violations: &[TidyViolation]) {
     let mut report = String::new();
     for violation in violations {
-        let Violation { file, line, rule } = violation;
+        let TidyViolation { file, line, rule } = violation;
         writeln!(report, "{}:{line}: {rule}", file.display()).expect("a string takes all");
     }
     assert!(
@@ -179,7 +180,7 @@ fn words_of_group(group: &str) -> Vec<String> {
 }
 
 /// Returns the top-level modules that a file names, with their lines.
-fn named_modules(source: &Source, module: &str) -> Vec<(usize, String)> {
+fn named_modules(source: &SourceFile, module: &str) -> Vec<(usize, String)> {
     let depth = module.split('/').filter(|part| *part != "mod").count();
     let to_root = "super::".repeat(depth);
     let lines: Vec<_> = source.code().collect();
@@ -385,7 +386,7 @@ fn nothing_names_a_place_outside_of_the_repository() {
 
 #[test]
 fn the_reader_of_paths_sees_groups_and_parents() {
-    let source = |text: &str| Source {
+    let source = |text: &str| SourceFile {
         path: "server/src/a/b.rs".into(),
         text: text.to_owned(),
     };

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Node, Request};
+use conclave_tests::{Cluster, Request, TestNode};
 use serde_json::{Value, json};
 
-async fn transact(node: &Node, body: &Value) -> Value {
+async fn transact(node: &TestNode, body: &Value) -> Value {
     let answer = node.post("/api/txn", &body.to_string()).await;
     answer.expect_status(200).json()
 }
@@ -125,7 +125,7 @@ async fn concurrent_transfers_keep_the_sum() {
 }
 
 /// Moves one from `a` to `b`, unless somebody else was first.
-async fn transfer(node: &Node) -> bool {
+async fn transfer(node: &TestNode) -> bool {
     let read = json!({"then": [
         {"op": "get", "key": "account/a"},
         {"op": "get", "key": "account/b"},

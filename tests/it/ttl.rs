@@ -4,12 +4,12 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::faults::clocks::{self, Faked, WallClock};
+use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::ttl_keys::{LATE, Outages, TtlKeys};
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::{rounds, seed};
-use conclave_tests::{Cluster, Node, Random, Request, wait_for};
+use conclave_tests::{Cluster, Random, Request, TestNode, wait_for};
 
 const HOUR: i64 = 3_600;
 /// Longest wait for the keys that must expire in all.
@@ -17,13 +17,13 @@ const EXPIRED_WITHIN: Duration = Duration::from_secs(60);
 /// Between two keys.
 const PACE: Duration = Duration::from_millis(25);
 
-async fn exists(node: &Node, key: &str) -> bool {
+async fn exists(node: &TestNode, key: &str) -> bool {
     let read = node.get(&format!("/api/keys/{key}?level=consistent")).await;
     assert!(matches!(read.status, 200 | 404), "{read:?}");
     read.status == 200
 }
 
-async fn wait_gone(node: &Node, key: &str, bound: Duration) {
+async fn wait_gone(node: &TestNode, key: &str, bound: Duration) {
     wait_for("the key is gone", bound, async || {
         let read = node.get(&format!("/api/keys/{key}?level=consistent")).await;
         if read.status == 404 {
@@ -137,7 +137,7 @@ async fn a_time_to_live_has_its_limits() {
 
 #[tokio::test]
 async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
-    let Some(library) = clocks::library(Faked::Wall) else {
+    let Some(library) = clocks::library(FakedClocks::Wall) else {
         return skipped("clock jumps need libfaketime");
     };
     let seed = seed();
@@ -149,7 +149,7 @@ async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
         .map(|node| WallClock::of(node, &library, &folder))
         .collect();
     cluster.form().await;
-    let addresses: Vec<_> = cluster.nodes().iter().map(Node::http_address).collect();
+    let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
     let outages = Outages::default();
     let keys = TtlKeys::start(&addresses, &outages, PACE, seed);
 
@@ -192,7 +192,7 @@ async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
     }
 }
 
-async fn takes_writes(node: &Node) {
+async fn takes_writes(node: &TestNode) {
     wait_for("a leader takes writes", RECOVERED_WITHIN, async || {
         let mut client = node.client().with_timeout(Duration::from_secs(2));
         match client.send(&Request::put("/api/keys/alive", "x")).await {

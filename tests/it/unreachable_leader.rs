@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use conclave_tests::Cluster;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::go_on::wait_written;
-use conclave_tests::faults::links::Dials;
+use conclave_tests::faults::links::DialRule;
 use conclave_tests::said::measured;
 
 /// Longest time without writes through a follower.
 const GO_ON_WITHIN: Duration = Duration::from_secs(5);
 
-async fn write_through_followers(dials: Dials) {
+async fn write_through_followers(dials: DialRule) {
     let cluster = Cluster::builder().links().alone().start().await;
     let leader = cluster.leader().await;
     let followers = cluster.followers().await;
@@ -40,10 +40,10 @@ async fn write_through_followers(dials: Dials) {
 
 #[tokio::test]
 async fn writes_through_followers_go_on_when_the_leader_drops_their_connections() {
-    write_through_followers(Dials::Dropped).await;
+    write_through_followers(DialRule::Dropped).await;
 }
 
 #[tokio::test]
 async fn writes_through_followers_go_on_when_the_leader_refuses_their_connections() {
-    write_through_followers(Dials::Refused).await;
+    write_through_followers(DialRule::Refused).await;
 }

@@ -5,9 +5,9 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::faults::far_host::{self, FarHost};
-use conclave_tests::load::feed::{Feed, FeedEvent};
+use conclave_tests::load::feed::{FeedEvent, RawFeed};
 use conclave_tests::said::{measured, skipped};
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 use tokio::net::TcpStream;
 
@@ -74,12 +74,12 @@ async fn a_lock_client_that_vanishes_loses_its_lock_to_the_next_one() {
 }
 
 /// Claims a lock as Tansu's clients do, from the far host, and returns the first event's name.
-async fn claim(host: &FarHost, port: u16) -> (Feed, String) {
+async fn claim(host: &FarHost, port: u16) -> (RawFeed, String) {
     let stream = host.connect(port).expect("the node listens");
     stream.set_nonblocking(true).expect("a socket of ours");
     let stream = TcpStream::from_std(stream).expect("a socket of ours");
     let address = format!("{}:{port}", host.near_address());
-    let feed = Feed::over(stream, &address, "/api/locks/vanishing").await;
+    let feed = RawFeed::over(stream, &address, "/api/locks/vanishing").await;
     let mut feed = feed.expect("a stream");
     let mut first = None;
     while first.is_none() {
@@ -92,7 +92,7 @@ async fn claim(host: &FarHost, port: u16) -> (Feed, String) {
     (feed, first.expect("an event"))
 }
 
-async fn lock(node: &Node) -> Value {
+async fn lock(node: &TestNode) -> Value {
     let request = Request::get("/api/locks/vanishing").header("accept", "application/json");
     node.send(&request).await.expect_status(200).json()
 }

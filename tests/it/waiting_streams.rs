@@ -3,9 +3,9 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::http::{Connection, assert_problem};
-use conclave_tests::sse::{EventStream, Next, Opened, Subscription};
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::http::{ClientSocket, assert_problem};
+use conclave_tests::sse::{EventStream, SseItem, SseResponse, Subscription};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
 use crate::locks::{SOON, is_free, page};
@@ -22,7 +22,7 @@ fn claim(name: &str) -> Request {
 }
 
 /// Opens a stream as an `EventSource` does, and returns it with the time that this took.
-async fn open(node: &Node, request: &Request) -> EventStream {
+async fn open(node: &TestNode, request: &Request) -> EventStream {
     let began = Instant::now();
     let stream = EventStream::expect_open(&node.http_address(), request).await;
     let took = began.elapsed();
@@ -31,7 +31,7 @@ async fn open(node: &Node, request: &Request) -> EventStream {
 }
 
 /// Returns the holder's session and the number of those who wait.
-async fn claims(node: &Node, name: &str) -> (Value, usize) {
+async fn claims(node: &TestNode, name: &str) -> (Value, usize) {
     let body = page(node, name).await.expect_status(200).json();
     let waiting = body["next"].as_array().map_or(0, Vec::len);
     (body["holder"]["session"].clone(), waiting)
@@ -55,7 +55,7 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
     // What can never be answered has its status, and what is no stream as well.
     let wrong = Subscription::all().after("abc");
     match EventStream::open(&node.http_address(), &wrong).await {
-        Ok(Opened::Refused(answer)) => assert_problem(&answer, 400, "invalid_argument"),
+        Ok(SseResponse::Refused(answer)) => assert_problem(&answer, 400, "invalid_argument"),
         other => panic!("{other:?}"),
     }
     for target in ["/api/keys/a", "/api/locks/l"] {
@@ -83,9 +83,9 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
 }
 
 /// Checks that bytes keep coming on a stream that has nothing to tell, so that no proxy closes it.
-async fn assert_comments(node: &Node) {
+async fn assert_comments(node: &TestNode) {
     let address = node.http_address();
-    let mut connection = Connection::open(&address).await.expect("a connection");
+    let mut connection = ClientSocket::open(&address).await.expect("a connection");
     let request = Subscription::all().request().render(&address);
     connection.send_raw(&request).await.expect("sent");
     let head = connection.read_head().await.expect("a head");
@@ -147,7 +147,7 @@ async fn without_a_majority_locks_are_waited_for_and_who_leaves_claims_nothing()
     let left = open(alone, &claim("left")).await;
     let mut stays = open(alone, &claim("l")).await;
     match stays.next(Duration::from_secs(3)).await {
-        Next::Silence => {}
+        SseItem::Silence => {}
         other => panic!("a claim without a majority: {other:?}"),
     }
     drop(left);

@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::sse::{Event, EventStream, Subscription};
-use conclave_tests::watch::{Canon, Message};
-use conclave_tests::{Cluster, Node, Request, Response};
+use conclave_tests::watch::{Message, ReferenceLog};
+use conclave_tests::{Cluster, Request, Response, TestNode};
 use serde_json::Value;
 
 pub(crate) const SOON: Duration = Duration::from_secs(5);
 /// `progress` comes every five seconds.
 pub(crate) const IDLE: Duration = Duration::from_secs(9);
 
-pub(crate) async fn open(node: &Node, request: &Request) -> EventStream {
+pub(crate) async fn open(node: &TestNode, request: &Request) -> EventStream {
     EventStream::expect_open(&node.http_address(), request).await
 }
 
 /// Writes, and returns the revision.
-pub(crate) async fn put(node: &Node, key: &str, value: &str) -> u64 {
+pub(crate) async fn put(node: &TestNode, key: &str, value: &str) -> u64 {
     let written = node.put(&format!("/api/keys/{key}"), value).await;
     assert!(matches!(written.status, 200 | 201), "{written:?}");
     revision(&written)
@@ -168,10 +168,10 @@ async fn every_node_tells_the_changes_of_one_revision_in_the_same_order() {
     cluster[0].post("/key", &body).await.expect_status(200);
     let gone = cluster[1].delete("/api/keys/o/?recursive=true").await;
     let gone = revision(&gone.expect_status(200));
-    let first = Canon::read(&cluster[0].http_address(), gone).await;
+    let first = ReferenceLog::read(&cluster[0].http_address(), gone).await;
     assert!(first.changes() >= 2 * KEYS, "{first:?}");
     for node in &cluster.nodes()[1..] {
-        let other = Canon::read(&node.http_address(), gone).await;
+        let other = ReferenceLog::read(&node.http_address(), gone).await;
         assert!(
             first == other,
             "another order at {}:\n{other:?}\nthan\n{first:?}",

@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use conclave_tests::campaign::{Kind, Nemesis, Schedule};
+use conclave_tests::campaign::{FaultKind, Nemesis, Schedule};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::watched_writes::{WatchedWrites, keys_below, wait_expired};
 use conclave_tests::said::measured;
 use conclave_tests::settings::{rounds, seed};
-use conclave_tests::sse::{EventStream, Opened, Subscription};
-use conclave_tests::watch::{Break, Canon, Plan, Watcher, check};
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::sse::{EventStream, SseResponse, Subscription};
+use conclave_tests::watch::{Break, ReferenceLog, Watcher, WatcherPlan, check};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
 /// Time between two writes of one client: some hundreds a second in all, as a busy machine can.
@@ -24,7 +24,7 @@ const RESUMED_WITHIN: Duration = Duration::from_secs(90);
 const SOON: Duration = Duration::from_secs(5);
 
 /// Returns what the watchers of the test ask for and how they break off.
-fn plans(start: u64, seed: u64) -> Vec<Plan> {
+fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
     let asked = [
         ("all", all(), Break::Often),
@@ -52,14 +52,14 @@ fn plans(start: u64, seed: u64) -> Vec<Plan> {
             Break::Slowly,
         ),
     ];
-    Plan::each(asked, start, seed)
+    WatcherPlan::each(asked, start, seed)
 }
 
 #[tokio::test]
 async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
     let seed = seed();
     let mut cluster = Cluster::builder().links().start().await;
-    let addresses: Vec<_> = cluster.nodes().iter().map(Node::http_address).collect();
+    let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
     let start = cluster[0].status_number("revision").await;
     let writers = WatchedWrites::start(&addresses, WRITERS, PACE, seed);
     let watchers = plans(start, seed).into_iter();
@@ -69,7 +69,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
 
     let wanted = rounds(500, 5_000) as u64;
     let mut nemesis = Nemesis::default();
-    let schedule = Schedule::new(seed, &Kind::ALL);
+    let schedule = Schedule::new(seed, &FaultKind::ALL);
     let round = schedule.round();
     let resumed = || watchers.iter().map(Watcher::resumes).sum::<u64>();
     for event in schedule {
@@ -92,15 +92,15 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         logs.push(watcher.finish(end).await);
     }
 
-    let canon = Canon::read(&addresses[0], end).await;
+    let canon = ReferenceLog::read(&addresses[0], end).await;
     for address in &addresses[1..] {
         assert!(
-            canon == Canon::read(address, end).await,
+            canon == ReferenceLog::read(address, end).await,
             "{address} tells another history"
         );
     }
     let mut known = written;
-    known.push(conclave_tests::watch::Written {
+    known.push(conclave_tests::watch::WriteIntent {
         effects: vec![("put", "last".to_owned(), Some("x".to_owned()))],
         revision: Some(end),
         refused: false,
@@ -129,13 +129,13 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
 }
 
 /// Reads every key that the canon may know.
-async fn state_of(node: &Node) -> BTreeMap<String, Value> {
+async fn state_of(node: &TestNode) -> BTreeMap<String, Value> {
     let state = keys_below("", node).await;
     state.unwrap_or_else(|seen| panic!("{seen}"))
 }
 
 /// The state is what the history adds up to.
-async fn assert_same_state(node: &Node, canon: &Canon, revision: u64) {
+async fn assert_same_state(node: &TestNode, canon: &ReferenceLog, revision: u64) {
     let state = state_of(node).await;
     let wanted = canon.state_at(revision);
     let names: Vec<_> = state.keys().map(String::as_str).collect();
@@ -171,7 +171,7 @@ async fn history_survives_the_end_of_every_node() {
     cluster.restart_all().await;
     cluster.leader().await;
     for address in &addresses {
-        let canon = Canon::read(address, newest).await;
+        let canon = ReferenceLog::read(address, newest).await;
         let wrong = canon.against(&written);
         assert!(wrong.is_empty(), "{address}: {wrong:#?}");
     }
@@ -222,7 +222,7 @@ async fn what_is_older_than_the_history_kept_is_refused_before_the_stream_starts
     let (cluster, revisions) = forgetful().await;
     let address = cluster[0].http_address();
     let opened = EventStream::open(&address, &Subscription::all().since(revisions[0])).await;
-    let Ok(Opened::Refused(answer)) = opened else {
+    let Ok(SseResponse::Refused(answer)) = opened else {
         panic!("{opened:?}");
     };
     assert_problem(&answer, 410, "revision_gone");
@@ -248,7 +248,7 @@ async fn what_is_older_than_the_history_kept_is_refused_before_the_stream_starts
     // One before is gone.
     let opened = EventStream::open(&address, &Subscription::all().since(oldest - 2)).await;
     assert!(
-        matches!(&opened, Ok(Opened::Refused(answer)) if answer.status == 410),
+        matches!(&opened, Ok(SseResponse::Refused(answer)) if answer.status == 410),
         "{opened:?}"
     );
 }

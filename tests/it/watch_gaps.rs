@@ -8,9 +8,10 @@ use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::watch::{
-    Break, Canon, Entry, Message, Plan, Watcher, WatcherLog, Written, check,
+    Break, Message, ReferenceLog, Watcher, WatcherEntry, WatcherLog, WatcherPlan, WriteIntent,
+    check,
 };
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
 const WRITERS: usize = 4;
 const PACE: Duration = Duration::from_millis(20);
@@ -31,7 +32,7 @@ const BETWEEN: u64 = 100;
 const FAST: usize = 24;
 const WRITTEN_WITHIN: Duration = Duration::from_secs(60);
 
-fn plans(start: u64, seed: u64) -> Vec<Plan> {
+fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
     let asked = [
         ("all", all(), Break::Away),
@@ -55,18 +56,18 @@ fn plans(start: u64, seed: u64) -> Vec<Plan> {
         ),
         ("often", all().or_snapshot(), Break::Often),
     ];
-    Plan::each(asked, start, seed)
+    WatcherPlan::each(asked, start, seed)
 }
 
 #[tokio::test]
 async fn a_gap_is_always_announced() {
     let seed = seed();
     let mut cluster = Cluster::builder().args(&KEEPS_LITTLE).start().await;
-    let addresses: Vec<_> = cluster.nodes().iter().map(Node::http_address).collect();
+    let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
     let victim = cluster.followers().await[0];
     let witness = cluster.leader().await;
     let start = cluster[witness].status_number("revision").await;
-    let witnesses = Plan {
+    let witnesses = WatcherPlan {
         name: "witness".to_owned(),
         subscription: Subscription::all(),
         since: start,
@@ -102,7 +103,7 @@ async fn a_gap_is_always_announced() {
     let witness = witness.finish(later).await;
 
     assert!(is_whole(&witness), "the witness has missed something");
-    let canon = Canon::of(witness.changes());
+    let canon = ReferenceLog::of(witness.changes());
     let mut wrong = check(&witness, &canon, None).violations;
     // The writers know of one put less, the last.
     let unknown = |what: &&conclave_tests::watch::Violation| !what.what.contains("\"z\"");
@@ -137,7 +138,7 @@ async fn give_snapshots(
     writers: &WatchedWrites,
     faults: usize,
     seed: u64,
-) -> Vec<Written> {
+) -> Vec<WriteIntent> {
     let mut known = Vec::new();
     for number in 0..faults {
         written(writers, BETWEEN).await;
@@ -167,14 +168,14 @@ async fn give_snapshots(
 
 fn count(log: &WatcherLog, wanted: impl Fn(&Message) -> bool) -> usize {
     let messages = log.entries.iter().filter_map(|seen| match &seen.entry {
-        Entry::Message(message) => Some(message),
+        WatcherEntry::Message(message) => Some(message),
         _ => None,
     });
     messages.filter(|message| wanted(message)).count()
 }
 
 /// Writes until the others no longer have the log that a node has missed.
-async fn purge(cluster: &Cluster, victim: usize, missed: u64, seed: u64) -> Vec<Written> {
+async fn purge(cluster: &Cluster, victim: usize, missed: u64, seed: u64) -> Vec<WriteIntent> {
     let others: Vec<_> = (0..3).filter(|node| *node != victim).collect();
     let addresses = cluster.addresses_of(&others);
     let writers = WatchedWrites::start(&addresses, FAST, Duration::ZERO, seed);
@@ -196,7 +197,7 @@ fn is_whole(log: &WatcherLog) -> bool {
     let gone = log
         .entries
         .iter()
-        .any(|seen| matches!(seen.entry, Entry::Gone { .. }));
+        .any(|seen| matches!(seen.entry, WatcherEntry::Gone { .. }));
     !gone
         && count(log, |message| {
             matches!(message, Message::Lagged | Message::Reset { .. })

@@ -3,14 +3,14 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::http::assert_problem;
-use conclave_tests::sse::{Event, EventStream, Next, Opened, Subscription};
-use conclave_tests::{Client, Cluster, Node, Request, Response, wait_for};
+use conclave_tests::sse::{Event, EventStream, SseItem, SseResponse, Subscription};
+use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 
 use crate::watch::{IDLE, SOON, open, put};
 
-async fn refused(node: &Node, request: &Request) -> Response {
+async fn refused(node: &TestNode, request: &Request) -> Response {
     match EventStream::open(&node.http_address(), request).await {
-        Ok(Opened::Refused(response)) => response,
+        Ok(SseResponse::Refused(response)) => response,
         other => panic!("{request}: {other:?}"),
     }
 }
@@ -35,7 +35,7 @@ async fn a_stream_begins_at_once_with_hello() {
         );
         assert_eq!(head.expect_header("x-accel-buffering"), "no");
         assert_eq!(head.header("content-encoding"), None);
-        let Next::Event(hello) = stream.next(Duration::from_secs(1)).await else {
+        let SseItem::Event(hello) = stream.next(Duration::from_secs(1)).await else {
             panic!("nothing at once from {}", node.name());
         };
         let body = hello.json();

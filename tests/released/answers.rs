@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::sse::{Event, EventStream};
 use conclave_tests::wait::before_retry;
-use conclave_tests::{Node, Request, Response, wait_for};
+use conclave_tests::{Request, Response, TestNode, wait_for};
 use serde_json::{Map, Value, json};
 
-use crate::recording::Facts;
+use crate::recording::RecordedFacts;
 use crate::shape::Shape;
 
 /// Headers of one connection, or that every answer has in some form.
@@ -29,12 +29,12 @@ const UNSETTLED: [&str; 5] = [
 ];
 
 /// A request: method and target, headers, body. `{name}` stands for what an earlier answer gave.
-pub(crate) type Ask = (&'static str, &'static str, &'static str);
+pub(crate) type RequestSpec = (&'static str, &'static str, &'static str);
 
 /// What answers look like, under the requests that they came to.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
-    facts: Facts,
+    facts: RecordedFacts,
     /// What stands for `{name}` in requests, and is replaced by it in answers.
     names: BTreeMap<String, String>,
 }
@@ -49,7 +49,7 @@ impl Answers {
     }
 
     /// Has `{node0}` stand for the HTTP address of that node, and `{node0-raft}` for its Raft address.
-    pub(crate) fn know(&mut self, node: &Node) {
+    pub(crate) fn know(&mut self, node: &TestNode) {
         let name = node.name().to_owned();
         self.keep(&name, &node.http_address().into());
         self.keep(&format!("{name}-raft"), &node.raft_address().into());
@@ -62,7 +62,7 @@ impl Answers {
         })
     }
 
-    fn request(&self, (line, headers, body): Ask) -> Request {
+    fn request(&self, (line, headers, body): RequestSpec) -> Request {
         let (method, target) = line.split_once(' ').expect("a method and a target");
         let mut request = Request::new(method, &self.fill(target)).body(self.fill(body));
         for header in headers.split('\n').filter(|header| !header.is_empty()) {
@@ -73,7 +73,7 @@ impl Answers {
     }
 
     /// Keeps facts under a request.
-    fn add(&mut self, (line, headers, body): Ask, facts: Facts) {
+    fn add(&mut self, (line, headers, body): RequestSpec, facts: RecordedFacts) {
         let parts = [line, headers, body].into_iter();
         let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
         let at = parts.join(" · ").replace('\n', " · ");
@@ -85,7 +85,7 @@ impl Answers {
     }
 
     /// Sends a request and keeps what its answer looks like.
-    pub(crate) async fn ask(&mut self, node: &Node, ask: Ask) -> Response {
+    pub(crate) async fn ask(&mut self, node: &TestNode, ask: RequestSpec) -> Response {
         let response = node.send(&self.request(ask)).await;
         let mut facts = self.head(&response);
         facts.extend(body(&response));
@@ -101,8 +101,8 @@ impl Answers {
     /// The node does not answer.
     pub(crate) async fn ask_until(
         &mut self,
-        node: &Node,
-        ask: Ask,
+        node: &TestNode,
+        ask: RequestSpec,
         is_settled: impl Fn(&Response) -> bool,
     ) {
         let request = self.request(ask);
@@ -121,14 +121,14 @@ impl Answers {
     }
 
     /// Sends several requests, one after the other.
-    pub(crate) async fn ask_all(&mut self, node: &Node, asks: &[Ask]) {
+    pub(crate) async fn ask_all(&mut self, node: &TestNode, asks: &[RequestSpec]) {
         for ask in asks {
             self.ask(node, *ask).await;
         }
     }
 
     /// Keeps the one shape of what several nodes answer, once they all reach each other.
-    pub(crate) async fn ask_each(&mut self, nodes: &[Node], target: &str) {
+    pub(crate) async fn ask_each(&mut self, nodes: &[TestNode], target: &str) {
         let what = format!("{target} of a settled cluster");
         let bodies = wait_for(&what, SETTLED_WITHIN, async || {
             let mut bodies = Vec::new();
@@ -150,7 +150,7 @@ impl Answers {
     }
 
     /// Sends a request whose answer is a value, and keeps that as well.
-    pub(crate) async fn read(&mut self, node: &Node, ask: Ask) {
+    pub(crate) async fn read(&mut self, node: &TestNode, ask: RequestSpec) {
         let response = node.send(&self.request(ask)).await;
         let mut facts = self.head(&response);
         facts.insert("value".to_owned(), response.text().into());
@@ -158,7 +158,12 @@ impl Answers {
     }
 
     /// Opens a stream of events and keeps what they look like, until there was one of each wanted name.
-    pub(crate) async fn listen(&mut self, node: &Node, ask: Ask, wanted: &[&str]) -> EventStream {
+    pub(crate) async fn listen(
+        &mut self,
+        node: &TestNode,
+        ask: RequestSpec,
+        wanted: &[&str],
+    ) -> EventStream {
         let request = self.request(ask);
         let mut stream = EventStream::expect_open(&node.http_address(), &request).await;
         let mut facts = self.head(stream.head());
@@ -175,7 +180,7 @@ impl Answers {
         stream
     }
 
-    fn head(&self, response: &Response) -> Facts {
+    fn head(&self, response: &Response) -> RecordedFacts {
         let mut facts = Map::new();
         facts.insert("status".to_owned(), response.status.into());
         let names = response.headers.iter().map(|(name, _)| name.to_lowercase());
@@ -210,7 +215,7 @@ impl Answers {
     }
 
     /// Returns everything that was kept.
-    pub(crate) fn into_facts(self) -> Facts {
+    pub(crate) fn into_facts(self) -> RecordedFacts {
         self.facts
     }
 }
@@ -229,7 +234,7 @@ fn without_digits(tag: &str) -> String {
 }
 
 /// Returns what a program reads of a body.
-fn body(response: &Response) -> Facts {
+fn body(response: &Response) -> RecordedFacts {
     let mut facts = Map::new();
     let kind = response.header("content-type").unwrap_or_default();
     if response.body.is_empty() || !kind.contains("json") {

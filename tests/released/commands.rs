@@ -7,11 +7,11 @@ use std::process::{Command, Output, id};
 use std::time::Duration;
 
 use conclave_tests::cluster::run::{Exit, run_in};
-use conclave_tests::{Cluster, Node, Ports, said};
+use conclave_tests::{Cluster, Ports, TestNode, said};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 
-use crate::recording::{self, Facts};
+use crate::recording::{self, RecordedFacts};
 use crate::shape::Shape;
 
 /// Longest run of a command, on a busy machine.
@@ -87,7 +87,7 @@ const ALONE: &[&str] = &[
 struct Shell<'a> {
     folder: &'a Path,
     names: Vec<(&'static str, String)>,
-    facts: Facts,
+    facts: RecordedFacts,
 }
 
 impl Shell<'_> {
@@ -134,7 +134,7 @@ impl Shell<'_> {
 }
 
 /// Runs every command.
-pub(crate) async fn facts() -> Facts {
+pub(crate) async fn facts() -> RecordedFacts {
     let mut cluster = Cluster::single().await;
     let folder = cluster.folder().join("commands");
     fs::create_dir_all(folder.join("foreign")).expect("a folder");
@@ -143,7 +143,7 @@ pub(crate) async fn facts() -> Facts {
     let mut shell = Shell {
         folder: &folder,
         names: names(&cluster[0]),
-        facts: Facts::new(),
+        facts: RecordedFacts::new(),
     };
     cluster[0].put("/api/keys/a", "1").await.expect_status(201);
     shell.run_all(ANYWHERE).await;
@@ -154,14 +154,14 @@ pub(crate) async fn facts() -> Facts {
         .facts
         .insert("conclave, told to stop".to_owned(), stopped);
     shell.run_all(WHEN_IT_HAS_STOPPED).await;
-    match Alone::create() {
+    match LoopbackNetwork::create() {
         Ok(alone) => alone.run(&mut shell),
         Err(missing) => shell.skip(ALONE, &missing),
     }
     shell.facts
 }
 
-fn names(node: &Node) -> Vec<(&'static str, String)> {
+fn names(node: &TestNode) -> Vec<(&'static str, String)> {
     let free = Ports::reserve();
     let data = node.data_dir();
     let data = data.to_str().expect("a path of plain characters");
@@ -175,11 +175,11 @@ fn names(node: &Node) -> Vec<(&'static str, String)> {
 }
 
 /// A network with nothing but this machine's own interface. It is removed when it is dropped.
-struct Alone {
+struct LoopbackNetwork {
     name: String,
 }
 
-impl Alone {
+impl LoopbackNetwork {
     /// Makes one.
     ///
     /// # Errors
@@ -209,7 +209,7 @@ impl Alone {
     }
 }
 
-impl Drop for Alone {
+impl Drop for LoopbackNetwork {
     fn drop(&mut self) {
         drop(ip(&["netns", "del", &self.name]));
     }

@@ -24,12 +24,12 @@ pub(crate) struct Difference {
 
 /// A difference that is wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct AllowedChange {
     at: String,
     change: String,
 }
 
-impl Wanted {
+impl AllowedChange {
     /// Reads the entries for one recording out of the text of `changes.toml`.
     ///
     /// # Errors
@@ -156,11 +156,11 @@ fn short(fact: &Value) -> String {
 pub(crate) fn judge(
     recording: &str,
     differences: &[Difference],
-    wanted: &[Wanted],
-) -> Result<(), Verdict> {
+    wanted: &[AllowedChange],
+) -> Result<(), DiffReport> {
     let is_wanted = |difference: &&Difference| wanted.iter().any(|it| it.matches(difference));
-    let is_stale = |wanted: &&Wanted| !differences.iter().any(|it| wanted.matches(it));
-    let verdict = Verdict {
+    let is_stale = |wanted: &&AllowedChange| !differences.iter().any(|it| wanted.matches(it));
+    let verdict = DiffReport {
         recording: recording.to_owned(),
         unwanted: differences
             .iter()
@@ -177,13 +177,13 @@ pub(crate) fn judge(
 
 /// Why a comparison failed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Verdict {
+pub(crate) struct DiffReport {
     recording: String,
     unwanted: Vec<Difference>,
-    stale: Vec<Wanted>,
+    stale: Vec<AllowedChange>,
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for DiffReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             recording,
@@ -205,7 +205,7 @@ impl fmt::Display for Verdict {
                 "\n[[{recording}]]\nat = {at}\nchange = {change}\nreason = \"\""
             )?;
         }
-        for Wanted { at, change } in stale {
+        for AllowedChange { at, change } in stale {
             writeln!(
                 f,
                 "\ntests/released/changes.toml: there is no such difference any more, take it out of \
@@ -316,7 +316,7 @@ mod tests {
             change = "status: 200 became 404"
             reason = "a test"
         "#;
-        let wanted = Wanted::read(text, "routes", &KNOWN).expect("a good file");
+        let wanted = AllowedChange::read(text, "routes", &KNOWN).expect("a good file");
         let difference = |at: &str, change: &str| Difference {
             at: at.to_owned(),
             change: change.to_owned(),
@@ -334,7 +334,7 @@ mod tests {
         let other = [difference("GET /a", "status: 200 became 500")];
         let both = judge("routes", &other, &wanted).expect_err("both");
         assert_eq!((both.unwanted.len(), both.stale.len()), (1, 1));
-        let names = Wanted::read(text, "names", &KNOWN);
+        let names = AllowedChange::read(text, "names", &KNOWN);
         assert_eq!(names, Ok(Vec::new()), "each recording has its own entries");
     }
 
@@ -351,7 +351,7 @@ mod tests {
             ("[routes]\nreason = \"a\"", "[[routes]]"),
             ("[[routes]", "expected"),
         ] {
-            let error = Wanted::read(text, "routes", &KNOWN).expect_err(text);
+            let error = AllowedChange::read(text, "routes", &KNOWN).expect_err(text);
             assert!(error.contains(named), "{text}: {error}");
         }
     }

@@ -12,11 +12,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_tests::cluster::run::run_in;
-use conclave_tests::{Cluster, Node, Request, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::{Map, Value, json};
 
 use crate::commands::DONE_WITHIN;
-use crate::recording::{self, Facts};
+use crate::recording::{self, RecordedFacts};
 
 const NODES: usize = 3;
 /// Whoever listens here has the addresses of the cluster.
@@ -31,7 +31,7 @@ const BACKUP: &str = "backup.snap";
 const OF_THE_MOMENT: [&str; 4] = ["ttl_ms", "held_ms", "waiting_ms", "http"];
 
 /// Opens the recorded directories and the backup, and returns everything that is in them.
-pub(crate) async fn facts() -> Facts {
+pub(crate) async fn facts() -> RecordedFacts {
     let turn = wait_for("the addresses are free", TURN_WITHIN, async || {
         TcpListener::bind(TURN).map_err(|error| error.to_string())
     });
@@ -45,7 +45,7 @@ pub(crate) async fn facts() -> Facts {
         let saved = from.join(DIRECTORIES).join(node.name());
         copy(&saved, &node.data_dir()).unwrap_or_else(|error| panic!("{saved:?}: {error}"));
     }
-    let mut facts = Facts::new();
+    let mut facts = RecordedFacts::new();
     facts.insert("tools".to_owned(), tools(&cluster).await);
     for node in cluster.nodes_mut() {
         node.spawn();
@@ -102,7 +102,7 @@ fn path(path: &Path) -> String {
 }
 
 /// Waits until a key is gone that had a few seconds left when the directories were saved.
-async fn wait_expired(node: &Node) {
+async fn wait_expired(node: &TestNode) {
     wait_for("the deadline of a key", SOON, async || {
         let read = node.get("/api/keys/short-lived").await;
         match read.status {
@@ -114,7 +114,7 @@ async fn wait_expired(node: &Node) {
 }
 
 /// Returns all that a node has, without what changes with time.
-async fn contents(node: &Node) -> Value {
+async fn contents(node: &TestNode) -> Value {
     let get = async |target: &str| node.get(target).await.expect_status(200).json();
     let listing = get("/api/keys?limit=1000&level=stale").await;
     let keys = named(&listing["keys"], "key");
@@ -236,7 +236,7 @@ async fn fill(cluster: &Cluster) {
     let [first, second, third] = cluster.nodes() else {
         panic!("three nodes")
     };
-    let put = async |node: &Node, target: &str, value: &[u8]| {
+    let put = async |node: &TestNode, target: &str, value: &[u8]| {
         let target = format!("/api/keys/{target}");
         let request = Request::put(&target, value).header("Conclave-Client", "recorder");
         let answer = node.send(&request).await;

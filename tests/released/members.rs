@@ -8,20 +8,20 @@ use conclave_tests::{Cluster, Request, Response};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use crate::answers::{Answers, Ask, shapes};
+use crate::answers::{Answers, RequestSpec, shapes};
 use crate::metrics;
-use crate::recording::Facts;
+use crate::recording::RecordedFacts;
 
 /// Longest wait for an event, on a busy machine.
 const SOON: Duration = Duration::from_secs(30);
 
 /// Somebody who accepts connections and closes them: a node that is to join through it waits.
-struct Silent {
+struct ClosingServer {
     address: SocketAddr,
     task: JoinHandle<()>,
 }
 
-impl Silent {
+impl ClosingServer {
     async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await;
         let listener = listener.expect("a free port");
@@ -31,15 +31,15 @@ impl Silent {
     }
 }
 
-impl Drop for Silent {
+impl Drop for ClosingServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 /// Grows a cluster to four nodes and takes two of them away again.
-pub(crate) async fn facts() -> Facts {
-    let silent = Silent::start().await;
+pub(crate) async fn facts() -> RecordedFacts {
+    let silent = ClosingServer::start().await;
     let mut cluster = Cluster::builder().nodes(4).prepare().await;
     let mut answers = Answers::default();
     for node in cluster.nodes() {
@@ -93,13 +93,13 @@ async fn grow(cluster: &mut Cluster, answers: &mut Answers) {
     }
 }
 
-const WHILE_IT_STARTS: &[Ask] = &[
+const WHILE_IT_STARTS: &[RequestSpec] = &[
     ("GET /readyz", "", ""),
     ("GET /api/cluster/here", "", ""),
     ("GET /metrics", "", ""),
 ];
 
-const NOT_ADDED: &[Ask] = &[
+const NOT_ADDED: &[RequestSpec] = &[
     (
         "POST /api/cluster/members",
         "",
@@ -147,7 +147,7 @@ async fn hand_over(cluster: &Cluster, answers: &mut Answers) {
     }
 }
 
-const REDIRECTED: &[Ask] = &[
+const REDIRECTED: &[RequestSpec] = &[
     ("PUT /api/keys/a?redirect=true", "", "1"),
     ("GET /api/keys/a?redirect=true", "", ""),
     ("POST /key?redirect=true", "", r#"{"a":"1"}"#),
@@ -163,7 +163,7 @@ async fn shrink(cluster: &Cluster, answers: &mut Answers) {
 }
 
 /// With the class of their answers: while another change is under way, 409 comes in the place of 2xx.
-const REMOVALS: &[(Ask, u16)] = &[
+const REMOVALS: &[(RequestSpec, u16)] = &[
     (
         (
             "POST /api/cluster/members/node2/promote?dry_run=true",

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_tests::Node;
+use conclave_tests::TestNode;
 use serde_json::{Value, json};
 
 /// What is known of a metric: its type, and the labels of its samples.
-type Known = (String, BTreeSet<String>);
+type MetricShape = (String, BTreeSet<String>);
 
 /// Returns what the nodes show together: some metrics are the leader's alone.
-pub(crate) async fn of(nodes: &[&Node]) -> Value {
-    let mut metrics: BTreeMap<String, Known> = BTreeMap::new();
+pub(crate) async fn of(nodes: &[&TestNode]) -> Value {
+    let mut metrics: BTreeMap<String, MetricShape> = BTreeMap::new();
     for node in nodes {
         let page = node.get("/metrics").await.expect_status(200).text();
         read(&page, &mut metrics);
@@ -22,7 +22,7 @@ pub(crate) async fn of(nodes: &[&Node]) -> Value {
     Value::Object(metrics.collect())
 }
 
-fn read(page: &str, metrics: &mut BTreeMap<String, Known>) {
+fn read(page: &str, metrics: &mut BTreeMap<String, MetricShape>) {
     let mut name = "";
     for line in page.lines() {
         if let Some(described) = line.strip_prefix("# TYPE ") {

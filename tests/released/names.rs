@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
 use crate::commands::DONE_WITHIN;
-use crate::recording::{self, Facts};
+use crate::recording::{self, RecordedFacts};
 
 const COMMANDS: [&str; 6] = ["", "config", "doctor", "backup", "restore", "recover"];
 /// The table of error codes, from the root of the repository.
@@ -53,10 +53,10 @@ const OF_CONSENS: [&[(&str, &str)]; 5] = [
 ];
 
 /// Asks the program for all of them.
-pub(crate) async fn facts() -> Facts {
+pub(crate) async fn facts() -> RecordedFacts {
     let folder = TempDir::new().expect("a temporary folder");
     let folder = folder.path();
-    let mut facts = Facts::new();
+    let mut facts = RecordedFacts::new();
     let mut variables = Map::new();
     for command in COMMANDS {
         let words: Vec<_> = ["help", command]

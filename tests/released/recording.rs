@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use crate::difference::{Wanted, compare, judge};
+use crate::difference::{AllowedChange, compare, judge};
 
 /// The folder to write to, when something is to be recorded.
 const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
@@ -20,7 +20,7 @@ const CHANGES: &str = include_str!("changes.toml");
 const WIDTH: usize = 150;
 
 /// Facts under the names of what they are about.
-pub(crate) type Facts = Map<String, Value>;
+pub(crate) type RecordedFacts = Map<String, Value>;
 
 /// Returns the folder of the recordings.
 pub(crate) fn folder() -> PathBuf {
@@ -56,7 +56,7 @@ pub(crate) fn read(recording: &str) -> Value {
 /// # Panics
 ///
 /// There is a difference that is not wanted.
-pub(crate) fn check(recording: &str, facts: &Facts) {
+pub(crate) fn check(recording: &str, facts: &RecordedFacts) {
     if let Some((folder, commit)) = target() {
         let file = json!({"commit": commit, "facts": facts});
         let mut text = String::new();
@@ -69,7 +69,7 @@ pub(crate) fn check(recording: &str, facts: &Facts) {
     let released = read(recording);
     let commit = &released["commit"];
     let released = released["facts"].as_object().expect("recorded facts");
-    let wanted = Wanted::read(CHANGES, recording, &RECORDINGS)
+    let wanted = AllowedChange::read(CHANGES, recording, &RECORDINGS)
         .unwrap_or_else(|error| panic!("tests/released/changes.toml: {error}"));
     if let Err(verdict) = judge(recording, &compare(released, facts), &wanted) {
         panic!("compared with commit {commit}: {verdict}");

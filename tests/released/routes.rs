@@ -1,17 +1,17 @@
 //! Every route that one node answers by itself: an ordinary request and a wrong one, at least.
 
-use conclave_tests::{Cluster, Node, Response};
+use conclave_tests::{Cluster, Response, TestNode};
 
-use crate::answers::{Answers, Ask};
+use crate::answers::{Answers, RequestSpec};
 use crate::metrics;
-use crate::recording::Facts;
+use crate::recording::RecordedFacts;
 
 const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
 const JSON: &str = "Accept: application/json";
 const STREAM: &str = "Accept: text/event-stream";
 
 /// Asks a new node for everything.
-pub(crate) async fn facts() -> Facts {
+pub(crate) async fn facts() -> RecordedFacts {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
     let mut answers = Answers::default();
@@ -43,7 +43,7 @@ fn has_samples(response: &Response) -> bool {
     latencies.iter().any(|latency| !latency.is_null())
 }
 
-const OF_THE_NODE: &[Ask] = &[
+const OF_THE_NODE: &[RequestSpec] = &[
     ("GET /", "", ""),
     ("GET /", "Accept: text/html", ""),
     ("GET /livez", "", ""),
@@ -75,7 +75,7 @@ const OF_THE_NODE: &[Ask] = &[
     ("GET /ui/absent.js", "", ""),
 ];
 
-async fn keys(node: &Node, answers: &mut Answers) {
+async fn keys(node: &TestNode, answers: &mut Answers) {
     let created = answers.ask(node, ("PUT /api/keys/a", "", "first")).await;
     answers.keep("first", &created.json()["revision"]);
     answers.ask_all(node, KEYS).await;
@@ -84,7 +84,7 @@ async fn keys(node: &Node, answers: &mut Answers) {
     answers.ask_all(node, READS).await;
 }
 
-const KEYS: &[Ask] = &[
+const KEYS: &[RequestSpec] = &[
     ("POST /api/keys/f", FORM, "value=world"),
     (
         "PUT /api/keys/?key=dir/b",
@@ -109,7 +109,7 @@ const KEYS: &[Ask] = &[
     ("PUT /api/keys", "", "never"),
 ];
 
-const READS: &[Ask] = &[
+const READS: &[RequestSpec] = &[
     ("GET /api/keys/a", "", ""),
     ("HEAD /api/keys/a", "", ""),
     ("GET /api/keys/?key=a", "", ""),
@@ -128,11 +128,11 @@ const READS: &[Ask] = &[
 ];
 
 /// What a key was before.
-async fn versions(node: &Node, answers: &mut Answers) {
+async fn versions(node: &TestNode, answers: &mut Answers) {
     answers.ask_all(node, VERSIONS).await;
 }
 
-const VERSIONS: &[Ask] = &[
+const VERSIONS: &[RequestSpec] = &[
     ("GET /api/keys/a?revision={first}", "", ""),
     ("GET /api/keys/a?revision=x", "", ""),
     ("GET /api/keys/a?history=true", "", ""),
@@ -142,14 +142,14 @@ const VERSIONS: &[Ask] = &[
     ("POST /api/keys/a?restore=99999999", "", ""),
 ];
 
-async fn listings(node: &Node, answers: &mut Answers) {
+async fn listings(node: &TestNode, answers: &mut Answers) {
     let page = "GET /api/keys?prefix=&delimiter=/&limit=1&keys=true&count=true";
     let page = answers.ask(node, (page, "", "")).await;
     answers.keep("cursor", &page.json()["next"]);
     answers.ask_all(node, LISTINGS).await;
 }
 
-const LISTINGS: &[Ask] = &[
+const LISTINGS: &[RequestSpec] = &[
     (
         "GET /api/keys?delimiter=/&limit=1&keys=true&cursor={cursor}",
         "",
@@ -165,11 +165,11 @@ const LISTINGS: &[Ask] = &[
     ("GET /api/keys?cursor=x", "", ""),
 ];
 
-async fn requests(node: &Node, answers: &mut Answers) {
+async fn requests(node: &TestNode, answers: &mut Answers) {
     answers.ask_all(node, REQUESTS).await;
 }
 
-const REQUESTS: &[Ask] = &[
+const REQUESTS: &[RequestSpec] = &[
     ("PUT /api/keys/once", "Idempotency-Key: r-1", "1"),
     (
         "PUT /api/keys/once",
@@ -192,7 +192,7 @@ const REQUESTS: &[Ask] = &[
     ("DELETE /api/keys", "", ""),
 ];
 
-const TRANSACTIONS: &[Ask] = &[
+const TRANSACTIONS: &[RequestSpec] = &[
     (
         "POST /api/txn",
         "",
@@ -217,7 +217,7 @@ const TRANSACTIONS: &[Ask] = &[
     ("POST /api/txn", "", "{"),
 ];
 
-async fn locks(node: &Node, answers: &mut Answers) {
+async fn locks(node: &TestNode, answers: &mut Answers) {
     let body = r#"{"owner":"me","ttl_ms":600000}"#;
     let grant = answers.ask(node, ("POST /api/locks/l", "", body)).await;
     let grant = grant.json();
@@ -231,7 +231,7 @@ async fn locks(node: &Node, answers: &mut Answers) {
     drop((waiter, holder));
 }
 
-const LOCKS: &[Ask] = &[
+const LOCKS: &[RequestSpec] = &[
     ("POST /api/locks/l", "", r#"{"owner":"other"}"#),
     ("POST /api/locks/l", "", r#"{"owner":"other","ttl_ms":1}"#),
     ("POST /api/locks", "", r#"{"owner":"other"}"#),
@@ -267,7 +267,7 @@ const LOCKS: &[Ask] = &[
     ),
 ];
 
-async fn streams(node: &Node, answers: &mut Answers) {
+async fn streams(node: &TestNode, answers: &mut Answers) {
     node.put("/api/keys/s?ttl=1s", "1").await.expect_status(201);
     let all = ["hello", "put", "delete", "expire", "lock", "hb"];
     let everything = ("GET /api/events?since=0&heartbeat=500ms", "", "");
@@ -292,7 +292,7 @@ async fn streams(node: &Node, answers: &mut Answers) {
     answers.ask_all(node, STREAMS).await;
 }
 
-const STREAMS: &[Ask] = &[
+const STREAMS: &[RequestSpec] = &[
     ("GET /api/events?since=99999999", "", ""),
     ("GET /api/events?types=all", "", ""),
     ("GET /api/events?heartbeat=1ms", "", ""),
@@ -300,7 +300,7 @@ const STREAMS: &[Ask] = &[
 ];
 
 /// The APIs of raftdb, keyval, consens, `YzmaDB` and Tansu.
-const OF_OTHERS: &[Ask] = &[
+const OF_OTHERS: &[RequestSpec] = &[
     ("POST /api/keys/hello", FORM, "value=tansu"),
     ("POST /key", "", r#"{"foo":"bar","second":"2"}"#),
     ("POST /key", "", r#"{"foo":1}"#),
@@ -336,7 +336,7 @@ const OF_OTHERS: &[Ask] = &[
 ];
 
 /// Each says in `Allow` what there is.
-const WRONG_METHODS: &[Ask] = &[
+const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /", "", ""),
     ("PATCH /livez", "", ""),
     ("PATCH /readyz", "", ""),
@@ -377,7 +377,7 @@ const WRONG_METHODS: &[Ask] = &[
 ];
 
 /// Changes that no node makes for a page of another site.
-const REFUSED_CHANGES: &[Ask] = &[
+const REFUSED_CHANGES: &[RequestSpec] = &[
     ("PUT /api/keys/a", "Sec-Fetch-Site: cross-site", "never"),
     ("POST /key", "Origin: http://elsewhere.example", "{}"),
 ];

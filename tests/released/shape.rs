@@ -16,12 +16,12 @@ const NULL: &str = "null";
 pub(crate) struct Shape {
     /// `null`, `boolean`, `integer`, `float`, `string`.
     scalars: BTreeSet<String>,
-    object: Option<BTreeMap<String, Field>>,
+    object: Option<BTreeMap<String, FieldShape>>,
     elements: Option<Box<Self>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Field {
+struct FieldShape {
     /// Every object that was seen had it.
     always: bool,
     shape: Shape,
@@ -37,7 +37,7 @@ impl Shape {
                 let fields = fields.iter().map(|(name, value)| {
                     let shape = Self::of(value);
                     let always = true;
-                    (name.clone(), Field { always, shape })
+                    (name.clone(), FieldShape { always, shape })
                 });
                 shape.object = Some(fields.collect());
             }
@@ -188,19 +188,19 @@ fn kind(scalar: &Value) -> &'static str {
 }
 
 fn either_fields(
-    mut one: BTreeMap<String, Field>,
-    other: BTreeMap<String, Field>,
-) -> BTreeMap<String, Field> {
+    mut one: BTreeMap<String, FieldShape>,
+    other: BTreeMap<String, FieldShape>,
+) -> BTreeMap<String, FieldShape> {
     for (name, field) in &mut one {
         field.always &= other.contains_key(name);
     }
     for (name, field) in other {
         let both = match one.remove(&name) {
-            Some(known) => Field {
+            Some(known) => FieldShape {
                 always: known.always && field.always,
                 shape: known.shape.or(field.shape),
             },
-            None => Field {
+            None => FieldShape {
                 always: false,
                 ..field
             },
@@ -210,14 +210,14 @@ fn either_fields(
     one
 }
 
-fn recorded_fields(fields: &Map<String, Value>) -> BTreeMap<String, Field> {
+fn recorded_fields(fields: &Map<String, Value>) -> BTreeMap<String, FieldShape> {
     let fields = fields.iter().map(|(name, shape)| {
         let (name, always) = match name.strip_suffix('?') {
             Some(name) => (name, false),
             None => (name.as_str(), true),
         };
         let shape = Shape::from_json(shape);
-        (name.to_owned(), Field { always, shape })
+        (name.to_owned(), FieldShape { always, shape })
     });
     fields.collect()
 }

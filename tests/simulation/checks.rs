@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use conclave_server::raft::NodeId;
-use conclave_server::state::View;
+use conclave_server::state::StateView;
 use conclave_shared::ReadLevel;
 
-use crate::ledger::History;
-use crate::workload::{COUNTERS, Event, Fate, Notes, REGISTERS, Saw};
+use crate::ledger::CommitHistory;
+use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
 use crate::{lock_checks, watch_checks};
 
 /// Checks all that the clients noted against the states in the end and the log that led there; returns
 /// what is wrong.
 pub(crate) fn check(
     notes: &Notes,
-    views: &BTreeMap<NodeId, View>,
-    history: &History,
+    views: &BTreeMap<NodeId, StateView>,
+    history: &CommitHistory,
 ) -> Vec<String> {
     let mut wrong = equal_states(views);
     let Some(view) = views.values().next() else {
@@ -46,7 +46,7 @@ pub(crate) fn check(
 }
 
 /// The state is what the committed log comes to, by itself and from its first entry on.
-fn as_the_log_says(view: &View, history: &History) -> Vec<String> {
+fn as_the_log_says(view: &StateView, history: &CommitHistory) -> Vec<String> {
     let mut wrong = history.wrong.clone();
     let index = view.applied_index;
     if history.hash_at(index) != Some(view.hash()) {
@@ -55,7 +55,7 @@ fn as_the_log_says(view: &View, history: &History) -> Vec<String> {
     wrong
 }
 
-fn equal_states(views: &BTreeMap<NodeId, View>) -> Vec<String> {
+fn equal_states(views: &BTreeMap<NodeId, StateView>) -> Vec<String> {
     let mut states: Vec<_> = views
         .values()
         .map(|view| (view.applied_index, view.state.revision(), view.hash()))
@@ -67,20 +67,20 @@ fn equal_states(views: &BTreeMap<NodeId, View>) -> Vec<String> {
     }
 }
 
-fn nothing_lost(notes: &Notes, view: &View) -> Vec<String> {
-    let judge = |(key, fate): (&String, &Fate)| {
+fn nothing_lost(notes: &Notes, view: &StateView) -> Vec<String> {
+    let judge = |(key, fate): (&String, &PutOutcome)| {
         let found = view.state.get(key).map(|record| record.mod_revision);
         let right = match fate {
-            Fate::Applied { revision } => found == Some(*revision),
-            Fate::Not => found.is_none(),
-            Fate::Open => true,
+            PutOutcome::Applied { revision } => found == Some(*revision),
+            PutOutcome::Not => found.is_none(),
+            PutOutcome::Open => true,
         };
         (!right).then(|| format!("`{key}` was {fate:?} and is at {found:?} in the end"))
     };
     notes.singles.iter().filter_map(judge).collect()
 }
 
-fn counted_once(notes: &Notes, view: &View) -> Vec<String> {
+fn counted_once(notes: &Notes, view: &StateView) -> Vec<String> {
     let judge = |counter: &&'static str| {
         let record = view.state.get(counter);
         let value = record.map_or(0, |record| {
@@ -96,23 +96,23 @@ fn counted_once(notes: &Notes, view: &View) -> Vec<String> {
 }
 
 /// The revision that an operation proves to exist once it has ended, and the level of a read.
-const fn proves(saw: Saw) -> u64 {
+const fn proves(saw: Observation) -> u64 {
     match saw {
-        Saw::Wrote { revision } | Saw::Read { revision, .. } => revision,
+        Observation::Wrote { revision } | Observation::Read { revision, .. } => revision,
     }
 }
 
 /// Returns the newest revision that was known of at a moment.
-fn known_at(events: &[&Event], moment: Instant) -> u64 {
+fn known_at(events: &[&RegisterOp], moment: Instant) -> u64 {
     let known = events.iter().filter(|event| event.ended < moment);
     known.map(|event| proves(event.saw)).max().unwrap_or(0)
 }
 
 /// Revisions order all writes, so a register is linearizable if no read that promises to be shows
 /// an older revision than anybody knew of before it began.
-fn fresh_reads(events: &[&Event]) -> Vec<String> {
-    let judge = |event: &&&Event| {
-        let Saw::Read {
+fn fresh_reads(events: &[&RegisterOp]) -> Vec<String> {
+    let judge = |event: &&&RegisterOp| {
+        let Observation::Read {
             level, revision, ..
         } = event.saw
         else {
@@ -131,9 +131,9 @@ fn fresh_reads(events: &[&Event]) -> Vec<String> {
 }
 
 /// A stale read shows everything that was acknowledged before its age says.
-fn honest_ages(events: &[&Event]) -> Vec<String> {
-    let judge = |event: &&Event| {
-        let Saw::Read {
+fn honest_ages(events: &[&RegisterOp]) -> Vec<String> {
+    let judge = |event: &&RegisterOp| {
+        let Observation::Read {
             revision,
             age: Some(age),
             ..
@@ -144,7 +144,7 @@ fn honest_ages(events: &[&Event]) -> Vec<String> {
         let moment = event.began.checked_sub(age)?;
         let acknowledged = events
             .iter()
-            .filter(|event| matches!(event.saw, Saw::Wrote { .. }) && event.ended < moment)
+            .filter(|event| matches!(event.saw, Observation::Wrote { .. }) && event.ended < moment)
             .map(|event| proves(event.saw))
             .max()
             .unwrap_or(0);
@@ -159,7 +159,7 @@ fn honest_ages(events: &[&Event]) -> Vec<String> {
     events.iter().filter_map(judge).collect()
 }
 
-fn newest_kept(events: &[&Event], key: &str, view: &View) -> Vec<String> {
+fn newest_kept(events: &[&RegisterOp], key: &str, view: &StateView) -> Vec<String> {
     let newest = events.iter().map(|event| proves(event.saw)).max();
     let kept = view.state.get(key).map_or(0, |record| record.mod_revision);
     match newest {

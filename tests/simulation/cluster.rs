@@ -9,15 +9,15 @@ use std::time::Duration;
 use conclave_server::events::Events;
 use conclave_server::metrics::Metrics;
 use conclave_server::mutants::Mutant;
-use conclave_server::node::{Consensus, Contact, Housekeeping, Node, NodeOptions, RoundTrips};
+use conclave_server::node::{BackgroundTasks, Consensus, Contact, Node, NodeOptions, RoundTrips};
 use conclave_server::raft::{ClusterId, Member, NodeId, RaftOptions, openraft_config};
 use conclave_server::runtime;
 use conclave_server::storage::{Raft, Snapshots, StateMachine, Storage, may_be_bound};
 use parking_lot::Mutex;
 
-use crate::disk::Disk;
+use crate::disk::SimDisk;
 use crate::ledger::Ledger;
-use crate::network::{Endpoint, Links, Network, Process, Remains, Told};
+use crate::network::{Endpoint, Network, Rtts, SimLinks, SimNode, WeakNet};
 
 /// What is wrong on purpose, to see that it is noticed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,31 +77,31 @@ impl Sabotage {
 pub(crate) const ONE_LINK: &str = "a leader with one link left stops all writes";
 
 /// What outlives the processes of a node.
-struct Machine {
-    disk: Disk,
+struct SimMachine {
+    disk: SimDisk,
     round_trip: Duration,
     snapshots: Snapshots,
     /// Stopped with the process.
-    housekeeping: Option<Housekeeping>,
+    housekeeping: Option<BackgroundTasks>,
 }
 
 /// The nodes of one run.
 #[derive(Clone)]
-pub(crate) struct Cluster {
+pub(crate) struct SimCluster {
     pub(crate) network: Network,
     pub(crate) ids: Vec<NodeId>,
-    machines: Arc<Mutex<BTreeMap<NodeId, Machine>>>,
+    machines: Arc<Mutex<BTreeMap<NodeId, SimMachine>>>,
     next_number: Arc<Mutex<u64>>,
     /// While it is set, clients only read.
     pub(crate) quiet: Arc<AtomicBool>,
     calm: Arc<AtomicBool>,
     pub(crate) ledger: Ledger,
-    plan: Plan,
+    plan: SimPlan,
 }
 
 /// What is particular to a run.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Plan {
+pub(crate) struct SimPlan {
     pub(crate) size: u64,
     /// Changes that a node keeps; `None`: as many as a real one.
     pub(crate) kept: Option<usize>,
@@ -127,9 +127,9 @@ fn options(round_trip: Duration) -> RaftOptions {
     }
 }
 
-impl Cluster {
+impl SimCluster {
     /// Starts a cluster of nodes that know each other.
-    pub(crate) async fn start(plan: Plan) -> Self {
+    pub(crate) async fn start(plan: SimPlan) -> Self {
         let cluster = Self {
             network: Network::default(),
             ids: (1..=plan.size).collect(),
@@ -142,8 +142,8 @@ impl Cluster {
         };
         for id in &cluster.ids {
             let lies = plan.sabotage == Sabotage::EarlySync;
-            let machine = Machine {
-                disk: Disk::new(lies, cluster.ledger.clone(), cluster.calm.clone()),
+            let machine = SimMachine {
+                disk: SimDisk::new(lies, cluster.ledger.clone(), cluster.calm.clone()),
                 snapshots: Storage::in_memory().snapshots,
                 round_trip: match id {
                     1 => plan.round_trip,
@@ -185,11 +185,11 @@ impl Cluster {
             state_machine.run_ahead();
         }
         let published = state_machine.published();
-        let told = Told {
+        let told = Rtts {
             own: options.round_trip,
             others: RoundTrips::default(),
         };
-        let links = Links {
+        let links = SimLinks {
             endpoint: endpoint.clone(),
             consensus: Arc::new(OnceLock::new()),
             told: told.clone(),
@@ -222,11 +222,11 @@ impl Cluster {
         };
         let peers = Arc::new(endpoint.clone());
         let node = Node::new(node_options, consensus, peers, Contact::default());
-        let housekeeping = Housekeeping::start(&node, |_members| {});
+        let housekeeping = BackgroundTasks::start(&node, |_members| {});
         let mut machines = self.machines.lock();
         if let Some(machine) = machines.get_mut(&id).filter(|_| endpoint.is_alive()) {
             machine.housekeeping = Some(housekeeping);
-            let process = Process::new(number, node, raft, snapshots, told);
+            let process = SimNode::new(number, node, raft, snapshots, told);
             self.network.start(id, process);
         }
     }
@@ -261,7 +261,7 @@ impl Cluster {
 
     /// Lets go of all processes, and returns what tells whether they are gone. The network has them and
     /// each has the network, so that otherwise they would stay after the run.
-    pub(crate) fn end(&self) -> Remains {
+    pub(crate) fn end(&self) -> WeakNet {
         for id in &self.ids {
             drop(self.network.stop(*id));
         }

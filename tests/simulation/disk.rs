@@ -30,7 +30,7 @@ struct Image {
 }
 
 #[derive(Debug, Clone)]
-enum Change {
+enum DiskWrite {
     Vote(Vote),
     Committed(LogId),
     Append(Vec<Entry>),
@@ -39,17 +39,17 @@ enum Change {
 }
 
 impl Image {
-    fn make(&mut self, change: Change) {
+    fn make(&mut self, change: DiskWrite) {
         match change {
-            Change::Vote(vote) => self.vote = Some(vote),
-            Change::Committed(committed) => self.committed = Some(committed),
-            Change::Append(entries) => self.entries.extend(
+            DiskWrite::Vote(vote) => self.vote = Some(vote),
+            DiskWrite::Committed(committed) => self.committed = Some(committed),
+            DiskWrite::Append(entries) => self.entries.extend(
                 entries
                     .into_iter()
                     .map(|entry| (entry.log_id.index(), entry)),
             ),
-            Change::TruncateFrom(index) => drop(self.entries.split_off(&index)),
-            Change::Purge(upto) => {
+            DiskWrite::TruncateFrom(index) => drop(self.entries.split_off(&index)),
+            DiskWrite::Purge(upto) => {
                 self.purged = self.purged.max(Some(upto));
                 self.entries = self.entries.split_off(&(upto.index() + 1));
             }
@@ -58,14 +58,14 @@ impl Image {
 }
 
 #[derive(Default)]
-struct Inner {
+struct SimDiskInner {
     /// What the running process reads.
     cache: Image,
     /// What survives a crash for certain.
     durable: Image,
     /// Written and not synced, oldest first.
-    pending: Vec<Change>,
-    waiting: Vec<(usize, Done)>,
+    pending: Vec<DiskWrite>,
+    waiting: Vec<(usize, SyncCallback)>,
     is_syncing: bool,
     /// Counts the crashes: a process of before can change nothing any more.
     life: u64,
@@ -77,12 +77,12 @@ struct Inner {
     calm: Arc<AtomicBool>,
 }
 
-enum Done {
+enum SyncCallback {
     Append(IOFlushed<TypeConfig>),
     Vote(tokio::sync::oneshot::Sender<()>),
 }
 
-impl Done {
+impl SyncCallback {
     fn tell(self) {
         match self {
             Self::Append(callback) => callback.io_completed(Ok(())),
@@ -97,15 +97,15 @@ const BUSY_ONE_OF: u64 = 200;
 
 /// The disk of one node, which outlives its processes.
 #[derive(Clone, Default)]
-pub(crate) struct Disk(Arc<Mutex<Inner>>);
+pub(crate) struct SimDisk(Arc<Mutex<SimDiskInner>>);
 
-impl Disk {
+impl SimDisk {
     pub(crate) fn new(lies: bool, ledger: Ledger, calm: Arc<AtomicBool>) -> Self {
-        Self(Arc::new(Mutex::new(Inner {
+        Self(Arc::new(Mutex::new(SimDiskInner {
             lies,
             ledger,
             calm,
-            ..Inner::default()
+            ..SimDiskInner::default()
         })))
     }
 
@@ -135,12 +135,12 @@ impl Disk {
 /// One process' hold on the disk.
 #[derive(Clone)]
 pub(crate) struct DiskLog {
-    disk: Disk,
+    disk: SimDisk,
     life: u64,
 }
 
 impl DiskLog {
-    fn write(&self, change: Change, done: Option<Done>) -> io::Result<()> {
+    fn write(&self, change: DiskWrite, done: Option<SyncCallback>) -> io::Result<()> {
         let mut inner = self.disk.0.lock();
         if inner.life != self.life {
             return Err(io::Error::other("this process has crashed"));
@@ -232,7 +232,7 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let (done, synced) = tokio::sync::oneshot::channel();
-        self.write(Change::Vote(*vote), Some(Done::Vote(done)))?;
+        self.write(DiskWrite::Vote(*vote), Some(SyncCallback::Vote(done)))?;
         synced.await.map_err(io::Error::other)
     }
 
@@ -241,7 +241,7 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
             return Ok(());
         };
         let before = self.disk.0.lock().cache.committed;
-        self.write(Change::Committed(committed), None)?;
+        self.write(DiskWrite::Committed(committed), None)?;
         let inner = self.disk.0.lock();
         let new = inner
             .cache
@@ -262,15 +262,18 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect();
-        self.write(Change::Append(entries), Some(Done::Append(callback)))
+        self.write(
+            DiskWrite::Append(entries),
+            Some(SyncCallback::Append(callback)),
+        )
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = last.map_or(0, |id| id.index() + 1);
-        self.write(Change::TruncateFrom(from), None)
+        self.write(DiskWrite::TruncateFrom(from), None)
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        self.write(Change::Purge(upto), None)
+        self.write(DiskWrite::Purge(upto), None)
     }
 }

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use conclave_server::events::{self, Events, Taken};
+use conclave_server::events::{self, EventBatch, Events};
 use conclave_server::raft::Entry;
-use conclave_server::state::View;
+use conclave_server::state::StateView;
 use conclave_server::storage::{StateMachine, Storage};
 use futures::stream;
 use openraft::storage::RaftStateMachine;
@@ -22,10 +22,10 @@ const LAST: usize = 32;
 
 /// What all nodes of one run have committed; clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct Ledger(Arc<Mutex<Inner>>);
+pub(crate) struct Ledger(Arc<Mutex<LedgerInner>>);
 
 #[derive(Default)]
-struct Inner {
+struct LedgerInner {
     entries: BTreeMap<u64, Entry>,
     wrong: Vec<String>,
 }
@@ -48,10 +48,10 @@ impl Ledger {
     }
 
     /// Applies all of it to an empty state machine.
-    pub(crate) async fn history(&self) -> History {
+    pub(crate) async fn history(&self) -> CommitHistory {
         let mut history = {
             let inner = self.0.lock();
-            History {
+            CommitHistory {
                 entries: inner.entries.clone(),
                 changes: BTreeMap::new(),
                 hashes: BTreeMap::new(),
@@ -64,16 +64,16 @@ impl Ledger {
 }
 
 /// What was committed, and what it did.
-pub(crate) struct History {
+pub(crate) struct CommitHistory {
     pub(crate) entries: BTreeMap<u64, Entry>,
     /// The changes of those entries that made any.
-    pub(crate) changes: BTreeMap<u64, Arc<events::Entry>>,
+    pub(crate) changes: BTreeMap<u64, Arc<events::RingEntry>>,
     /// Digests of the state by the index of the entry that they are after.
     hashes: BTreeMap<u64, u64>,
     pub(crate) wrong: Vec<String>,
 }
 
-impl History {
+impl CommitHistory {
     async fn apply(&mut self) {
         let events = Events::default();
         let snapshots = Storage::in_memory().snapshots;
@@ -93,10 +93,10 @@ impl History {
                 self.wrong.push(format!("cannot be applied: {error}"));
                 return;
             }
-            let view = published.read(View::clone);
+            let view = published.read(StateView::clone);
             self.hashes.insert(view.applied_index, view.hash());
             let told = self.changes.keys().next_back().copied().unwrap_or(0);
-            if let Ok(Taken::Changes(new)) = events.take(told, usize::MAX, usize::MAX).await {
+            if let Ok(EventBatch::Changes(new)) = events.take(told, usize::MAX, usize::MAX).await {
                 let new = new.into_iter().map(|entry| (entry.revision(), entry));
                 self.changes.extend(new);
             }

@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use conclave_server::raft::Entry;
 use conclave_server::state::{
-    Change, ChangeSet, Command, LockChange, LockChangeKind, LockName, Op, Release, RequestId,
+    Change, ChangeSet, ClaimChange, Command, LockChangeKind, LockName, Op, Release, RequestId,
     SessionId,
 };
 use openraft::EntryPayload;
 
-use crate::ledger::History;
-use crate::lockers::{Guarded, LONGEST_TTL_MS, LockNotes, Tenure};
-use crate::workload::Fate;
+use crate::ledger::CommitHistory;
+use crate::lockers::{FencedWrite, LONGEST_TTL_MS, LockNotes, Tenure};
+use crate::workload::PutOutcome;
 
 /// Log time after its deadline within which a claim ends, milliseconds: ticks that fail, with the leaders
 /// that proposed them, and the looks after them.
@@ -24,7 +24,7 @@ const LATE_MS: u64 = 1_000;
 const STEP_MS: u64 = 100;
 
 /// Checks the history of all locks, and what their clients saw against it; returns what is wrong.
-pub(crate) fn check(notes: &LockNotes, history: &History) -> Vec<String> {
+pub(crate) fn check(notes: &LockNotes, history: &CommitHistory) -> Vec<String> {
     let mut model = Model::default();
     for (index, entry) in &history.entries {
         let changes = history.changes.get(index);
@@ -40,7 +40,7 @@ pub(crate) fn check(notes: &LockNotes, history: &History) -> Vec<String> {
 
 /// What the model knows of a claim. Times are log time.
 #[derive(Debug)]
-struct Claim {
+struct ModelClaim {
     lock: LockName,
     ttl_ms: u64,
     deadline_ms: u64,
@@ -50,7 +50,7 @@ struct Claim {
 
 /// What the model knows of a lock.
 #[derive(Debug, Default)]
-struct Line {
+struct ModelLock {
     /// Session and token.
     holder: Option<(SessionId, u64)>,
     /// In the order of their claims.
@@ -68,8 +68,8 @@ struct Model {
     known_ms: u64,
     /// What counts of how far that has come with the newest entry.
     step_ms: u64,
-    lines: BTreeMap<LockName, Line>,
-    claims: BTreeMap<SessionId, Claim>,
+    lines: BTreeMap<LockName, ModelLock>,
+    claims: BTreeMap<SessionId, ModelClaim>,
     /// Ids of requests that count once.
     used: BTreeSet<RequestId>,
     /// Tokens, and the sessions that they were granted. One tick may grant several locks.
@@ -169,10 +169,10 @@ impl Model {
         &mut self,
         index: u64,
         command: &Command,
-        change: &LockChange,
+        change: &ClaimChange,
     ) -> Result<(), &'static str> {
         let (session, now_ms) = (change.session, self.now_ms);
-        let is_due = |claim: &Claim| claim.deadline_ms <= now_ms;
+        let is_due = |claim: &ModelClaim| claim.deadline_ms <= now_ms;
         let line = self.lines.entry(change.lock.clone()).or_default();
         match change.kind {
             LockChangeKind::Queued => {
@@ -216,7 +216,7 @@ impl Model {
         &mut self,
         index: u64,
         command: &Command,
-        change: &LockChange,
+        change: &ClaimChange,
     ) -> Result<(), &'static str> {
         let Op::AcquireLock {
             lock,
@@ -227,7 +227,7 @@ impl Model {
         else {
             return Err("nobody has claimed it");
         };
-        let claim = Claim {
+        let claim = ModelClaim {
             lock: lock.clone(),
             ttl_ms: *ttl_ms,
             deadline_ms: self.now_ms + ttl_ms,
@@ -245,7 +245,7 @@ impl Model {
         &mut self,
         index: u64,
         command: &Command,
-        change: &LockChange,
+        change: &ClaimChange,
     ) -> Result<(), &'static str> {
         let line = self.lines.entry(change.lock.clone()).or_default();
         let token = change.token.ok_or("without a token")?;
@@ -289,7 +289,7 @@ impl Model {
             let what = format!("at log time {now_ms} there is {session}: {claim:?}");
             self.complain(index, &what);
         }
-        let waited_for = |line: &Line| line.holder.is_none() && !line.queue.is_empty();
+        let waited_for = |line: &ModelLock| line.holder.is_none() && !line.queue.is_empty();
         if self.lines.values().any(waited_for) {
             self.complain(index, "nobody holds what somebody waits for");
         }
@@ -297,7 +297,7 @@ impl Model {
 
     /// Judges the end, long after the clients have stopped.
     fn finish(&mut self) -> Vec<String> {
-        let short = |claim: &&Claim| claim.ttl_ms <= LONGEST_TTL_MS;
+        let short = |claim: &&ModelClaim| claim.ttl_ms <= LONGEST_TTL_MS;
         if let Some(claim) = self.claims.values().find(short) {
             let what = format!("locks: {claim:?} is left in the end");
             self.wrong.push(what);
@@ -307,7 +307,7 @@ impl Model {
 }
 
 /// Returns whether the one whose claim has ended asked for that.
-fn releases(op: &Op, change: &LockChange) -> bool {
+fn releases(op: &Op, change: &ClaimChange) -> bool {
     matches!(
         op,
         Op::ReleaseLock {
@@ -349,7 +349,7 @@ fn one_at_a_time(tenures: &[Tenure]) -> Vec<String> {
 }
 
 /// What was acknowledged under a token is in the history, and what was refused is not.
-fn guarded_write(guarded: &Guarded, history: &History) -> Option<String> {
+fn guarded_write(guarded: &FencedWrite, history: &CommitHistory) -> Option<String> {
     let puts = |set: &ChangeSet| {
         set.changes.iter().any(|change| match change {
             Change::Put { key, record, .. } => {
@@ -359,12 +359,12 @@ fn guarded_write(guarded: &Guarded, history: &History) -> Option<String> {
         })
     };
     let right = match guarded.fate {
-        Fate::Applied { revision } => {
+        PutOutcome::Applied { revision } => {
             let found = history.changes.get(&revision);
             found.is_some_and(|entry| puts(entry.set()))
         }
-        Fate::Not => !history.changes.values().any(|entry| puts(entry.set())),
-        Fate::Open => true,
+        PutOutcome::Not => !history.changes.values().any(|entry| puts(entry.set())),
+        PutOutcome::Open => true,
     };
     (!right).then(|| format!("locks: not what the history says: {guarded:?}"))
 }
@@ -380,7 +380,7 @@ mod tests {
     use crate::story::{self, EXPIRY, LAST, LOCK, REFUSED, RELEASE, WRITTEN};
 
     /// Judges the story after something in it was changed, and expects a complaint.
-    fn assert_wrong(complaint: &str, change: impl FnOnce(&mut History)) {
+    fn assert_wrong(complaint: &str, change: impl FnOnce(&mut CommitHistory)) {
         let mut history = story::history();
         change(&mut history);
         let wrong = check(&LockNotes::default(), &history);
@@ -388,7 +388,7 @@ mod tests {
         assert!(is_seen, "{complaint}: {wrong:?}");
     }
 
-    fn lock_change(set: &mut ChangeSet, kind: LockChangeKind) -> &mut LockChange {
+    fn lock_change(set: &mut ChangeSet, kind: LockChangeKind) -> &mut ClaimChange {
         let changes = set.changes.iter_mut().filter_map(|change| match change {
             Change::Lock(change) => Some(change),
             _ => None,
@@ -489,20 +489,20 @@ mod tests {
         let told = |notes: &LockNotes| check(notes, &history);
         let mut notes = LockNotes::default();
         notes.grants.push((EXPIRY, SessionId(2)));
-        let guarded = |fate| Guarded {
+        let guarded = |fate| FencedWrite {
             key: "guarded/lock/a".to_owned(),
             value: "v".to_owned(),
             fate,
         };
-        let applied = Fate::Applied { revision: WRITTEN };
+        let applied = PutOutcome::Applied { revision: WRITTEN };
         notes.guarded.push(guarded(applied));
         assert_eq!(told(&notes), [""; 0]);
 
         notes.grants.push((EXPIRY, SessionId(3)));
-        notes.guarded.push(guarded(Fate::Not));
+        notes.guarded.push(guarded(PutOutcome::Not));
         notes
             .guarded
-            .push(guarded(Fate::Applied { revision: REFUSED }));
+            .push(guarded(PutOutcome::Applied { revision: REFUSED }));
         assert_eq!(told(&notes).len(), 3, "{:?}", told(&notes));
     }
 

@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 
 use conclave_server::clock;
 use conclave_server::node::WriteRequest;
-use conclave_server::node::locks::{ClaimRequest, Hold, Standing};
+use conclave_server::node::locks::{ClaimRequest, ClaimState, Hold};
 use conclave_server::raft::NodeId;
 use conclave_server::runtime;
 use conclave_server::state::{
-    Condition, Guard, LockName, Op, Outcome, Release, RequestId, SessionId,
+    Guard, KeyCondition, LockName, Op, Outcome, Release, RequestId, SessionId,
 };
 
 use crate::random;
-use crate::workload::{ATTEMPTS, Client, End, Fate, fate, put};
+use crate::workload::{ATTEMPTS, PutOutcome, RequestEnd, SimClient, fate, put};
 
 /// Locks that all these clients want.
 const LOCKS: [&str; 2] = ["lock/a", "lock/b"];
@@ -33,11 +33,11 @@ pub(crate) struct Tenure {
 
 /// A write that was guarded by a token.
 #[derive(Debug)]
-pub(crate) struct Guarded {
+pub(crate) struct FencedWrite {
     pub(crate) key: String,
     /// Of no other write.
     pub(crate) value: String,
-    pub(crate) fate: Fate,
+    pub(crate) fate: PutOutcome,
 }
 
 /// All that these clients saw.
@@ -46,17 +46,17 @@ pub(crate) struct LockNotes {
     pub(crate) tenures: Vec<Tenure>,
     /// Token and session of each grant that somebody was told of.
     pub(crate) grants: Vec<(u64, SessionId)>,
-    pub(crate) guarded: Vec<Guarded>,
+    pub(crate) guarded: Vec<FencedWrite>,
 }
 
 /// A client of locks.
 pub(crate) struct Locker {
-    client: Client,
+    client: SimClient,
     end: Instant,
 }
 
 /// A lock that was granted.
-struct Held {
+struct SimGrant {
     lock: &'static str,
     session: SessionId,
     token: u64,
@@ -64,7 +64,7 @@ struct Held {
     tenures: Vec<Tenure>,
 }
 
-impl Held {
+impl SimGrant {
     /// Notes an answer to what was asked at `asked`: the claim lives for a TTL after that.
     fn confirm(&mut self, asked: Instant) {
         self.tenures.push(Tenure {
@@ -93,7 +93,7 @@ async fn rest(longest_ms: u64) {
 }
 
 impl Locker {
-    pub(crate) const fn new(client: Client, end: Instant) -> Self {
+    pub(crate) const fn new(client: SimClient, end: Instant) -> Self {
         Self { client, end }
     }
 
@@ -126,7 +126,7 @@ impl Locker {
             match outcome {
                 Outcome::LockGranted { session, token, .. } => {
                     self.note_grant(token, session);
-                    let mut held = Held {
+                    let mut held = SimGrant {
                         lock,
                         session,
                         token,
@@ -178,13 +178,13 @@ impl Locker {
             if !self.goes_on() {
                 return None;
             }
-            Client::pause().await;
+            SimClient::pause().await;
         }
         None
     }
 
     /// Works under a grant, and gives it back or lets it run out.
-    async fn use_it(&mut self, mut held: Held) {
+    async fn use_it(&mut self, mut held: SimGrant) {
         for _ in 0..random::below(5) {
             rest(300).await;
             if !self.goes_on() {
@@ -213,7 +213,7 @@ impl Locker {
     }
 
     /// Renews a claim; false when it may be gone.
-    async fn renew(&self, held: &mut Held) -> bool {
+    async fn renew(&self, held: &mut SimGrant) -> bool {
         let op = Op::RenewLock {
             lock: name(held.lock),
             session: held.session,
@@ -244,11 +244,11 @@ impl Locker {
         };
         let lock = name(lock);
         match self.client.send(Op::ReleaseLock { lock, by }, None).await {
-            End::Outcome(Outcome::LockReleased { .. } | Outcome::Rejected(_))
-            | End::Settled(_)
-            | End::Not
-            | End::Open => {}
-            End::Outcome(other) => panic!("a release came to {other:?}"),
+            RequestEnd::Outcome(Outcome::LockReleased { .. } | Outcome::Rejected(_))
+            | RequestEnd::Settled(_)
+            | RequestEnd::Not
+            | RequestEnd::Open => {}
+            RequestEnd::Outcome(other) => panic!("a release came to {other:?}"),
         }
     }
 
@@ -260,10 +260,10 @@ impl Locker {
             lock: name(lock),
             token,
         };
-        let op = put(&key, &value, Condition::default());
+        let op = put(&key, &value, KeyCondition::default());
         let fate = fate(&self.client.send(op, Some(guard)).await);
-        let is_applied = matches!(fate, Fate::Applied { .. });
-        let guarded = Guarded { key, value, fate };
+        let is_applied = matches!(fate, PutOutcome::Applied { .. });
+        let guarded = FencedWrite { key, value, fate };
         self.client.notes.lock().locks.guarded.push(guarded);
         is_applied
     }
@@ -279,8 +279,8 @@ impl Locker {
         };
         let number = self.process(node);
         let waited = Duration::from_millis(random::below(2_000));
-        let granted = runtime::timeout(waited, hold.changed(Standing::Waiting)).await;
-        if let Ok(Standing::Holds { token }) = granted
+        let granted = runtime::timeout(waited, hold.changed(ClaimState::Waiting)).await;
+        if let Ok(ClaimState::Holds { token }) = granted
             && self.process(node) == number
         {
             self.note_grant(token, hold.session());
@@ -320,7 +320,7 @@ impl Locker {
 /// Waits a moment, and returns whether a connection still has its lock.
 async fn still_holds(hold: &mut Hold, token: u64) -> bool {
     let moment = Duration::from_millis(random::below(300));
-    let changed = hold.changed(Standing::Holds { token });
+    let changed = hold.changed(ClaimState::Holds { token });
     runtime::timeout(moment, changed).await.is_err()
 }
 

@@ -32,16 +32,16 @@ use conclave_server::mutants;
 use conclave_server::node::{ReadOptions, WriteRequest};
 use conclave_server::raft::{NodeId, RaftOptions};
 use conclave_server::runtime;
-use conclave_server::state::{Op, View};
+use conclave_server::state::{Op, StateView};
 use conclave_shared::ReadLevel;
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
 
-use cluster::{Cluster, ONE_LINK, Plan, Sabotage};
+use cluster::{ONE_LINK, Sabotage, SimCluster, SimPlan};
 use lockers::Locker;
-use network::Remains;
-use watchers::{Told, WATCHERS, Watcher};
-use workload::{Client, Notes};
+use network::WeakNet;
+use watchers::{Delivery, SimWatcher, WATCHERS};
+use workload::{Notes, SimClient};
 
 /// Runs of the one command, unless the environment says otherwise.
 const SEEDS: u64 = 200;
@@ -68,16 +68,16 @@ const PAST_ONE_LINK: Duration = Duration::from_secs(15);
 
 /// What a run came to.
 #[derive(Debug, PartialEq, Eq)]
-struct Run {
+struct SimResult {
     wrong: Vec<String>,
     /// Differs when anything in the run does.
     digest: (u64, usize, u64),
-    counts: Counts,
+    counts: SimCounts,
 }
 
 /// What was done in a run, or in all of them.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Counts {
+struct SimCounts {
     operations: usize,
     replays: u64,
     settled: u64,
@@ -91,10 +91,10 @@ struct Counts {
     gaps: usize,
 }
 
-impl Counts {
+impl SimCounts {
     fn of(notes: &Notes) -> Self {
         let told = || notes.watched.iter().flat_map(|watched| &watched.told);
-        let is_gap = |told: &&Told| matches!(told, Told::Gone(_) | Told::Reset);
+        let is_gap = |told: &&Delivery| matches!(told, Delivery::Gone(_) | Delivery::Reset);
         Self {
             operations: notes.events.len() + notes.singles.len(),
             replays: notes.replays,
@@ -119,7 +119,7 @@ impl Counts {
     }
 }
 
-fn simulate(seed: u64, sabotage: Sabotage) -> Run {
+fn simulate(seed: u64, sabotage: Sabotage) -> SimResult {
     mutants::choose(sabotage.mutant());
     let mut runtime = openraft_rt_sim::SimRuntime::with_seed(seed);
     let (mut run, remains) = runtime.block_on(live(seed, sabotage));
@@ -132,8 +132,8 @@ fn simulate(seed: u64, sabotage: Sabotage) -> Run {
     run
 }
 
-async fn live(seed: u64, sabotage: Sabotage) -> (Run, Remains) {
-    let cluster = Cluster::start(Plan {
+async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
+    let cluster = SimCluster::start(SimPlan {
         size: match seed % 8 {
             0 | 4 => 5,
             3 => 4,
@@ -180,8 +180,8 @@ async fn live(seed: u64, sabotage: Sabotage) -> (Run, Remains) {
         ));
     }
     let newest = views.values().next();
-    let counts = Counts::of(&notes);
-    let run = Run {
+    let counts = SimCounts::of(&notes);
+    let run = SimResult {
         wrong,
         digest: (
             newest.map_or(0, |view| view.hash()),
@@ -194,10 +194,10 @@ async fn live(seed: u64, sabotage: Sabotage) -> (Run, Remains) {
 }
 
 /// Starts what a run's clients do until `end`; returns the number of those that come to an end.
-fn start_clients(cluster: &Cluster, notes: &Arc<Mutex<Notes>>, seed: u64, end: Instant) -> u64 {
+fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end: Instant) -> u64 {
     let lockers = if seed % 4 < 2 { LOCKERS } else { 0 };
     for number in 0..CLIENTS + lockers {
-        let client = Client::new(number, cluster, notes);
+        let client = SimClient::new(number, cluster, notes);
         let notes = notes.clone();
         runtime::detach(async move {
             match number < CLIENTS {
@@ -208,14 +208,14 @@ fn start_clients(cluster: &Cluster, notes: &Arc<Mutex<Notes>>, seed: u64, end: I
         });
     }
     for _ in 0..WATCHERS {
-        runtime::detach(Watcher::new(cluster, notes).run());
+        runtime::detach(SimWatcher::new(cluster, notes).run());
     }
     CLIENTS + lockers
 }
 
 /// Returns whether writes go on when the leader reaches one follower only, and mends the links. With four
 /// voters, the other three need each other's votes, that follower's included.
-async fn gets_past_one_link(cluster: &Cluster) -> bool {
+async fn gets_past_one_link(cluster: &SimCluster) -> bool {
     let Some(leader) = cluster.leader() else {
         return false;
     };
@@ -234,7 +234,7 @@ async fn gets_past_one_link(cluster: &Cluster) -> bool {
 }
 
 /// Returns whether one of these nodes takes a write, of something that no check looks at.
-async fn takes_writes(cluster: &Cluster, ids: &[NodeId]) -> bool {
+async fn takes_writes(cluster: &SimCluster, ids: &[NodeId]) -> bool {
     for id in ids {
         if let Some(process) = cluster.network.process(*id) {
             let name = "nobody".into();
@@ -248,7 +248,7 @@ async fn takes_writes(cluster: &Cluster, ids: &[NodeId]) -> bool {
 }
 
 /// Returns what each node that answers has in the end, at the same entry if they get there.
-async fn last_views(cluster: &Cluster) -> BTreeMap<NodeId, View> {
+async fn last_views(cluster: &SimCluster) -> BTreeMap<NodeId, StateView> {
     let began = clock::now();
     loop {
         let mut views = BTreeMap::new();
@@ -271,7 +271,7 @@ async fn last_views(cluster: &Cluster) -> BTreeMap<NodeId, View> {
 }
 
 /// One thing that goes wrong, or is mended.
-async fn trouble(cluster: &Cluster) {
+async fn trouble(cluster: &SimCluster) {
     let node = random::pick(&cluster.ids);
     let other = random::pick(&cluster.ids);
     match random::below(18) {
@@ -303,7 +303,7 @@ async fn trouble(cluster: &Cluster) {
     }
 }
 
-fn isolate(cluster: &Cluster, node: u64) {
+fn isolate(cluster: &SimCluster, node: u64) {
     for other in cluster.ids.iter().filter(|other| **other != node) {
         cluster.network.cut(node, *other);
         cluster.network.cut(*other, node);
@@ -311,7 +311,7 @@ fn isolate(cluster: &Cluster, node: u64) {
 }
 
 /// Cuts a node off from all others but one.
-fn leave_one_link(cluster: &Cluster, node: u64) {
+fn leave_one_link(cluster: &SimCluster, node: u64) {
     let others = cluster.ids.iter().filter(|other| **other != node);
     for other in others.skip(1) {
         cluster.network.cut(node, *other);
@@ -319,7 +319,7 @@ fn leave_one_link(cluster: &Cluster, node: u64) {
     }
 }
 
-async fn crash(cluster: &Cluster, ids: &[u64], away_ms: u64) {
+async fn crash(cluster: &SimCluster, ids: &[u64], away_ms: u64) {
     for id in ids {
         cluster.crash(*id).await;
     }
@@ -332,7 +332,7 @@ async fn crash(cluster: &Cluster, ids: &[u64], away_ms: u64) {
 
 /// The leader is cut off while it holds a lease, and one who granted it forgets that. The third,
 /// which misses nothing because nobody writes meanwhile, has been waiting to campaign.
-async fn cut_off_and_forget(cluster: &Cluster) {
+async fn cut_off_and_forget(cluster: &SimCluster) {
     let Some(leader) = cluster.leader() else {
         return;
     };
@@ -373,7 +373,7 @@ fn every_promise_holds_for_every_seed() {
     let began = Instant::now();
     let next = AtomicU64::new(seeds.start);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let all = Mutex::new(Counts::default());
+    let all = Mutex::new(SimCounts::default());
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {

@@ -34,31 +34,31 @@ const SNAPSHOT_ENTRIES: u64 = 50;
 
 /// One running process.
 #[derive(Clone)]
-pub(crate) struct Process {
+pub(crate) struct SimNode {
     /// Never the same for two processes.
     pub(crate) number: u64,
     pub(crate) node: Node,
     pub(crate) raft: Raft,
     pub(crate) snapshots: Snapshots,
-    told: Told,
+    told: Rtts,
     /// The receiving ends of heartbeat connections.
     beats: Arc<Mutex<BTreeMap<u64, BeatReceiver>>>,
 }
 
 /// A node's own round-trip time, and those that others have told it.
 #[derive(Clone)]
-pub(crate) struct Told {
+pub(crate) struct Rtts {
     pub(crate) own: Duration,
     pub(crate) others: RoundTrips,
 }
 
-impl Process {
+impl SimNode {
     pub(crate) fn new(
         number: u64,
         node: Node,
         raft: Raft,
         snapshots: Snapshots,
-        told: Told,
+        told: Rtts,
     ) -> Self {
         Self {
             number,
@@ -72,9 +72,9 @@ impl Process {
 }
 
 #[derive(Default)]
-struct Inner {
+struct Fabric {
     /// Those that answer.
-    processes: Mutex<BTreeMap<NodeId, Process>>,
+    processes: Mutex<BTreeMap<NodeId, SimNode>>,
     /// Number of each node's living process, which may not answer yet.
     alive: Mutex<BTreeMap<NodeId, u64>>,
     /// Ordered pairs whose messages are held or lost.
@@ -93,15 +93,15 @@ struct Inner {
 
 /// The network of one run; clones are the same.
 #[derive(Clone, Default)]
-pub(crate) struct Network(Arc<Inner>);
+pub(crate) struct Network(Arc<Fabric>);
 
 /// The message is gone.
-struct Lost;
+struct NetLoss;
 
 /// What may be left of a network, and with it of its nodes, after the run.
-pub(crate) struct Remains(Weak<Inner>);
+pub(crate) struct WeakNet(Weak<Fabric>);
 
-impl Remains {
+impl WeakNet {
     pub(crate) fn are_there(&self) -> bool {
         self.0.strong_count() > 0
     }
@@ -114,18 +114,18 @@ impl Network {
     }
 
     /// Lets a connected process answer.
-    pub(crate) fn start(&self, id: NodeId, process: Process) {
+    pub(crate) fn start(&self, id: NodeId, process: SimNode) {
         self.0.processes.lock().insert(id, process);
     }
 
     /// Cuts a crashed process off: nothing comes from it or to it any more.
-    pub(crate) fn stop(&self, id: NodeId) -> Option<Process> {
+    pub(crate) fn stop(&self, id: NodeId) -> Option<SimNode> {
         self.0.alive.lock().remove(&id);
         self.0.processes.lock().remove(&id)
     }
 
-    pub(crate) fn remains(&self) -> Remains {
-        Remains(Arc::downgrade(&self.0))
+    pub(crate) fn remains(&self) -> WeakNet {
+        WeakNet(Arc::downgrade(&self.0))
     }
 
     /// Tells the others that a node's connections have ended, as the kernel of a crashed process does.
@@ -142,7 +142,7 @@ impl Network {
         }
     }
 
-    pub(crate) fn process(&self, id: NodeId) -> Option<Process> {
+    pub(crate) fn process(&self, id: NodeId) -> Option<SimNode> {
         self.0.processes.lock().get(&id).cloned()
     }
 
@@ -182,7 +182,7 @@ impl Network {
     }
 
     /// One message's way, with so many log entries.
-    async fn hop(&self, from: NodeId, to: NodeId, entries: u64) -> Result<(), Lost> {
+    async fn hop(&self, from: NodeId, to: NodeId, entries: u64) -> Result<(), NetLoss> {
         let forgotten = self.0.forgotten.load(Ordering::SeqCst);
         let slow = self.0.slow.lock().iter().any(|id| [from, to].contains(id));
         let longest = if slow { 80_000 } else { 2_000 };
@@ -191,18 +191,18 @@ impl Network {
         runtime::sleep(Duration::from_micros(50 + random::below(longest) + sending)).await;
         let largest = self.0.largest.lock().get(&from).copied();
         if random::once_in(200) || largest.is_some_and(|largest| entries > largest) {
-            return Err(Lost);
+            return Err(NetLoss);
         }
         while self.is_cut(from, to) {
             // Half of what a cut meets is sent again by TCP when it is healed.
             if random::once_in(2) {
-                return Err(Lost);
+                return Err(NetLoss);
             }
             self.0.healed.notified().await;
         }
         match self.0.forgotten.load(Ordering::SeqCst) == forgotten {
             true => Ok(()),
-            false => Err(Lost),
+            false => Err(NetLoss),
         }
     }
 }
@@ -227,27 +227,27 @@ impl Endpoint {
         to: NodeId,
         entries: u64,
         limit: Duration,
-        serve: impl FnOnce(Process) -> F + Send + 'static,
-    ) -> Result<T, Lost>
+        serve: impl FnOnce(SimNode) -> F + Send + 'static,
+    ) -> Result<T, NetLoss>
     where
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
         if !self.is_alive() {
-            return Err(Lost);
+            return Err(NetLoss);
         }
         let (answer, answered) = oneshot::channel();
         let (network, from) = (self.network.clone(), self.id);
         runtime::detach(async move {
             let way = async {
                 network.hop(from, to, entries).await?;
-                let process = network.process(to).ok_or(Lost)?;
+                let process = network.process(to).ok_or(NetLoss)?;
                 let number = process.number;
                 let result = serve(process).await;
                 network.hop(to, from, 0).await?;
                 // What a crashed process said never left it.
                 let alive = network.process(to).is_some_and(|p| p.number == number);
-                if alive { Ok(result) } else { Err(Lost) }
+                if alive { Ok(result) } else { Err(NetLoss) }
             };
             if let Ok(result) = way.await {
                 // Nobody may wait for it any more.
@@ -256,7 +256,7 @@ impl Endpoint {
         });
         match runtime::timeout(limit, answered).await {
             Ok(Ok(result)) => Ok(result),
-            Ok(Err(_)) | Err(runtime::Elapsed) => Err(Lost),
+            Ok(Err(_)) | Err(runtime::Elapsed) => Err(NetLoss),
         }
     }
 }
@@ -278,9 +278,9 @@ impl PeerClient for Endpoint {
             }
             let from = self.id;
             let serve =
-                move |process: Process| async move { process.node.handle(from, request).await };
+                move |process: SimNode| async move { process.node.handle(from, request).await };
             let answer = self.exchange(to, 0, timeout, serve).await;
-            answer.map_err(|Lost| CallError::Lost("no answer".to_owned()))
+            answer.map_err(|NetLoss| CallError::Lost("no answer".to_owned()))
         })
     }
 
@@ -295,20 +295,20 @@ impl PeerClient for Endpoint {
 
 /// Makes openraft's clients.
 #[derive(Clone)]
-pub(crate) struct Links {
+pub(crate) struct SimLinks {
     pub(crate) endpoint: Endpoint,
     /// Known once Raft is there.
     pub(crate) consensus: Arc<std::sync::OnceLock<Consensus>>,
-    pub(crate) told: Told,
+    pub(crate) told: Rtts,
     /// Whether a leader may be silent so that the others can elect another one.
     pub(crate) may_be_silent: bool,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Links {
-    type Network = Link;
+impl RaftNetworkFactory<TypeConfig> for SimLinks {
+    type Network = SimLink;
 
-    async fn new_client(&mut self, to: NodeId, _member: &Member) -> Link {
-        Link {
+    async fn new_client(&mut self, to: NodeId, _member: &Member) -> SimLink {
+        SimLink {
             links: self.clone(),
             to,
             connection: None,
@@ -316,9 +316,9 @@ impl RaftNetworkFactory<TypeConfig> for Links {
         }
     }
 
-    async fn new_heartbeat_client(&mut self, to: NodeId, member: &Member) -> Link {
+    async fn new_heartbeat_client(&mut self, to: NodeId, member: &Member) -> SimLink {
         let link = self.new_client(to, member).await;
-        Link {
+        SimLink {
             is_for_heartbeats: true,
             ..link
         }
@@ -326,8 +326,8 @@ impl RaftNetworkFactory<TypeConfig> for Links {
 }
 
 /// One of openraft's clients of one member.
-pub(crate) struct Link {
-    links: Links,
+pub(crate) struct SimLink {
+    links: SimLinks,
     to: NodeId,
     /// Taken out during a heartbeat and put back after its answer.
     connection: Option<(u64, BeatSender)>,
@@ -335,23 +335,23 @@ pub(crate) struct Link {
     is_for_heartbeats: bool,
 }
 
-type RpcError = RPCError<TypeConfig>;
+type SimError = RPCError<TypeConfig>;
 
-fn unreachable(error: &io::Error) -> RpcError {
+fn unreachable(error: &io::Error) -> SimError {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
-fn lost() -> RpcError {
+fn lost() -> SimError {
     unreachable(&io::ErrorKind::TimedOut.into())
 }
 
-impl Link {
+impl SimLink {
     async fn exchange<T, E, F>(
         &self,
         entries: u64,
         option: &RPCOption,
-        serve: impl FnOnce(Process) -> F + Send + 'static,
-    ) -> Result<T, RpcError>
+        serve: impl FnOnce(SimNode) -> F + Send + 'static,
+    ) -> Result<T, SimError>
     where
         T: Send + 'static,
         E: ToString + Send + 'static,
@@ -363,12 +363,12 @@ impl Link {
         match answer {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(unreachable(&io::Error::other(error.to_string()))),
-            Err(Lost) => Err(lost()),
+            Err(NetLoss) => Err(lost()),
         }
     }
 }
 
-impl RaftNetworkV2<TypeConfig> for Link {
+impl RaftNetworkV2<TypeConfig> for SimLink {
     type SnapshotData = SnapshotFile;
 
     /// Heartbeats and appends alike; each carries what a heartbeat does.
@@ -376,7 +376,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendEntriesResponse<TypeConfig>, SimError> {
         let consensus = self.links.consensus.get();
         let is_silent = self.links.may_be_silent && consensus.is_some_and(Consensus::is_silent);
         if is_silent && rpc.entries.is_empty() {
@@ -392,7 +392,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let entries = rpc.entries.len() as u64;
         let (from, told) = (self.links.endpoint.id, self.links.told.own);
         let is_heartbeat = self.is_for_heartbeats;
-        let serve = move |process: Process| async move {
+        let serve = move |process: SimNode| async move {
             process.told.others.note(from, Some(told));
             let arrived = conclave_server::clock::now();
             let reply = match is_heartbeat {
@@ -423,8 +423,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let serve = |process: Process| async move { process.raft.vote(rpc).await };
+    ) -> Result<VoteResponse<TypeConfig>, SimError> {
+        let serve = |process: SimNode| async move { process.raft.vote(rpc).await };
         self.exchange(0, &option, serve).await
     }
 
@@ -432,8 +432,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let serve = |process: Process| async move { process.raft.pre_vote(rpc).await };
+    ) -> Result<VoteResponse<TypeConfig>, SimError> {
+        let serve = |process: SimNode| async move { process.raft.pre_vote(rpc).await };
         self.exchange(0, &option, serve).await
     }
 
@@ -441,9 +441,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         rpc: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, SimError> {
         let serve =
-            |process: Process| async move { process.raft.handle_transfer_leader(rpc).await };
+            |process: SimNode| async move { process.raft.handle_transfer_leader(rpc).await };
         self.exchange(0, &option, serve).await
     }
 
@@ -454,7 +454,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let serve = move |process: Process| async move {
+        let serve = move |process: SimNode| async move {
             let received = receive(&process.snapshots, &snapshot.snapshot);
             let file = received.map_err(|error| error.to_string())?;
             let snapshot = Snapshot {

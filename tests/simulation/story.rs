@@ -5,11 +5,11 @@ use std::sync::Arc;
 use conclave_server::events;
 use conclave_server::raft::{Entry, LogId, Payload};
 use conclave_server::state::{
-    ChangeSet, Command, Condition, Guard, LockName, Op, Release, RequestId, SessionId,
+    ChangeSet, Command, Guard, KeyCondition, LockName, Op, Release, RequestId, SessionId,
 };
 use openraft_rt::AsyncRuntime;
 
-use crate::ledger::{History, Ledger};
+use crate::ledger::{CommitHistory, Ledger};
 use crate::workload::put;
 
 /// The one lock of the story.
@@ -54,7 +54,7 @@ fn release(session: u64) -> Op {
 }
 
 fn write() -> Op {
-    put("guarded/lock/a", "v", Condition::default())
+    put("guarded/lock/a", "v", KeyCondition::default())
 }
 
 fn entry(index: u64, log_time_ms: u64, op: Op, token: Option<u64>) -> Entry {
@@ -79,7 +79,7 @@ fn entry(index: u64, log_time_ms: u64, op: Op, token: Option<u64>) -> Entry {
 
 /// Returns the story and what it came to: three claims, of which the first is renewed and then runs
 /// out, the second is given back, and the third runs out.
-pub(crate) fn history() -> History {
+pub(crate) fn history() -> CommitHistory {
     let blank = Entry {
         log_id: LogId::new_term_index(1, 0),
         payload: Payload::Blank,
@@ -103,12 +103,12 @@ pub(crate) fn history() -> History {
     openraft_rt_sim::SimRuntime::with_seed(0).block_on(ledger.history())
 }
 
-impl History {
+impl CommitHistory {
     /// Changes what an entry came to.
     pub(crate) fn alter(&mut self, index: u64, alter: impl FnOnce(&mut ChangeSet)) {
         let mut set = self.changes[&index].set().clone();
         alter(&mut set);
-        let entry = Arc::new(events::Entry::new(set));
+        let entry = Arc::new(events::RingEntry::new(set));
         self.changes.insert(index, entry);
     }
 

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use conclave_server::events::{Entry, Filter, Kind};
+use conclave_server::events::{ChangeKind, Filter, RingEntry};
 use conclave_server::node::watch::StatePart;
 use conclave_server::state::{Change, Key, LockChangeKind, LockName, Record, SessionId};
 
-use crate::ledger::History;
-use crate::watchers::{Told, Watched};
+use crate::ledger::CommitHistory;
+use crate::watchers::{Delivery, DeliveryLog};
 
 /// Returns the first thing that is wrong with what a watcher was told; it had time for everything up to
 /// revision `last`.
 pub(crate) fn check(
     number: usize,
-    watched: &Watched,
-    history: &History,
+    watched: &DeliveryLog,
+    history: &CommitHistory,
     last: u64,
 ) -> Option<String> {
-    let mut replay = Replay {
+    let mut replay = SimReplay {
         history,
         filter: &watched.filter,
         position: 0,
@@ -36,28 +36,28 @@ pub(crate) fn check(
 
 /// Keys and locks as a watcher sees them.
 #[derive(Debug, Default, PartialEq)]
-struct Seen {
+struct WatcherState {
     keys: BTreeMap<Key, Arc<Record>>,
     /// Holder and token.
     locks: BTreeMap<LockName, (SessionId, u64)>,
 }
 
 /// What a watcher was told, step by step.
-struct Replay<'a> {
-    history: &'a History,
+struct SimReplay<'a> {
+    history: &'a CommitHistory,
     filter: &'a Filter,
     /// Everything up to here was told, or was said to be gone.
     position: u64,
     /// What has come of a state that is being told.
-    state: Option<Seen>,
+    state: Option<WatcherState>,
 }
 
-impl Replay<'_> {
-    fn take(&mut self, told: &Told) -> Result<(), String> {
+impl SimReplay<'_> {
+    fn take(&mut self, told: &Delivery) -> Result<(), String> {
         match told {
-            Told::Changes(entries) => entries.iter().try_for_each(|entry| self.change(entry)),
-            Told::UpTo(revision) => self.move_to(*revision),
-            Told::Gone(revision) => {
+            Delivery::Changes(entries) => entries.iter().try_for_each(|entry| self.change(entry)),
+            Delivery::UpTo(revision) => self.move_to(*revision),
+            Delivery::Gone(revision) => {
                 let position = self.position;
                 self.position = *revision;
                 match *revision > position {
@@ -65,17 +65,17 @@ impl Replay<'_> {
                     false => Err(format!("{revision} is gone, and {position} was told")),
                 }
             }
-            Told::Reset => {
-                self.state = Some(Seen::default());
+            Delivery::Reset => {
+                self.state = Some(WatcherState::default());
                 Ok(())
             }
-            Told::State(part) => self.state(part),
-            Told::Synced(revision) => self.synced(*revision),
-            Told::Wrong(what) => Err(what.clone()),
+            Delivery::State(part) => self.state(part),
+            Delivery::Synced(revision) => self.synced(*revision),
+            Delivery::Wrong(what) => Err(what.clone()),
         }
     }
 
-    fn change(&mut self, entry: &Entry) -> Result<(), String> {
+    fn change(&mut self, entry: &RingEntry) -> Result<(), String> {
         let revision = entry.revision();
         if revision <= self.position {
             let position = self.position;
@@ -100,7 +100,7 @@ impl Replay<'_> {
             let position = self.position;
             return Err(format!("a place at {revision} after {position}"));
         }
-        let wanted = |entry: &Entry| entry.set().changes.iter().any(|c| self.filter.matches(c));
+        let wanted = |entry: &RingEntry| entry.set().changes.iter().any(|c| self.filter.matches(c));
         let range = (Bound::Excluded(self.position), Bound::Included(revision));
         let mut between = self.history.changes.range(range);
         if let Some((missing, _)) = between.find(|(_, entry)| wanted(entry)) {
@@ -143,8 +143,8 @@ impl Replay<'_> {
     }
 
     /// Returns what the changes up to a revision come to, as far as it was asked for.
-    fn state_at(&self, revision: u64) -> Seen {
-        let mut seen = Seen::default();
+    fn state_at(&self, revision: u64) -> WatcherState {
+        let mut seen = WatcherState::default();
         let sets = self.history.changes.range(..=revision);
         for change in sets.flat_map(|(_, entry)| &entry.set().changes) {
             match change {
@@ -169,9 +169,9 @@ impl Replay<'_> {
         }
         let filter = self.filter;
         seen.keys
-            .retain(|key, _| filter.has(Kind::Put) && filter.has_name(key));
+            .retain(|key, _| filter.has(ChangeKind::Put) && filter.has_name(key));
         seen.locks
-            .retain(|lock, _| filter.has(Kind::Lock) && filter.has_name(lock));
+            .retain(|lock, _| filter.has(ChangeKind::Lock) && filter.has_name(lock));
         seen
     }
 
@@ -188,20 +188,20 @@ mod tests {
     use crate::story::{self, EXPIRY, LAST, RELEASE, WRITTEN};
 
     /// Judges what a watcher of everything was told.
-    fn judge(history: &History, told: Vec<Told>) -> Option<String> {
-        let watched = Watched {
-            filter: Filter::prefixes(Kind::ALL, Vec::new()),
+    fn judge(history: &CommitHistory, told: Vec<Delivery>) -> Option<String> {
+        let watched = DeliveryLog {
+            filter: Filter::prefixes(ChangeKind::ALL, Vec::new()),
             told,
             streams: 1,
         };
         check(0, &watched, history, LAST)
     }
 
-    fn all(history: &History) -> Vec<Arc<Entry>> {
+    fn all(history: &CommitHistory) -> Vec<Arc<RingEntry>> {
         history.changes.values().cloned().collect()
     }
 
-    fn assert_wrong(complaint: &str, told: Vec<Told>) {
+    fn assert_wrong(complaint: &str, told: Vec<Delivery>) {
         let wrong = judge(&story::history(), told);
         let is_seen = wrong
             .as_ref()
@@ -215,10 +215,10 @@ mod tests {
         let entries = all(&history);
         let in_parts = entries
             .iter()
-            .map(|entry| Told::Changes(vec![entry.clone()]));
+            .map(|entry| Delivery::Changes(vec![entry.clone()]));
         assert_eq!(judge(&history, in_parts.collect()), None);
         let later = entries[3..].to_vec();
-        let after_a_gap = vec![Told::Gone(WRITTEN - 1), Told::Changes(later)];
+        let after_a_gap = vec![Delivery::Gone(WRITTEN - 1), Delivery::Changes(later)];
         assert_eq!(judge(&history, after_a_gap), None);
     }
 
@@ -226,19 +226,19 @@ mod tests {
     fn a_change_that_is_missing_or_comes_twice_or_is_another_is_noticed() {
         let mut missing = all(&story::history());
         missing.remove(2);
-        assert_wrong("is left out", vec![Told::Changes(missing)]);
+        assert_wrong("is left out", vec![Delivery::Changes(missing)]);
 
         let mut twice = all(&story::history());
         twice.insert(2, twice[1].clone());
-        assert_wrong("comes after", vec![Told::Changes(twice)]);
+        assert_wrong("comes after", vec![Delivery::Changes(twice)]);
 
         let mut other = story::history();
         other.alter(EXPIRY, |set| drop(set.changes.pop()));
-        assert_wrong("was told, and", vec![Told::Changes(all(&other))]);
+        assert_wrong("was told, and", vec![Delivery::Changes(all(&other))]);
 
         let mut early = all(&story::history());
         early.pop();
-        assert_wrong("ends too early", vec![Told::Changes(early)]);
+        assert_wrong("ends too early", vec![Delivery::Changes(early)]);
     }
 
     #[test]
@@ -246,7 +246,7 @@ mod tests {
         let entries = all(&story::history());
         assert_wrong(
             "is left out",
-            vec![Told::UpTo(LAST), Told::Changes(entries)],
+            vec![Delivery::UpTo(LAST), Delivery::Changes(entries)],
         );
     }
 
@@ -254,16 +254,16 @@ mod tests {
     fn a_state_of_another_revision_is_noticed() {
         let history = story::history();
         let seen = |revision| {
-            let replay = Replay {
+            let replay = SimReplay {
                 history: &history,
-                filter: &Filter::prefixes(Kind::ALL, Vec::new()),
+                filter: &Filter::prefixes(ChangeKind::ALL, Vec::new()),
                 position: 0,
                 state: None,
             };
             replay.state_at(revision)
         };
         let before = seen(RELEASE - 1);
-        let token = |seen: &Seen| seen.locks.values().next().map(|(_, token)| *token);
+        let token = |seen: &WatcherState| seen.locks.values().next().map(|(_, token)| *token);
         assert_eq!(token(&before), Some(EXPIRY));
         assert_eq!(before.keys.len(), 1);
         assert_eq!(token(&seen(LAST)), None, "nobody holds it");
@@ -275,10 +275,14 @@ mod tests {
                 keys,
                 ..StatePart::default()
             };
-            vec![Told::Reset, Told::State(part), Told::Synced(LAST)]
+            vec![
+                Delivery::Reset,
+                Delivery::State(part),
+                Delivery::Synced(LAST),
+            ]
         };
         assert_eq!(judge(&history, told(keys)), None);
         assert_wrong("is not the state", told(Vec::new()));
-        assert_wrong("not announced", vec![Told::Synced(LAST)]);
+        assert_wrong("not announced", vec![Delivery::Synced(LAST)]);
     }
 }

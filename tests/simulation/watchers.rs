@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_server::clock;
-use conclave_server::events::{Entry, Filter, Kind};
+use conclave_server::events::{ChangeKind, Filter, RingEntry};
 use conclave_server::node::ServiceError;
 use conclave_server::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use conclave_server::raft::NodeId;
 use conclave_server::runtime;
 use parking_lot::Mutex;
 
-use crate::cluster::Cluster;
+use crate::cluster::SimCluster;
 use crate::random;
 use crate::workload::Notes;
 
@@ -29,8 +29,8 @@ const SLOWNESS_MS: u64 = 1_500;
 
 /// What a watcher was told.
 #[derive(Debug)]
-pub(crate) enum Told {
-    Changes(Vec<Arc<Entry>>),
+pub(crate) enum Delivery {
+    Changes(Vec<Arc<RingEntry>>),
     /// Everything up to this revision has been told.
     UpTo(u64),
     /// The state follows, for changes are gone.
@@ -46,17 +46,17 @@ pub(crate) enum Told {
 
 /// One watcher's log.
 #[derive(Debug)]
-pub(crate) struct Watched {
+pub(crate) struct DeliveryLog {
     pub(crate) filter: Filter,
-    pub(crate) told: Vec<Told>,
+    pub(crate) told: Vec<Delivery>,
     /// Streams that were opened.
     pub(crate) streams: u64,
 }
 
 /// One watcher.
-pub(crate) struct Watcher {
+pub(crate) struct SimWatcher {
     number: usize,
-    cluster: Cluster,
+    cluster: SimCluster,
     notes: Arc<Mutex<Notes>>,
     /// Everything up to this revision has been told, or has been said to be gone.
     position: u64,
@@ -66,18 +66,18 @@ pub(crate) struct Watcher {
 fn filter(number: usize) -> Filter {
     let some = ["register/a", "counter/", "lock/a", "guarded/"].map(str::to_owned);
     match number {
-        0 => Filter::prefixes(Kind::ALL, Vec::new()),
-        1 => Filter::prefixes(Kind::ALL, some.into()),
-        _ => Filter::prefixes([Kind::Lock, Kind::Member], Vec::new()),
+        0 => Filter::prefixes(ChangeKind::ALL, Vec::new()),
+        1 => Filter::prefixes(ChangeKind::ALL, some.into()),
+        _ => Filter::prefixes([ChangeKind::Lock, ChangeKind::Member], Vec::new()),
     }
 }
 
-impl Watcher {
+impl SimWatcher {
     /// Enters a new watcher into the notes.
-    pub(crate) fn new(cluster: &Cluster, notes: &Arc<Mutex<Notes>>) -> Self {
+    pub(crate) fn new(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>) -> Self {
         let mut entered = notes.lock();
         let number = entered.watched.len();
-        entered.watched.push(Watched {
+        entered.watched.push(DeliveryLog {
             filter: filter(number),
             told: Vec::new(),
             streams: 0,
@@ -90,7 +90,7 @@ impl Watcher {
         }
     }
 
-    fn note(&self, told: Told) {
+    fn note(&self, told: Delivery) {
         self.notes.lock().watched[self.number].told.push(told);
     }
 
@@ -124,9 +124,9 @@ impl Watcher {
             }
             Err(ServiceError::RevisionGone { oldest, .. }) => {
                 self.position = oldest - 1;
-                self.note(Told::Gone(oldest - 1));
+                self.note(Delivery::Gone(oldest - 1));
             }
-            Err(error) => self.note(Told::Wrong(error.to_string())),
+            Err(error) => self.note(Delivery::Wrong(error.to_string())),
         }
     }
 
@@ -157,10 +157,10 @@ impl Watcher {
                 }
                 Ok(Some(event)) => {
                     let what = format!("`{event:?}` at the wrong place");
-                    return self.note(Told::Wrong(what));
+                    return self.note(Delivery::Wrong(what));
                 }
                 Ok(None) => return,
-                Err(error) => return self.note(Told::Wrong(error.to_string())),
+                Err(error) => return self.note(Delivery::Wrong(error.to_string())),
             }
             first = false;
             if !is_calm && (clock::now() >= until || random::once_in(20)) {
@@ -178,7 +178,7 @@ impl Watcher {
             WatchEvent::Changes(selection) => {
                 let entries = selection.entries().to_vec();
                 self.position = entries.last().map_or(self.position, |e| e.revision());
-                Told::Changes(entries)
+                Delivery::Changes(entries)
             }
             // After the last event the stream says no more; what comes next is for another one.
             WatchEvent::Progress(revision)
@@ -186,13 +186,13 @@ impl Watcher {
                 resume: revision, ..
             } => {
                 self.position = revision;
-                Told::UpTo(revision)
+                Delivery::UpTo(revision)
             }
-            WatchEvent::Reset { .. } => Told::Reset,
-            WatchEvent::State(part) => Told::State(part),
+            WatchEvent::Reset { .. } => Delivery::Reset,
+            WatchEvent::State(part) => Delivery::State(part),
             WatchEvent::Synced(revision) => {
                 self.position = revision;
-                Told::Synced(revision)
+                Delivery::Synced(revision)
             }
         };
         self.note(told);

@@ -11,15 +11,15 @@ use conclave_server::node::{Answer, Node, ReadOptions, Routing, ServiceError, Wr
 use conclave_server::raft::NodeId;
 use conclave_server::runtime;
 use conclave_server::state::{
-    Condition, Guard, Key, Op, Outcome, Put, Record, Rejection, RequestId, Settled,
+    Guard, Key, KeyCondition, Op, Outcome, Put, Record, Rejection, RequestId, StoredOutcome,
 };
 use conclave_shared::ReadLevel;
 use parking_lot::Mutex;
 
-use crate::cluster::Cluster;
+use crate::cluster::SimCluster;
 use crate::lockers::LockNotes;
 use crate::random;
-use crate::watchers::Watched;
+use crate::watchers::DeliveryLog;
 
 /// Registers that all clients write and read.
 pub(crate) const REGISTERS: [&str; 4] = ["register/a", "register/b", "register/c", "register/d"];
@@ -32,7 +32,7 @@ pub(crate) const ATTEMPTS: u32 = 4;
 
 /// What a client got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Saw {
+pub(crate) enum Observation {
     Wrote {
         revision: u64,
     },
@@ -46,20 +46,20 @@ pub(crate) enum Saw {
 
 /// One finished operation on a register.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Event {
+pub(crate) struct RegisterOp {
     pub(crate) key: &'static str,
     pub(crate) node: NodeId,
     pub(crate) began: Instant,
     pub(crate) ended: Instant,
-    pub(crate) saw: Saw,
+    pub(crate) saw: Observation,
 }
 
 /// How a request ended for good.
 #[derive(Debug)]
-pub(crate) enum End {
+pub(crate) enum RequestEnd {
     Outcome(Outcome),
     /// Its answer was lost, and it was settled.
-    Settled(Settled),
+    Settled(StoredOutcome),
     /// It is certainly not applied.
     Not,
     /// Nobody knows.
@@ -68,7 +68,7 @@ pub(crate) enum End {
 
 /// How a put ended for good.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum PutOutcome {
     Applied { revision: u64 },
     Not,
     Open,
@@ -77,9 +77,9 @@ pub(crate) enum Fate {
 /// All that the clients saw.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
-    pub(crate) events: Vec<Event>,
+    pub(crate) events: Vec<RegisterOp>,
     /// Writes of keys that nobody else writes.
-    pub(crate) singles: BTreeMap<String, Fate>,
+    pub(crate) singles: BTreeMap<String, PutOutcome>,
     /// Increments that count, and those of which nobody knows.
     pub(crate) counted: BTreeMap<&'static str, u64>,
     pub(crate) open_counts: BTreeMap<&'static str, u64>,
@@ -87,29 +87,29 @@ pub(crate) struct Notes {
     pub(crate) settled: u64,
     pub(crate) locks: LockNotes,
     /// What each watcher was told.
-    pub(crate) watched: Vec<Watched>,
+    pub(crate) watched: Vec<DeliveryLog>,
     /// Clients that have come to their end.
     pub(crate) done: u64,
 }
 
 /// One client.
-pub(crate) struct Client {
+pub(crate) struct SimClient {
     pub(crate) number: u64,
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: SimCluster,
     pub(crate) notes: Arc<Mutex<Notes>>,
     written: u64,
 }
 
 /// What one attempt of a write came to.
-enum Attempt {
+enum AttemptResult {
     Outcome(Outcome),
     /// Certainly not applied, and under this id it may be tried again.
     NotApplied,
     Unclear,
 }
 
-impl Client {
-    pub(crate) fn new(number: u64, cluster: &Cluster, notes: &Arc<Mutex<Notes>>) -> Self {
+impl SimClient {
+    pub(crate) fn new(number: u64, cluster: &SimCluster, notes: &Arc<Mutex<Notes>>) -> Self {
         Self {
             number,
             cluster: cluster.clone(),
@@ -152,12 +152,12 @@ impl Client {
         (now.number == process.number).then_some((id, answer))
     }
 
-    async fn attempt(&self, request: WriteRequest) -> Attempt {
+    async fn attempt(&self, request: WriteRequest) -> AttemptResult {
         let asked = self.ask(|node| async move { node.write(request).await });
         match asked.await {
             Some((_, Ok(Answer { value, meta }))) => {
                 self.notes.lock().replays += u64::from(meta.replayed);
-                Attempt::Outcome(value)
+                AttemptResult::Outcome(value)
             }
             Some((
                 _,
@@ -166,8 +166,8 @@ impl Client {
                     | ServiceError::Overloaded
                     | ServiceError::NotCaughtUp { .. },
                 ),
-            )) => Attempt::NotApplied,
-            Some((_, Err(_))) | None => Attempt::Unclear,
+            )) => AttemptResult::NotApplied,
+            Some((_, Err(_))) | None => AttemptResult::Unclear,
         }
     }
 
@@ -179,7 +179,7 @@ impl Client {
     }
 
     /// Sends a write under one id until it is clear what became of it, or nobody can be asked.
-    pub(crate) async fn send(&mut self, op: Op, guard: Option<Guard>) -> End {
+    pub(crate) async fn send(&mut self, op: Op, guard: Option<Guard>) -> RequestEnd {
         let id = self.next_id();
         let request = WriteRequest {
             request_id: Some(id.clone()),
@@ -189,15 +189,15 @@ impl Client {
         let mut unclear = false;
         for _ in 0..ATTEMPTS {
             match self.attempt(request.clone()).await {
-                Attempt::Outcome(outcome) => return End::Outcome(outcome),
-                Attempt::NotApplied => {}
-                Attempt::Unclear => unclear = true,
+                AttemptResult::Outcome(outcome) => return RequestEnd::Outcome(outcome),
+                AttemptResult::NotApplied => {}
+                AttemptResult::Unclear => unclear = true,
             }
             Self::pause().await;
         }
         match unclear {
             true => self.settle(id).await,
-            false => End::Not,
+            false => RequestEnd::Not,
         }
     }
 
@@ -206,27 +206,35 @@ impl Client {
         runtime::sleep(Duration::from_millis(50 + random::below(200))).await;
     }
 
-    async fn settle(&self, id: RequestId) -> End {
+    async fn settle(&self, id: RequestId) -> RequestEnd {
         let asked = self.ask(|node| async move { node.settle(id, Routing::Forward).await });
         let Some((_, Ok(answer))) = asked.await else {
-            return End::Open;
+            return RequestEnd::Open;
         };
         self.notes.lock().settled += 1;
-        End::Settled(answer.value.settled)
+        RequestEnd::Settled(answer.value.settled)
     }
 
     async fn write_register(&mut self) {
         let key = random::pick(&REGISTERS);
         let began = clock::now();
-        let fate = fate(&self.send(put(key, "v", Condition::default()), None).await);
-        if let Fate::Applied { revision } = fate {
-            self.note(key, 0, began, Saw::Wrote { revision });
+        let fate = fate(
+            &self
+                .send(put(key, "v", KeyCondition::default()), None)
+                .await,
+        );
+        if let PutOutcome::Applied { revision } = fate {
+            self.note(key, 0, began, Observation::Wrote { revision });
         }
     }
 
     async fn write_single(&mut self) {
         let key = format!("single/{}/{}", self.number, self.written);
-        let fate = fate(&self.send(put(&key, &key, Condition::default()), None).await);
+        let fate = fate(
+            &self
+                .send(put(&key, &key, KeyCondition::default()), None)
+                .await,
+        );
         self.notes.lock().singles.insert(key, fate);
     }
 
@@ -240,7 +248,7 @@ impl Client {
             .as_ref()
             .map(|r| String::from_utf8_lossy(&r.value).into_owned());
         let next = text.map_or(0, |text| text.parse::<u64>().expect("a number")) + 1;
-        let condition = Condition {
+        let condition = KeyCondition {
             exists: record.is_none().then_some(false),
             mod_revision: record.as_ref().map(|record| record.mod_revision),
             value: None,
@@ -252,9 +260,9 @@ impl Client {
         );
         let mut notes = self.notes.lock();
         match fate {
-            Fate::Applied { .. } => *notes.counted.entry(counter).or_default() += 1,
-            Fate::Open => *notes.open_counts.entry(counter).or_default() += 1,
-            Fate::Not => {}
+            PutOutcome::Applied { .. } => *notes.counted.entry(counter).or_default() += 1,
+            PutOutcome::Open => *notes.open_counts.entry(counter).or_default() += 1,
+            PutOutcome::Not => {}
         }
     }
 
@@ -277,7 +285,7 @@ impl Client {
         let began = clock::now();
         if let Some(((node, age), record)) = self.get(key, level).await {
             let revision = record.map_or(0, |record| record.mod_revision);
-            let saw = Saw::Read {
+            let saw = Observation::Read {
                 level,
                 revision,
                 age,
@@ -286,8 +294,8 @@ impl Client {
         }
     }
 
-    fn note(&self, key: &'static str, node: NodeId, began: Instant, saw: Saw) {
-        self.notes.lock().events.push(Event {
+    fn note(&self, key: &'static str, node: NodeId, began: Instant, saw: Observation) {
+        self.notes.lock().events.push(RegisterOp {
             key,
             node,
             began,
@@ -297,7 +305,7 @@ impl Client {
     }
 }
 
-pub(crate) fn put(key: &str, value: &str, condition: Condition) -> Op {
+pub(crate) fn put(key: &str, value: &str, condition: KeyCondition) -> Op {
     Op::Put {
         put: Put {
             key: Key::try_from(key).expect("a key"),
@@ -311,21 +319,20 @@ pub(crate) fn put(key: &str, value: &str, condition: Condition) -> Op {
 }
 
 /// Returns what became of a put.
-pub(crate) fn fate(end: &End) -> Fate {
+pub(crate) fn fate(end: &RequestEnd) -> PutOutcome {
     match end {
-        End::Outcome(Outcome::Put { stamps, .. }) | End::Settled(Settled::Put(stamps)) => {
-            Fate::Applied {
-                revision: stamps.mod_revision,
-            }
-        }
-        End::Outcome(Outcome::Rejected(
+        RequestEnd::Outcome(Outcome::Put { stamps, .. })
+        | RequestEnd::Settled(StoredOutcome::Put(stamps)) => PutOutcome::Applied {
+            revision: stamps.mod_revision,
+        },
+        RequestEnd::Outcome(Outcome::Rejected(
             Rejection::PreconditionFailed { .. }
             | Rejection::TokenSuperseded { .. }
             | Rejection::LockNotHeld,
         ))
-        | End::Settled(_)
-        | End::Not => Fate::Not,
-        End::Open => Fate::Open,
-        End::Outcome(other) => panic!("a put came to {other:?}"),
+        | RequestEnd::Settled(_)
+        | RequestEnd::Not => PutOutcome::Not,
+        RequestEnd::Open => PutOutcome::Open,
+        RequestEnd::Outcome(other) => panic!("a put came to {other:?}"),
     }
 }

@@ -1,6 +1,6 @@
 //! Test harness: real processes of the real binary, a small HTTP/1.1 client, transcripts.
 //!
-//! A test starts a [`Cluster`], talks to its [`Node`]s, and ends with
+//! A test starts a [`Cluster`], talks to its [`TestNode`]s, and ends with
 //! [`Cluster::assert_converged`]. What the harness cannot do, such as start a process, is a panic
 //! that says what it last saw: a test has nothing better to do with such an error. What the
 //! cluster answers is always data. The harness knows the wire contract only, never the server's
@@ -54,7 +54,7 @@ pub mod wait;
 pub mod watch;
 
 pub use cluster::run::run_node;
-pub use cluster::{Cluster, Node, Ports};
+pub use cluster::{Cluster, Ports, TestNode};
 pub use faults::links::Links;
 pub use http::{Client, Request, Response};
 pub use load::Writers;

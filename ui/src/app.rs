@@ -4,7 +4,7 @@ use leptos::prelude::{Get, Owner, With, document};
 use web_sys::Element;
 
 use crate::{
-    api::{Claims, Feed, Live, Observed},
+    api::{Claims, Feed, HistorySignal, Live},
     dom::{View, effect, el},
     pages,
     parts::{Toasts, bar, lost_claims, status_line},
@@ -33,7 +33,7 @@ fn dashboard() -> View {
     let live = Live::start();
     Feed::start(live);
     Claims::start(live);
-    Observed::start(live);
+    HistorySignal::start(live);
     let toasts = Toasts::start();
     effect(move || mark_body(live));
     let bars = el("div").class("bars").child(bar()).child(lost_claims());

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::client::{self, HttpFailure};
 use crate::config::HostPort;
 use crate::discovery::Discovery;
-use crate::formation::{Group, Question, Reply, Seeking, Standing, normalised};
+use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
 use crate::network::ask_forming;
 
 /// Longest wait for one node's answer.
@@ -29,7 +29,7 @@ pub(super) enum Candidates<'a> {
 
 /// The result of polling every node once.
 #[derive(Debug, Default)]
-pub(super) struct Round {
+pub(super) struct PollRound {
     pub(super) replies: Vec<Reply>,
     /// Messages for the operator about unreachable or misconfigured nodes.
     pub(super) problems: Vec<String>,
@@ -37,14 +37,14 @@ pub(super) struct Round {
 
 /// `GET /api/cluster/here`.
 #[derive(Debug, Deserialize)]
-struct Here {
+struct CandidateAddress {
     raft: String,
 }
 
 impl Candidates<'_> {
     /// Polls every node once, including the node that this directory is pledged to.
-    pub(super) async fn ask(&mut self, question: &Question, kept: &Seeking) -> Round {
-        let mut round = Round::default();
+    pub(super) async fn ask(&mut self, question: &FormRequest, kept: &SeekerState) -> PollRound {
+        let mut round = PollRound::default();
         // Display names by Raft address.
         let mut targets: BTreeMap<String, String> = BTreeMap::new();
         match self {
@@ -72,7 +72,7 @@ impl Candidates<'_> {
             }
         }
         if !kept.leads() {
-            let Pledged { raft, name } = Pledged::of(kept);
+            let PledgedNode { raft, name } = PledgedNode::of(kept);
             targets.entry(raft).or_insert(name);
         }
         let asks = targets.into_iter().map(|(raft, name)| async move {
@@ -104,15 +104,15 @@ impl Candidates<'_> {
         }
     }
 
-    fn take(&self, question: &Question, name: &str, reply: Reply, round: &mut Round) {
+    fn take(&self, question: &FormRequest, name: &str, reply: Reply, round: &mut PollRound) {
         if reply.from == Some(question.from) {
             return; // this node under another name
         }
         let Reply { member, .. } = &reply;
         let problem = match &reply.standing {
-            Standing::Elsewhere(what) => Some(format!("`{}` at {name}: {what}", member.name)),
-            Standing::Seeking { group, .. } => differs(question, &reply, group),
-            Standing::Member { .. } => None,
+            FormationState::Elsewhere(what) => Some(format!("`{}` at {name}: {what}", member.name)),
+            FormationState::Seeking { group, .. } => differs(question, &reply, group),
+            FormationState::Member { .. } => None,
         };
         let is_listed = !matches!(self, Self::List { .. })
             || [normalised(name), name.to_owned()].contains(&normalised(&member.http))
@@ -127,13 +127,13 @@ impl Candidates<'_> {
     }
 }
 
-struct Pledged {
+struct PledgedNode {
     raft: String,
     name: String,
 }
 
-impl Pledged {
-    fn of(kept: &Seeking) -> Self {
+impl PledgedNode {
+    fn of(kept: &SeekerState) -> Self {
         Self {
             raft: kept.pledge.raft.clone(),
             name: kept.pledge.name.clone(),
@@ -144,8 +144,10 @@ impl Pledged {
 /// Returns a message if the replies come from more than one cluster.
 fn several_clusters(replies: &[Reply]) -> Option<String> {
     let member = |reply: &Reply| match &reply.standing {
-        Standing::Member { cluster, .. } => Some((cluster.to_string(), reply.member.name.clone())),
-        Standing::Seeking { .. } | Standing::Elsewhere(_) => None,
+        FormationState::Member { cluster, .. } => {
+            Some((cluster.to_string(), reply.member.name.clone()))
+        }
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
     };
     let clusters: BTreeMap<String, String> = replies.iter().filter_map(member).collect();
     let names: Vec<_> = clusters
@@ -157,7 +159,7 @@ fn several_clusters(replies: &[Reply]) -> Option<String> {
 }
 
 /// Describes how an empty node's group differs from this node's.
-fn differs(question: &Question, reply: &Reply, theirs: &Group) -> Option<String> {
+fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<String> {
     let name = &reply.member.name;
     match (question.group.as_ref()?, theirs) {
         (ours, theirs) if ours == theirs => None,
@@ -193,7 +195,7 @@ async fn learn(other: &HostPort) -> Result<String, String> {
         Ok(Err(HttpFailure::NoHttp)) => return Err(format!("{other} does not speak HTTP")),
         Ok(Ok(answer)) => answer,
     };
-    let here: Option<Here> = serde_json::from_slice(&body).ok();
+    let here: Option<CandidateAddress> = serde_json::from_slice(&body).ok();
     match here.filter(|here| !here.raft.is_empty()) {
         Some(here) => Ok(here.raft),
         None => Err(format!(

@@ -6,7 +6,7 @@ use anyhow::bail;
 use serde::Deserialize;
 
 use super::client;
-use super::form::Parts;
+use super::form::NodeParts;
 use crate::clock;
 use crate::config::HostPort;
 use crate::storage::Identity;
@@ -16,7 +16,7 @@ const ANSWER: Duration = Duration::from_secs(1);
 
 /// The identity fields of `GET /api/status`.
 #[derive(Debug, Deserialize)]
-struct Who {
+struct StatusIdentity {
     id: u64,
     cluster_id: String,
 }
@@ -28,7 +28,7 @@ struct Who {
 ///
 /// The other node still answers after `-join-timeout`.
 pub(super) async fn wait_for_original(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     identity: &Identity,
 ) -> anyhow::Result<()> {
     let Some(directory) = parts.directory else {
@@ -73,6 +73,6 @@ async fn is_same(address: &HostPort, identity: &Identity) -> bool {
     let Ok(Ok((_, body))) = tokio::time::timeout(ANSWER, asked).await else {
         return false;
     };
-    let who: Result<Who, _> = serde_json::from_slice(&body);
+    let who: Result<StatusIdentity, _> = serde_json::from_slice(&body);
     who.is_ok_and(|who| who.id == identity.id && who.cluster_id == identity.cluster.to_string())
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::client;
 use super::form::members_named;
 use crate::config::{Config, HostPort};
-use crate::formation::{Question, Standing};
+use crate::formation::{FormRequest, FormationState};
 use crate::network::{Addresses, ask_forming};
 use crate::node::Node;
 use crate::raft::Member;
@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_secs(1);
 
 /// `GET /api/cluster/here` of a running node.
 #[derive(Debug, Deserialize)]
-pub(super) struct Here {
+pub(super) struct NodeLocation {
     pub(super) node: String,
     pub(super) raft: String,
     pub(super) cluster_id: Option<String>,
@@ -51,21 +51,21 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
 }
 
 /// Identifies the node at an HTTP or Raft address.
-pub(super) async fn who_is_at(address: &HostPort, own: &Member) -> Option<Here> {
+pub(super) async fn who_is_at(address: &HostPort, own: &Member) -> Option<NodeLocation> {
     let answer = runtime::timeout(POLL, client::send(address, "/api/cluster/here", None)).await;
     if let Ok(Ok((_, body))) = answer {
         return serde_json::from_slice(&body).ok();
     }
-    let question = Question::who(own.clone());
+    let question = FormRequest::who(own.clone());
     let reply = ask_forming(&address.to_string(), &question, POLL)
         .await
         .ok()?;
     match reply.standing {
-        Standing::Member { cluster, .. } => Some(Here {
+        FormationState::Member { cluster, .. } => Some(NodeLocation {
             node: reply.member.name,
             raft: reply.member.raft,
             cluster_id: Some(cluster.to_string()),
         }),
-        Standing::Seeking { .. } | Standing::Elsewhere(_) => None,
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
     }
 }

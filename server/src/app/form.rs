@@ -7,18 +7,18 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot};
 
-use super::join::Through;
+use super::join::JoinOptions;
 use super::presence::Presence;
-use super::start::{Started, start_node};
+use super::start::{RunningNode, start_node};
 use super::{copied, gather, join, strangers};
 use crate::clock;
-use crate::config::{Config, Forming, HostPort};
+use crate::config::{Config, FormationMode, HostPort};
 use crate::discovery::Discovery;
-use crate::formation::{DirectoryId, Seeking};
+use crate::formation::{DirectoryId, SeekerState};
 use crate::http::Edge;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
-use crate::network::{Adopt, PeerServer};
+use crate::network::{InviteHandler, PeerServer};
 use crate::node::Invitation;
 use crate::raft::{ClusterId, Member};
 use crate::runtime;
@@ -32,7 +32,7 @@ const LET_GO: Duration = Duration::from_secs(5);
 const LET_GO_PAUSE: Duration = Duration::from_millis(10);
 
 /// The components that exist before the node has an identity.
-pub(super) struct Parts<'a> {
+pub(super) struct NodeParts<'a> {
     pub(super) config: &'a Config,
     pub(super) directory: Option<&'a DataDirectory>,
     pub(super) peers: &'a PeerServer,
@@ -44,13 +44,13 @@ pub(super) struct Parts<'a> {
 }
 
 /// An invitation and the channel for its result.
-struct Invited {
+struct PendingInvite {
     invitation: Invitation,
     reply: oneshot::Sender<Result<(), String>>,
 }
 
 /// The contents of the data directory at startup.
-pub(super) struct Found {
+pub(super) struct StartupData {
     /// `None` if the node has no identity yet.
     pub(super) identity: Option<Identity>,
     /// The directory id from before a failed join.
@@ -63,9 +63,9 @@ pub(super) async fn find(
     config: &Config,
     directory: Option<&DataDirectory>,
     metrics: &Metrics,
-) -> anyhow::Result<Found> {
+) -> anyhow::Result<StartupData> {
     let Some(directory) = directory else {
-        return Ok(Found {
+        return Ok(StartupData {
             identity: None,
             directory: None,
             storage: Storage::in_memory(),
@@ -118,13 +118,13 @@ pub(super) async fn find(
                 invited.name
             );
         }
-        return Ok(Found {
+        return Ok(StartupData {
             directory: identity.and_then(|identity| identity.directory),
             identity: None,
             storage,
         });
     }
-    Ok(Found {
+    Ok(StartupData {
         identity,
         directory: known,
         storage,
@@ -160,8 +160,8 @@ async fn was_never_added(
 }
 
 /// Resumes, joins or forms a cluster, and starts the node in it.
-pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Started> {
-    let Parts {
+pub(super) async fn form(parts: &NodeParts<'_>, found: StartupData) -> anyhow::Result<RunningNode> {
+    let NodeParts {
         config, directory, ..
     } = parts;
     let group = gather::group(config);
@@ -179,7 +179,7 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
         None => None,
     };
     // Keep the directory id: nodes pledged to it can only be released by a reply with that id.
-    let kept = kept.or_else(|| Some(Seeking::again(found.directory?, &member(config))));
+    let kept = kept.or_else(|| Some(SeekerState::again(found.directory?, &member(config))));
     if let Some(pledged) = kept
         .as_ref()
         .filter(|kept| group.is_none() && !kept.leads())
@@ -200,7 +200,7 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
         parts
             .presence
             .elsewhere("it was started with -join and is waiting to be added");
-        let through = Through::new(&config.join, config.join_timeout);
+        let through = JoinOptions::new(&config.join, config.join_timeout);
         let joined = join(parts, storage, through, own).await;
         return joined.map_err(|failed| failed.error);
     }
@@ -224,10 +224,10 @@ pub(super) async fn form(parts: &Parts<'_>, found: Found) -> anyhow::Result<Star
 
 /// Resumes as the member recorded in the data directory.
 async fn resume(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     storage: Storage,
     identity: Identity,
-) -> anyhow::Result<Started> {
+) -> anyhow::Result<RunningNode> {
     copied::wait_for_original(parts, &identity).await?;
     parts.presence.member(&identity);
     let config = parts.config;
@@ -251,12 +251,12 @@ async fn resume(
 pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
     match &config.forming {
         _ if !config.join.is_empty() => config.join.clone(),
-        Forming::List(list) => list
+        FormationMode::List(list) => list
             .iter()
             .filter(|one| **one != config.http)
             .cloned()
             .collect(),
-        Forming::Alone | Forming::Discover { .. } => Vec::new(),
+        FormationMode::Alone | FormationMode::Discover { .. } => Vec::new(),
     }
 }
 
@@ -265,7 +265,7 @@ pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
 /// # Errors
 ///
 /// As [`form`].
-pub(super) async fn back(parts: &Parts<'_>) -> anyhow::Result<Started> {
+pub(super) async fn back(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
     if let Some(directory) = parts.directory
         && let Some(identity) = directory.identity(None)?
         && identity.formation == Formation::Removed
@@ -284,7 +284,7 @@ pub(super) async fn back(parts: &Parts<'_>) -> anyhow::Result<Started> {
 /// # Errors
 ///
 /// As [`form`].
-pub(super) async fn again(parts: &Parts<'_>) -> anyhow::Result<Started> {
+pub(super) async fn again(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
     let found = find(parts.config, parts.directory, parts.metrics).await?;
     form(parts, found).await
 }
@@ -304,10 +304,10 @@ pub(super) fn keep(directory: Option<&DataDirectory>, identity: &Identity) -> an
 
 /// Starts the node with this identity.
 pub(super) async fn start(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     storage: Storage,
     identity: Identity,
-) -> anyhow::Result<Started> {
+) -> anyhow::Result<RunningNode> {
     let http = parts.config.http.to_string();
     if let Some(directory) = parts.directory
         && directory.last_address().as_ref() != Some(&http)
@@ -328,12 +328,12 @@ pub(super) async fn start(
 ///
 /// The cluster refuses this node, or the join times out.
 pub(super) async fn join(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     storage: Storage,
-    through: Through<'_>,
+    through: JoinOptions<'_>,
     directory: Option<DirectoryId>,
-) -> Result<Started, NotJoined> {
-    let (invite, mut invitations) = mpsc::channel::<Invited>(1);
+) -> Result<RunningNode, NotJoined> {
+    let (invite, mut invitations) = mpsc::channel::<PendingInvite>(1);
     parts
         .peers
         .wait_for_invitation(member(parts.config), take_invitations(invite));
@@ -359,7 +359,7 @@ pub(super) async fn join(
             });
         }
     };
-    let Invited { invitation, reply } = invited;
+    let PendingInvite { invitation, reply } = invited;
     let leader = invitation.leader.clone();
     let adopted = adopt(parts, storage, invitation, directory).await;
     let started = adopted.map_err(NotJoined::after)?;
@@ -367,7 +367,7 @@ pub(super) async fn join(
     drop(reply.send(Ok(())));
     if !has_answered {
         // Another client's request may have added this node, or the response may be lost.
-        let again = |limit| join::ask(parts.config, Through { limit, ..through });
+        let again = |limit| join::ask(parts.config, JoinOptions { limit, ..through });
         let answer = join::ask_on(asking, started.node.added(), again, until).await;
         if let Err(error) = answer
             && tokio::time::timeout(SHOWN, started.node.added())
@@ -407,14 +407,14 @@ impl NotJoined {
     }
 }
 
-fn take_invitations(invite: mpsc::Sender<Invited>) -> Adopt {
+fn take_invitations(invite: mpsc::Sender<PendingInvite>) -> InviteHandler {
     let gone = || "the node has abandoned this join".to_owned();
     Arc::new(move |invitation| {
         let invite = invite.clone();
         Box::pin(async move {
             let (reply, replied) = oneshot::channel();
             invite
-                .send(Invited { invitation, reply })
+                .send(PendingInvite { invitation, reply })
                 .await
                 .map_err(|_closed| gone())?;
             replied.await.map_err(|_closed| gone())?
@@ -423,11 +423,11 @@ fn take_invitations(invite: mpsc::Sender<Invited>) -> Adopt {
 }
 
 async fn adopt(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     storage: Storage,
     invitation: Invitation,
     directory: Option<DirectoryId>,
-) -> anyhow::Result<Started> {
+) -> anyhow::Result<RunningNode> {
     let identity = Identity {
         cluster: invitation.cluster,
         id: invitation.id,

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use super::candidates::{Candidates, Round};
-use super::form::{self, Parts};
-use super::join::Through;
-use super::start::Started;
-use crate::config::{Config, Forming, HostPort};
-use crate::formation::{Founding, Group, Seeking, Step, normalised};
+use super::candidates::{Candidates, PollRound};
+use super::form::{self, NodeParts};
+use super::join::JoinOptions;
+use super::start::RunningNode;
+use crate::config::{Config, FormationMode, HostPort};
+use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
 use crate::raft::Member;
 use crate::storage::{Formation, Identity, Storage};
 
@@ -24,12 +24,12 @@ const NOT_JOINABLE: &str = "it was started with -cluster or -discover and has no
 /// Returns the bootstrap group from the flags, or `None` without `-cluster` and `-discover`.
 pub(super) fn group(config: &Config) -> Option<Group> {
     match &config.forming {
-        Forming::Alone => None,
-        Forming::Discover { expect } => Some(Group::Environment {
+        FormationMode::Alone => None,
+        FormationMode::Discover { expect } => Some(Group::Environment {
             name: config.env.clone(),
             expect: *expect,
         }),
-        Forming::List(list) => {
+        FormationMode::List(list) => {
             let all = list.iter().chain([&config.http]);
             let mut all: Vec<_> = all.map(|one| normalised(&one.to_string())).collect();
             all.sort_unstable();
@@ -39,9 +39,9 @@ pub(super) fn group(config: &Config) -> Option<Group> {
     }
 }
 
-fn candidates<'a>(parts: &'a Parts<'_>) -> Candidates<'a> {
+fn candidates<'a>(parts: &'a NodeParts<'_>) -> Candidates<'a> {
     match (&parts.config.forming, parts.discovery) {
-        (Forming::List(list), _) => {
+        (FormationMode::List(list), _) => {
             let own = normalised(&parts.config.http.to_string());
             let others = list
                 .iter()
@@ -66,11 +66,11 @@ fn candidates<'a>(parts: &'a Parts<'_>) -> Candidates<'a> {
 ///
 /// The disk fails, or the node cannot start.
 pub(super) async fn gather(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     group: Group,
-    kept: Option<Seeking>,
+    kept: Option<SeekerState>,
     mut storage: Storage,
-) -> anyhow::Result<Started> {
+) -> anyhow::Result<RunningNode> {
     let path = parts.directory.map(|directory| directory.path().to_owned());
     let sought = parts.presence.seek(group, kept, path).await;
     sought.context("cannot write to the data directory")?;
@@ -81,20 +81,27 @@ pub(super) async fn gather(
         let Some((question, kept)) = parts.presence.question() else {
             anyhow::bail!("this node unexpectedly became a member during bootstrap");
         };
-        let Round { replies, problems } = candidates.ask(&question, &kept).await;
+        let PollRound { replies, problems } = candidates.ask(&question, &kept).await;
         let step = parts.presence.decide(replies).await;
         match step.context("cannot write to the data directory")? {
-            Step::Again => continue,
-            Step::Wait(text) => report_waiting(parts, &mut last, &text, &problems),
-            Step::Found(founding) | Step::Adopt(founding) => {
+            SeekerStep::Again => continue,
+            SeekerStep::Wait(text) => report_waiting(parts, &mut last, &text, &problems),
+            SeekerStep::Found(founding) | SeekerStep::Adopt(founding) => {
                 let identity = identity(parts, &kept, founding)?;
                 form::keep(parts.directory, &identity)?;
                 parts.presence.member(&identity);
                 return form::start(parts, storage, identity).await;
             }
-            Step::Join(members) => {
+            SeekerStep::Join(members) => {
                 let own = Some(kept.directory);
-                match form::join(parts, storage, Through::new(&targets(&members), TRY), own).await {
+                match form::join(
+                    parts,
+                    storage,
+                    JoinOptions::new(&targets(&members), TRY),
+                    own,
+                )
+                .await
+                {
                     Ok(started) => return Ok(started),
                     Err(failed) => {
                         let text = format!("cannot join yet: {:#}", failed.error);
@@ -115,7 +122,7 @@ pub(super) async fn gather(
 }
 
 /// Reports what this node is waiting for in the log and over HTTP, if it has changed.
-fn report_waiting(parts: &Parts<'_>, last: &mut String, text: &str, problems: &[String]) {
+fn report_waiting(parts: &NodeParts<'_>, last: &mut String, text: &str, problems: &[String]) {
     let text = match problems {
         [] => text.to_owned(),
         problems => format!("{text}; waiting for: {}", problems.join("; ")),
@@ -132,7 +139,11 @@ fn targets(members: &[Member]) -> Vec<HostPort> {
     targets.collect()
 }
 
-fn identity(parts: &Parts<'_>, kept: &Seeking, founding: Founding) -> anyhow::Result<Identity> {
+fn identity(
+    parts: &NodeParts<'_>,
+    kept: &SeekerState,
+    founding: Founding,
+) -> anyhow::Result<Identity> {
     let founder = founding.founder(kept.directory);
     let id = founder.context("this node is not a founding member")?.id;
     let names: Vec<_> = founding

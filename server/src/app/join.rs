@@ -52,7 +52,7 @@ impl NotAdded {
 const REACHED_WITHIN: Duration = Duration::from_secs(10);
 
 /// One member's response to a join request.
-enum Said {
+enum JoinAnswer {
     Added,
     /// A temporary failure: retry.
     Later(String),
@@ -60,7 +60,7 @@ enum Said {
     No(Option<ErrorCode>, String),
 }
 
-impl Said {
+impl JoinAnswer {
     fn of(code: ErrorCode, reason: String) -> Self {
         match is_retryable(code) {
             true => Self::Later(reason),
@@ -94,14 +94,14 @@ pub(super) fn list(targets: &[HostPort]) -> String {
 
 /// The targets and options of a join.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Through<'a> {
+pub(super) struct JoinOptions<'a> {
     pub(super) targets: &'a [HostPort],
     pub(super) limit: Duration,
     /// Replace the member of the same name immediately, even if it was reachable a moment ago.
     pub(super) replaces: bool,
 }
 
-impl<'a> Through<'a> {
+impl<'a> JoinOptions<'a> {
     pub(super) const fn new(targets: &'a [HostPort], limit: Duration) -> Self {
         Self {
             targets,
@@ -116,7 +116,7 @@ impl<'a> Through<'a> {
 /// # Errors
 ///
 /// The cluster refuses this node, or the join times out.
-pub(super) async fn ask(config: &Config, through: Through<'_>) -> Result<(), NotAdded> {
+pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(), NotAdded> {
     let request = JoinRequest {
         name: config.name.clone(),
         http: config.http.to_string(),
@@ -172,7 +172,7 @@ pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
         if since_contact.is_some_and(|since| since < CONTACT_TIMEOUT) {
             continue;
         }
-        match ask(&config, Through::new(&through, config.join_timeout)).await {
+        match ask(&config, JoinOptions::new(&through, config.join_timeout)).await {
             Ok(()) | Err(NotAdded::Late { .. }) => {}
             Err(error) if error.may_be_temporary() => {}
             Err(error) => {
@@ -199,9 +199,9 @@ async fn ask_until(
         let unreached_before = unreached.take();
         for target in targets {
             let reason = match ask_one(target, request, deadline).await {
-                Said::Added => return Ok(()),
-                Said::Later(reason) => reason,
-                Said::No(code, reason) => {
+                JoinAnswer::Added => return Ok(()),
+                JoinAnswer::Later(reason) => reason,
+                JoinAnswer::No(code, reason) => {
                     let is_unreached = code == Some(ErrorCode::NotWaiting);
                     let since = unreached.or(unreached_before).unwrap_or_else(clock::now);
                     if !is_unreached || clock::since(since) >= reached_within {
@@ -232,27 +232,27 @@ async fn ask_until(
     }
 }
 
-async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) -> Said {
+async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) -> JoinAnswer {
     let left = deadline
         .saturating_duration_since(clock::now())
         .clamp(PAUSE, ANSWER);
     match tokio::time::timeout(left, ask_http(target, request)).await {
-        Err(_elapsed) => Said::Later("the request timed out".to_owned()),
+        Err(_elapsed) => JoinAnswer::Later("the request timed out".to_owned()),
         Ok(Ok(said)) => said,
-        Ok(Err(HttpFailure::Connect(error))) => Said::Later(error),
+        Ok(Err(HttpFailure::Connect(error))) => JoinAnswer::Later(error),
         // The port is open but not HTTP: try it as a Raft address.
         Ok(Err(HttpFailure::NoHttp)) => {
             match ask_to_join(&target.to_string(), request, left).await {
-                Ok(_joined) => Said::Added,
-                Err(AskError::Unreachable(error)) => Said::Later(error.to_string()),
-                Err(AskError::Refused(error)) => Said::of(error.code(), error.to_string()),
+                Ok(_joined) => JoinAnswer::Added,
+                Err(AskError::Unreachable(error)) => JoinAnswer::Later(error.to_string()),
+                Err(AskError::Refused(error)) => JoinAnswer::of(error.code(), error.to_string()),
             }
         }
     }
 }
 
 /// `POST /api/cluster/members` on a member.
-async fn ask_http(target: &HostPort, request: &JoinRequest) -> Result<Said, HttpFailure> {
+async fn ask_http(target: &HostPort, request: &JoinRequest) -> Result<JoinAnswer, HttpFailure> {
     let body = serde_json::json!({
         "name": request.name, "http": request.http, "raft": request.raft,
     });
@@ -260,11 +260,13 @@ async fn ask_http(target: &HostPort, request: &JoinRequest) -> Result<Said, Http
     let path = format!("/api/cluster/members{query}");
     let (status, body) = client::send(target, &path, Some(&body)).await?;
     if status.is_success() {
-        return Ok(Said::Added);
+        return Ok(JoinAnswer::Added);
     }
     Ok(match serde_json::from_slice::<Problem>(&body) {
-        Ok(problem) => Said::of(problem.code, problem.detail),
-        Err(_no_problem) => Said::No(None, format!("not a Conclave node (it returned {status})")),
+        Ok(problem) => JoinAnswer::of(problem.code, problem.detail),
+        Err(_no_problem) => {
+            JoinAnswer::No(None, format!("not a Conclave node (it returned {status})"))
+        }
     })
 }
 

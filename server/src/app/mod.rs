@@ -26,19 +26,19 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::config::{Config, Forming};
+use crate::config::{Config, FormationMode};
 use crate::discovery::{Advert, Discovery};
 use crate::http::{Edge, HostCheck, HttpOptions, Move, Threads, Whoami};
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
-use crate::node::Missing;
+use crate::node::MissingEntries;
 use crate::runtime;
 use crate::storage::DataDirectory;
 use crate::telemetry;
-use form::Parts;
+use form::NodeParts;
 use presence::Presence;
-use start::Started;
+use start::RunningNode;
 
 /// Grace period for in-flight requests on shutdown.
 const FINISH: Duration = Duration::from_secs(5);
@@ -95,7 +95,7 @@ pub async fn run(
     let peers = PeerServer::start(listeners.raft, &config.http.to_string());
     let presence = Presence::start(form::member(&config), &config.env, &peers);
     let discovery = discover(&config)?;
-    let parts = Parts {
+    let parts = NodeParts {
         config: &config,
         directory: directory.as_ref(),
         peers: &peers,
@@ -157,17 +157,17 @@ fn multi(config: &Config, metrics: &Metrics) -> anyhow::Result<Multi> {
 }
 
 /// An event that stops the node or changes its identity.
-enum Event {
+enum AppEvent {
     Stop,
     Fatal(String),
     Move(Move),
-    OlderCopy(Missing),
+    OlderCopy(MissingEntries),
 }
 
 /// Runs the node until shutdown, restarting it whenever it moves or rejoins.
 async fn live(
-    parts: &Parts<'_>,
-    found: form::Found,
+    parts: &NodeParts<'_>,
+    found: form::StartupData,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let mut started = tokio::select! {
@@ -180,10 +180,10 @@ async fn live(
     loop {
         let event = tokio::select! {
             event = serve(parts, &started, &mut moves, stop) => event,
-            missing = older_copy::found(&started.node, has_failed) => Event::OlderCopy(missing),
+            missing = older_copy::found(&started.node, has_failed) => AppEvent::OlderCopy(missing),
         };
         let result = match event {
-            Event::Move(request) => {
+            AppEvent::Move(request) => {
                 let moved = moving::carry_out(parts, started, &request.peers);
                 let (next, answer) = tokio::select! {
                     moved = moved => moved?,
@@ -194,7 +194,7 @@ async fn live(
                 started = next;
                 continue;
             }
-            Event::OlderCopy(missing) => {
+            AppEvent::OlderCopy(missing) => {
                 let (next, has_joined) = tokio::select! {
                     joined = older_copy::rejoin(parts, started, missing) => joined?,
                     () = stop.cancelled() => return Ok(()),
@@ -204,8 +204,8 @@ async fn live(
                 started = next;
                 continue;
             }
-            Event::Stop => Ok(()),
-            Event::Fatal(reason) => Err(anyhow::anyhow!("this node cannot continue: {reason}")),
+            AppEvent::Stop => Ok(()),
+            AppEvent::Fatal(reason) => Err(anyhow::anyhow!("this node cannot continue: {reason}")),
         };
         parts.edge.drain();
         if result.is_ok() && parts.config.leave_on_stop && !started.node.is_removed() {
@@ -227,13 +227,13 @@ async fn live(
     }
 }
 
-/// Serves the node over HTTP until the next [`Event`].
+/// Serves the node over HTTP until the next [`AppEvent`].
 async fn serve(
-    parts: &Parts<'_>,
-    started: &Started,
+    parts: &NodeParts<'_>,
+    started: &RunningNode,
     moves: &mut mpsc::Receiver<Move>,
     stop: &CancellationToken,
-) -> Event {
+) -> AppEvent {
     parts.edge.attach(started.node.clone());
     let url = &parts.config.http;
     let data = match &parts.config.data_dir {
@@ -256,15 +256,15 @@ async fn serve(
     let watch = quorum::watch(started.node.clone(), parts.edge.clone(), member);
     let _watch = runtime::spawn(watch);
     tokio::select! {
-        () = stop.cancelled() => Event::Stop,
-        reason = watch_over(started, parts.directory) => Event::Fatal(reason),
-        Some(request) = moves.recv() => Event::Move(request),
+        () = stop.cancelled() => AppEvent::Stop,
+        reason = watch_over(started, parts.directory) => AppEvent::Fatal(reason),
+        Some(request) = moves.recv() => AppEvent::Move(request),
     }
 }
 
 /// Begins to advertise this node, with `-discover`.
 fn discover(config: &Config) -> anyhow::Result<Option<Discovery>> {
-    let Forming::Discover { .. } = config.forming else {
+    let FormationMode::Discover { .. } = config.forming else {
         return Ok(None);
     };
     if [&config.http, &config.raft]
@@ -293,7 +293,7 @@ fn advert(config: &Config, cluster: Option<String>) -> Advert {
 
 /// Returns the reason once Raft stops with a fatal error. Until then, records in the data directory when the node's
 /// membership is confirmed and when it is removed.
-async fn watch_over(started: &Started, directory: Option<&DataDirectory>) -> String {
+async fn watch_over(started: &RunningNode, directory: Option<&DataDirectory>) -> String {
     let mut noted = false;
     let mut confirmed = false;
     loop {
@@ -313,7 +313,7 @@ async fn watch_over(started: &Started, directory: Option<&DataDirectory>) -> Str
 }
 
 /// Leaves the cluster before a clean stop, where that is possible.
-async fn leave(started: &Started) {
+async fn leave(started: &RunningNode) {
     match tokio::time::timeout(LEAVE, started.node.leave()).await {
         Ok(Ok(plan)) => {
             tracing::info!("left the cluster: {}", plan.text);

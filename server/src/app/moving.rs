@@ -9,19 +9,19 @@ use anyhow::Context as _;
 use conclave_shared::ReadLevel;
 
 use super::client::{self, HttpFailure};
-use super::form::{self, Parts};
-use super::join::Through;
-use super::start::Started;
-use crate::config::{Forming, HostPort};
-use crate::formation::{DirectoryId, Question, Standing};
+use super::form::{self, NodeParts};
+use super::join::JoinOptions;
+use super::start::RunningNode;
+use crate::config::{FormationMode, HostPort};
+use crate::formation::{DirectoryId, FormRequest, FormationState};
 use crate::network::ask_forming;
-use crate::node::{Joined, Node, ReadOptions, ServiceError};
+use crate::node::{JoinOutcome, Node, ReadOptions, ServiceError};
 use crate::storage::DataDirectory;
 
 /// Longest wait for one peer's answer.
 const ANSWER: Duration = Duration::from_secs(2);
 
-type Outcome = Result<Joined, ServiceError>;
+type MoveResult = Result<JoinOutcome, ServiceError>;
 
 /// Moves the node, or leaves it as it was; returns the node that runs now.
 ///
@@ -29,10 +29,10 @@ type Outcome = Result<Joined, ServiceError>;
 ///
 /// A disk error, after which no node is running.
 pub(super) async fn carry_out(
-    parts: &Parts<'_>,
-    started: Started,
+    parts: &NodeParts<'_>,
+    started: RunningNode,
     peers: &[String],
-) -> anyhow::Result<(Started, Outcome)> {
+) -> anyhow::Result<(RunningNode, MoveResult)> {
     if is_there(parts, &started.node, peers).await {
         let joined = joined(&started.node);
         return Ok((started, Ok(joined)));
@@ -62,7 +62,7 @@ pub(super) async fn carry_out(
         return Ok((form::back(parts).await?, Err(refusal)));
     }
     drop(node);
-    let through = Through::new(&targets, parts.config.join_timeout);
+    let through = JoinOptions::new(&targets, parts.config.join_timeout);
     match change_identity(parts, through, own).await? {
         Ok(started) => {
             let joined = joined(&started.node);
@@ -82,10 +82,10 @@ pub(super) async fn carry_out(
 ///
 /// A disk error, after which no node is running.
 pub(super) async fn change_identity(
-    parts: &Parts<'_>,
-    through: Through<'_>,
+    parts: &NodeParts<'_>,
+    through: JoinOptions<'_>,
     own: Option<DirectoryId>,
-) -> anyhow::Result<anyhow::Result<Started>> {
+) -> anyhow::Result<anyhow::Result<RunningNode>> {
     let left = match parts.directory {
         Some(directory) => Some(directory.set_aside().context("cannot set files aside")?),
         None => None,
@@ -112,9 +112,9 @@ pub(super) fn undo(directory: &DataDirectory) -> anyhow::Result<bool> {
     undone.context("cannot undo a move to another cluster")
 }
 
-fn joined(node: &Node) -> Joined {
+fn joined(node: &Node) -> JoinOutcome {
     let status = node.status();
-    Joined {
+    JoinOutcome {
         id: status.id,
         cluster_id: status.cluster_id,
         leader: status.leader.unwrap_or_default(),
@@ -144,7 +144,7 @@ fn may_go(node: &Node) -> Result<(), ServiceError> {
 }
 
 /// Returns whether all `peers` already belong to this node's cluster.
-async fn is_there(parts: &Parts<'_>, node: &Node, peers: &[String]) -> bool {
+async fn is_there(parts: &NodeParts<'_>, node: &Node, peers: &[String]) -> bool {
     if node.is_removed() {
         return false;
     }
@@ -162,7 +162,7 @@ async fn is_there(parts: &Parts<'_>, node: &Node, peers: &[String]) -> bool {
 
 /// Validates the move before anything is changed. Returns the peers to join through.
 async fn check(
-    parts: &Parts<'_>,
+    parts: &NodeParts<'_>,
     node: &Node,
     peers: &[String],
 ) -> Result<Vec<HostPort>, ServiceError> {
@@ -172,7 +172,7 @@ async fn check(
             .await?;
     }
     may_go(node)?;
-    let seeks = !parts.config.join.is_empty() || parts.config.forming != Forming::Alone;
+    let seeks = !parts.config.join.is_empty() || parts.config.forming != FormationMode::Alone;
     if parts.directory.is_none() && seeks {
         let why = "this node runs with -inmem and cannot roll back if the other cluster refuses it: \
                    restart it with -join";
@@ -201,9 +201,9 @@ async fn check(
 }
 
 /// Returns the cluster of the node at an HTTP or Raft address.
-async fn who(parts: &Parts<'_>, target: &HostPort) -> Result<Option<String>, String> {
+async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>, String> {
     #[derive(serde::Deserialize)]
-    struct Here {
+    struct TargetAddress {
         raft: String,
     }
     let asked = client::send(target, "/api/cluster/here", None);
@@ -211,15 +211,15 @@ async fn who(parts: &Parts<'_>, target: &HostPort) -> Result<Option<String>, Str
         Err(_elapsed) => return Err("the request timed out".to_owned()),
         Ok(Err(HttpFailure::Connect(error))) => return Err(error),
         Ok(Err(HttpFailure::NoHttp)) => target.to_string(),
-        Ok(Ok((status, body))) => match serde_json::from_slice::<Here>(&body) {
+        Ok(Ok((status, body))) => match serde_json::from_slice::<TargetAddress>(&body) {
             Ok(here) => here.raft,
             Err(_other) => return Err(format!("not a Conclave node (it returned {status})")),
         },
     };
-    let question = Question::who(form::member(parts.config));
+    let question = FormRequest::who(form::member(parts.config));
     let reply = ask_forming(&raft, &question, ANSWER).await;
     match reply.map_err(|error| error.to_string())?.standing {
-        Standing::Member { cluster, .. } => Ok(Some(cluster.to_string())),
-        Standing::Seeking { .. } | Standing::Elsewhere(_) => Ok(None),
+        FormationState::Member { cluster, .. } => Ok(Some(cluster.to_string())),
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => Ok(None),
     }
 }

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use super::form::{self, Parts};
-use super::join::Through;
+use super::form::{self, NodeParts};
+use super::join::JoinOptions;
 use super::moving::change_identity;
-use super::start::Started;
+use super::start::RunningNode;
 use crate::config::HostPort;
-use crate::node::{Missing, Node};
+use crate::node::{MissingEntries, Node};
 
 /// Delay after a failed rejoin.
 const AGAIN: Duration = Duration::from_secs(60);
 
 /// Completes when the node's files are found to be an older copy. Backs off first if the last rejoin `failed`.
-pub(super) async fn found(node: &Node, failed: bool) -> Missing {
+pub(super) async fn found(node: &Node, failed: bool) -> MissingEntries {
     if failed {
         tokio::time::sleep(AGAIN).await;
     }
@@ -27,11 +27,11 @@ pub(super) async fn found(node: &Node, failed: bool) -> Missing {
 ///
 /// A disk error, after which no node is running.
 pub(super) async fn rejoin(
-    parts: &Parts<'_>,
-    started: Started,
-    missing: Missing,
-) -> anyhow::Result<(Started, bool)> {
-    let Missing { confirmed, last } = missing;
+    parts: &NodeParts<'_>,
+    started: RunningNode,
+    missing: MissingEntries,
+) -> anyhow::Result<(RunningNode, bool)> {
+    let MissingEntries { confirmed, last } = missing;
     let status = started.node.status();
     let others = status
         .members
@@ -47,9 +47,9 @@ pub(super) async fn rejoin(
     parts.edge.detach(text.to_owned());
     parts.presence.elsewhere(text);
     started.stop(parts.peers, "it is rejoining").await;
-    let through = Through {
+    let through = JoinOptions {
         replaces: true,
-        ..Through::new(&targets, parts.config.join_timeout)
+        ..JoinOptions::new(&targets, parts.config.join_timeout)
     };
     match change_identity(parts, through, None).await? {
         Ok(started) => Ok((started, true)),

@@ -8,9 +8,10 @@ use parking_lot::Mutex;
 
 use crate::clock;
 use crate::formation::{
-    DirectoryId, Founding, Group, Ledger, Question, Reply, Seeker, Seeking, Standing, Step,
+    DirectoryId, FormRequest, FormationState, Founding, Group, PledgeStore, Reply, Seeker,
+    SeekerState, SeekerStep,
 };
-use crate::network::{AnswerForming, PeerServer};
+use crate::network::{FormHandler, PeerServer};
 use crate::node::Node;
 use crate::raft::{Member, NodeId};
 use crate::runtime;
@@ -18,10 +19,10 @@ use crate::storage::{Identity, write_seeking};
 
 /// Writes to `DIR/formation.json`; does nothing for an in-memory node.
 #[derive(Debug)]
-struct File(Option<PathBuf>);
+struct FormationFile(Option<PathBuf>);
 
-impl Ledger for File {
-    fn keep(&mut self, seeking: &Seeking) -> std::io::Result<()> {
+impl PledgeStore for FormationFile {
+    fn keep(&mut self, seeking: &SeekerState) -> std::io::Result<()> {
         match &self.0 {
             Some(directory) => write_seeking(directory, seeking),
             None => Ok(()),
@@ -30,9 +31,9 @@ impl Ledger for File {
 }
 
 /// This node's bootstrap state.
-enum Here {
+enum PresenceState {
     Elsewhere(String),
-    Seeking(Box<Seeker<File>>),
+    Seeking(Box<Seeker<FormationFile>>),
     /// Includes the node once it runs, to check which founders are still members.
     Member(Box<Identity>, Option<Node>),
 }
@@ -40,7 +41,7 @@ enum Here {
 /// Replies to bootstrap requests. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Presence {
-    state: Arc<Mutex<Here>>,
+    state: Arc<Mutex<PresenceState>>,
     member: Member,
     environment: String,
 }
@@ -49,12 +50,14 @@ impl Presence {
     /// Answers through the peer protocol from now on.
     pub(super) fn start(member: Member, environment: &str, peers: &PeerServer) -> Self {
         let this = Self {
-            state: Arc::new(Mutex::new(Here::Elsewhere("it is starting".to_owned()))),
+            state: Arc::new(Mutex::new(PresenceState::Elsewhere(
+                "it is starting".to_owned(),
+            ))),
             member,
             environment: environment.to_owned(),
         };
         let answering = this.clone();
-        let answer: AnswerForming = Arc::new(move |question| {
+        let answer: FormHandler = Arc::new(move |question| {
             let reply = answering.answer(&question);
             Box::pin(std::future::ready(reply))
         });
@@ -62,21 +65,21 @@ impl Presence {
         this
     }
 
-    fn answer(&self, question: &Question) -> Reply {
+    fn answer(&self, question: &FormRequest) -> Reply {
         match &mut *self.state.lock() {
-            Here::Seeking(seeker) => seeker.answer(question, clock::now()),
-            Here::Elsewhere(what) => Reply {
+            PresenceState::Seeking(seeker) => seeker.answer(question, clock::now()),
+            PresenceState::Elsewhere(what) => Reply {
                 from: None,
                 member: self.member.clone(),
-                standing: Standing::Elsewhere(what.clone()),
+                standing: FormationState::Elsewhere(what.clone()),
             },
-            Here::Member(identity, node) => Reply {
+            PresenceState::Member(identity, node) => Reply {
                 from: identity.directory,
                 member: Member {
                     name: identity.name.clone(),
                     ..self.member.clone()
                 },
-                standing: Standing::Member {
+                standing: FormationState::Member {
                     cluster: identity.cluster,
                     environment: self.environment.clone(),
                     founding: founding_for(identity, question.from, |id| {
@@ -89,17 +92,17 @@ impl Presence {
 
     /// Marks this node as not taking part in bootstrap; `what` is the reason.
     pub(super) fn elsewhere(&self, what: &str) {
-        *self.state.lock() = Here::Elsewhere(what.to_owned());
+        *self.state.lock() = PresenceState::Elsewhere(what.to_owned());
     }
 
     /// Marks this node as a cluster member.
     pub(super) fn member(&self, identity: &Identity) {
-        *self.state.lock() = Here::Member(Box::new(identity.clone()), None);
+        *self.state.lock() = PresenceState::Member(Box::new(identity.clone()), None);
     }
 
     /// Attaches the running node to the member state.
     pub(super) fn runs(&self, started: &Node) {
-        if let Here::Member(_, node) = &mut *self.state.lock() {
+        if let PresenceState::Member(_, node) = &mut *self.state.lock() {
             *node = Some(started.clone());
         }
     }
@@ -112,22 +115,22 @@ impl Presence {
     pub(super) async fn seek(
         &self,
         group: Group,
-        kept: Option<Seeking>,
+        kept: Option<SeekerState>,
         directory: Option<PathBuf>,
     ) -> std::io::Result<()> {
         let (state, member) = (self.state.clone(), self.member.clone());
         runtime::blocking(move || {
-            let seeker = Seeker::start(member, group, kept, File(directory))?;
-            *state.lock() = Here::Seeking(Box::new(seeker));
+            let seeker = Seeker::start(member, group, kept, FormationFile(directory))?;
+            *state.lock() = PresenceState::Seeking(Box::new(seeker));
             Ok(())
         })
         .await?
     }
 
     /// Returns the request to send and the current pledge, or `None` outside bootstrap.
-    pub(super) fn question(&self) -> Option<(Question, Seeking)> {
+    pub(super) fn question(&self) -> Option<(FormRequest, SeekerState)> {
         match &*self.state.lock() {
-            Here::Seeking(seeker) => Some((seeker.question(), seeker.kept().clone())),
+            PresenceState::Seeking(seeker) => Some((seeker.question(), seeker.kept().clone())),
             _ => None,
         }
     }
@@ -137,12 +140,12 @@ impl Presence {
     /// # Errors
     ///
     /// The disk fails; this node must not go on.
-    pub(super) async fn decide(&self, replies: Vec<Reply>) -> std::io::Result<Step> {
+    pub(super) async fn decide(&self, replies: Vec<Reply>) -> std::io::Result<SeekerStep> {
         let state = self.state.clone();
         let now: Instant = clock::now();
         runtime::blocking(move || match &mut *state.lock() {
-            Here::Seeking(seeker) => seeker.decide(&replies, now),
-            _ => Ok(Step::Wait("it is a member".to_owned())),
+            PresenceState::Seeking(seeker) => seeker.decide(&replies, now),
+            _ => Ok(SeekerStep::Wait("it is a member".to_owned())),
         })
         .await?
     }
@@ -150,14 +153,14 @@ impl Presence {
     /// Returns a member's directory id, to which other nodes may still be pledged.
     pub(super) fn directory(&self) -> Option<DirectoryId> {
         match &*self.state.lock() {
-            Here::Member(identity, _) => identity.directory,
+            PresenceState::Member(identity, _) => identity.directory,
             _ => None,
         }
     }
 
     /// Resumes bootstrap after a failed join.
     pub(super) fn seek_again(&self) {
-        if let Here::Seeking(seeker) = &mut *self.state.lock() {
+        if let PresenceState::Seeking(seeker) = &mut *self.state.lock() {
             seeker.seek_again();
         }
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 
 use crate::clock;
-use crate::formation::{Question, Standing};
+use crate::formation::{FormRequest, FormationState};
 use crate::http::Edge;
 use crate::network::ask_forming;
 use crate::node::Node;
@@ -62,19 +62,19 @@ pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
 
 /// Returns why a member is unavailable, or `None` if it is available.
 async fn ask(me: &Member, name: &str, raft: &str, cluster: &str) -> Option<String> {
-    let question = Question::who(me.clone());
+    let question = FormRequest::who(me.clone());
     match ask_forming(raft, &question, ANSWER).await {
         Err(error) => Some(format!("`{name}` at {raft} (unreachable: {error})")),
         Ok(reply) => match reply.standing {
-            Standing::Member { cluster: other, .. } if other.to_string() == cluster => None,
-            Standing::Member { cluster: other, .. } => {
+            FormationState::Member { cluster: other, .. } if other.to_string() == cluster => None,
+            FormationState::Member { cluster: other, .. } => {
                 Some(format!("`{name}` at {raft} (it is in cluster {other} now)"))
             }
-            Standing::Seeking { .. } => Some(format!(
+            FormationState::Seeking { .. } => Some(format!(
                 "`{name}` at {raft} (its directory is empty: it can only join again once there is \
                  a leader)"
             )),
-            Standing::Elsewhere(what) => Some(format!("`{name}` at {raft} ({what})")),
+            FormationState::Elsewhere(what) => Some(format!("`{name}` at {raft} ({what})")),
         },
     }
 }

@@ -17,13 +17,14 @@ use crate::history::{History, Limits};
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::{
-    Addresses, LocalNode, NetworkFactory, PeerServer, Peers, Running, offer_callbacks, share,
+    Addresses, LocalNode, NetworkFactory, PeerServer, PeerServices, Peers, offer_callbacks, share,
 };
-use crate::node::{Consensus, Contact, FullDisks, Housekeeping, Node, NodeOptions};
+use crate::node::{BackgroundTasks, Consensus, Contact, FullDisks, Node, NodeOptions};
 use crate::raft::{Member, NodeId, openraft_config};
 use crate::runtime::{self, Task};
 use crate::storage::{
-    DiskSpace, Formation, Identity, LogStore, Published, Raft, StateMachine, Storage, may_be_bound,
+    DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
+    may_be_bound,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
@@ -31,16 +32,16 @@ const RETURNING: usize = 64;
 
 /// A running node with everything that must outlive it.
 #[derive(Debug)]
-pub(super) struct Started {
+pub(super) struct RunningNode {
     pub(super) node: Node,
     /// Tasks that stop with the node.
     pub(super) tasks: Vec<Task>,
-    _housekeeping: Housekeeping,
-    recorder: Past,
+    _housekeeping: BackgroundTasks,
+    recorder: HistoryTask,
     multi: Multi,
 }
 
-impl Started {
+impl RunningNode {
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
         self.node.hand_over_to_stop().await;
@@ -58,12 +59,12 @@ impl Started {
 
 /// The history and the task that records it.
 #[derive(Debug)]
-struct Past {
+struct HistoryTask {
     history: History,
     task: Task,
 }
 
-impl Past {
+impl HistoryTask {
     /// Opens `DIR/history`, or an in-memory history, and subscribes it to changes.
     async fn open(
         config: &Config,
@@ -109,7 +110,7 @@ pub(super) async fn start_node(
     identity: Identity,
     peers: &PeerServer,
     (metrics, multi): (&Metrics, &Multi),
-) -> anyhow::Result<Started> {
+) -> anyhow::Result<RunningNode> {
     let options = config.raft_options;
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
@@ -117,7 +118,7 @@ pub(super) async fn start_node(
     let addresses = Addresses::default();
     let events = Events::default();
     let disk = disk::of(config)?;
-    let recorder = Past::open(config, &identity, &events, disk.clone()).await?;
+    let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
         .measured(metrics.clone())
         .on_disk(disk.clone());
@@ -145,7 +146,7 @@ pub(super) async fn start_node(
     );
     node.attach_history(recorder.history.clone());
     let notified = addresses.clone();
-    let housekeeping = Housekeeping::start(&node, move |members| notified.set(members));
+    let housekeeping = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Must precede serving other founders: a node that has voted can no longer be given its initial membership.
     if identity.formation == Formation::Formed {
         consensus
@@ -154,7 +155,7 @@ pub(super) async fn start_node(
             .map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
     }
     let sharing = share(multi.clone(), local.clone(), addresses.clone());
-    peers.run(Running {
+    peers.run(PeerServices {
         local,
         invited: identity.unconfirmed.then(|| member_of(config, &identity)),
         raft,
@@ -172,7 +173,7 @@ pub(super) async fn start_node(
         runtime::spawn(sample(node.clone(), metrics.clone())),
         runtime::spawn(disk::watch(disk, storage.log)),
     ]);
-    Ok(Started {
+    Ok(RunningNode {
         tasks,
         node,
         _housekeeping: housekeeping,
@@ -184,7 +185,7 @@ pub(super) async fn start_node(
 /// Waits out any leader lease that this node may have granted before its restart.
 async fn outlast_lease(
     log: &LogStore,
-    published: &Published,
+    published: &PublishedState,
     id: NodeId,
     lease: Duration,
 ) -> io::Result<()> {
@@ -324,7 +325,7 @@ mod tests {
         };
         let peers = Arc::new(Peers::new(local, addresses));
         let node = Node::new(options, consensus, peers, Contact::default());
-        let _housekeeping = Housekeeping::start(&node, |_members| {});
+        let _housekeeping = BackgroundTasks::start(&node, |_members| {});
         assert_eq!(node.fatal(), None);
         drop(raft.external_request(|_state| panic!("on purpose")).await);
         let noticed = async {

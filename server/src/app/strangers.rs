@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::bail;
 use futures::future::join_all;
 
-use super::find::{Here, who_is_at};
+use super::find::{NodeLocation, who_is_at};
 use super::form::{member, members_named};
 use crate::clock;
 use crate::config::Config;
@@ -90,7 +90,7 @@ pub(super) async fn warn(config: Config, node: Node) {
     }
 }
 
-fn named(other: &Here) -> String {
+fn named(other: &NodeLocation) -> String {
     let cluster = other.cluster_id.as_deref().unwrap_or_default();
     format!(
         "-join or -cluster names `{}` at {}, a member of another cluster, {cluster}",
@@ -99,7 +99,7 @@ fn named(other: &Here) -> String {
 }
 
 /// Asks the nodes that the flags name, and returns those that are members of any cluster.
-async fn members(config: &Config) -> Vec<Here> {
+async fn members(config: &Config) -> Vec<NodeLocation> {
     let own = member(config);
     let named = members_named(config);
     let asked = named.iter().map(|address| who_is_at(address, &own));
@@ -108,7 +108,7 @@ async fn members(config: &Config) -> Vec<Here> {
     found
 }
 
-fn foreign(members: Vec<Here>, own: &str) -> Option<Here> {
+fn foreign(members: Vec<NodeLocation>, own: &str) -> Option<NodeLocation> {
     let mut members = members.into_iter();
     members.find(|here| here.cluster_id.as_deref() != Some(own))
 }

@@ -8,7 +8,7 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
 use conclave_shared::limits;
 
-use super::forming::{self, Asked, Forming, SeedEnvironment};
+use super::forming::{self, CompatEnvironment, FormationFlags, FormationMode};
 use super::values::{dead_after, duration, host_name, round_trip, size};
 use super::{HostPort, InvalidAddress};
 use crate::raft::RaftOptions;
@@ -185,8 +185,8 @@ If a data directory is named like a command, write it as a path: ./backup.
 Exit codes: 0 clean stop, 1 cannot start or continue, 64 invalid command line,
 78 invalid configuration file.";
 impl Flags {
-    fn bootstrap(&self) -> Asked<'_> {
-        Asked {
+    fn bootstrap(&self) -> FormationFlags<'_> {
+        FormationFlags {
             join: &self.join,
             cluster: &self.cluster,
             expect: self.discover.map(|Discover::Mdns| self.expect),
@@ -242,7 +242,7 @@ pub struct Config {
     pub join: Vec<HostPort>,
     pub join_timeout: Duration,
     /// How an empty node bootstraps without `join`.
-    pub forming: Forming,
+    pub forming: FormationMode,
     /// `None` keeps everything in memory.
     pub data_dir: Option<PathBuf>,
     pub env: String,
@@ -344,7 +344,7 @@ pub(super) fn default_directory(name: &str) -> PathBuf {
 }
 
 /// Validates the flags and builds the configuration.
-pub(super) fn resolve(flags: Flags, compat_env: &SeedEnvironment) -> Result<Config, ConfigError> {
+pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Config, ConfigError> {
     let (http, raft) = advertised(&flags, compat_env)?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
@@ -400,7 +400,7 @@ pub(super) fn resolve(flags: Flags, compat_env: &SeedEnvironment) -> Result<Conf
 /// Returns the HTTP address and the Raft address that others dial.
 fn advertised(
     flags: &Flags,
-    compat_env: &SeedEnvironment,
+    compat_env: &CompatEnvironment,
 ) -> Result<(HostPort, HostPort), ConfigError> {
     let http = match (&flags.haddr, compat_env.port()) {
         (Some(text), _) => address("-haddr", text)?,

@@ -16,12 +16,12 @@ const FILE_BYTES: u64 = 1 << 20;
 
 /// Where a value is written: `conclave.toml:3`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct FileLine {
     file: String,
     line: usize,
 }
 
-impl Place {
+impl FileLine {
     pub(super) fn new(file: &str, line: usize) -> Self {
         Self {
             file: file.to_owned(),
@@ -30,7 +30,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for FileLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
     }
@@ -38,7 +38,7 @@ impl fmt::Display for Place {
 
 /// The type of a setting's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum SettingType {
     Text,
     Number,
     Size,
@@ -47,7 +47,7 @@ pub(super) enum Kind {
     List,
 }
 
-impl Kind {
+impl SettingType {
     pub(super) fn of(flag: &Arg) -> Self {
         let value = flag.get_value_parser().type_id();
         let is = |types: &[TypeId]| types.iter().any(|one| value == *one);
@@ -90,7 +90,7 @@ impl Kind {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Setting {
     pub(super) key: String,
-    pub(super) location: Place,
+    pub(super) location: FileLine,
     pub(super) values: Vec<String>,
 }
 
@@ -119,7 +119,7 @@ pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> 
 }
 
 fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String> {
-    let location = |at: usize| Place {
+    let location = |at: usize| FileLine {
         file: file.to_owned(),
         line: 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count(),
     };
@@ -134,7 +134,7 @@ fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String>
         let (name, location) = (key.get_ref().as_ref(), location(key.span().start));
         let flag = flags.iter().find(|flag| flag.get_long() == Some(name));
         let flag = flag.ok_or_else(|| format!("{location}: {}", unknown(name, flags)))?;
-        let kind = Kind::of(flag);
+        let kind = SettingType::of(flag);
         let values = values(kind, value.get_ref()).ok_or_else(|| {
             let (wanted, found) = (kind.wanted(), value.get_ref().type_str());
             format!("{location}: `{name}` must be {wanted}, found {found}")
@@ -148,18 +148,20 @@ fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String>
     Ok(settings)
 }
 
-fn values(kind: Kind, value: &DeValue<'_>) -> Option<Vec<String>> {
+fn values(kind: SettingType, value: &DeValue<'_>) -> Option<Vec<String>> {
     let text = |value: &DeValue<'_>| value.as_str().map(str::to_owned);
     match kind {
-        Kind::Text | Kind::Duration => Some(vec![text(value)?]),
-        Kind::Size => values(Kind::Text, value).or_else(|| values(Kind::Number, value)),
-        Kind::Switch => Some(vec![value.as_bool()?.to_string()]),
-        Kind::Number => {
+        SettingType::Text | SettingType::Duration => Some(vec![text(value)?]),
+        SettingType::Size => {
+            values(SettingType::Text, value).or_else(|| values(SettingType::Number, value))
+        }
+        SettingType::Switch => Some(vec![value.as_bool()?.to_string()]),
+        SettingType::Number => {
             let number = value.as_integer()?;
             let number = u64::from_str_radix(number.as_str(), number.radix()).ok()?;
             Some(vec![number.to_string()])
         }
-        Kind::List => {
+        SettingType::List => {
             let items = value.as_array()?.iter();
             items.map(|item| text(item.get_ref())).collect()
         }

@@ -8,7 +8,7 @@ const CONSENS_PORT: &str = "3000";
 
 /// How an empty node bootstraps without `-join`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Forming {
+pub enum FormationMode {
     /// As a one-node cluster.
     Alone,
     /// With the nodes at these HTTP addresses; this one's may be missing.
@@ -19,7 +19,7 @@ pub enum Forming {
 
 /// Environment variables supported for compatibility with consens.
 #[derive(Debug, Clone, Default)]
-pub struct SeedEnvironment {
+pub struct CompatEnvironment {
     /// `PORT`
     pub port: Option<String>,
     /// `CLUSTER`, the URLs of the others.
@@ -28,7 +28,7 @@ pub struct SeedEnvironment {
     pub join: Option<String>,
 }
 
-impl SeedEnvironment {
+impl CompatEnvironment {
     /// Returns the HTTP port that these variables imply.
     pub(super) fn port(&self) -> Option<String> {
         let given = self.port.clone().filter(|port| !port.is_empty());
@@ -51,7 +51,7 @@ impl SeedEnvironment {
 }
 
 /// The bootstrap flags.
-pub(super) struct Asked<'a> {
+pub(super) struct FormationFlags<'a> {
     pub(super) join: &'a [String],
     pub(super) cluster: &'a [String],
     /// With `-discover`.
@@ -60,27 +60,27 @@ pub(super) struct Asked<'a> {
 
 /// Returns the join targets and the bootstrap method. Flags override the variables of consens.
 pub(super) fn resolve(
-    bootstrap: &Asked<'_>,
-    compat_env: &SeedEnvironment,
+    bootstrap: &FormationFlags<'_>,
+    compat_env: &CompatEnvironment,
     own: [&HostPort; 2],
-) -> Result<(Vec<HostPort>, Forming), ConfigError> {
+) -> Result<(Vec<HostPort>, FormationMode), ConfigError> {
     let to_join = addresses("-join", bootstrap.join.iter().map(String::as_str))?;
     let list = addresses("-cluster", bootstrap.cluster.iter().map(String::as_str))?;
     match (to_join.is_empty(), list.is_empty(), bootstrap.expect) {
         (false, false, _) => Err(ConfigError::Both("-join", "-cluster")),
         (false, true, Some(_)) => Err(ConfigError::Both("-join", "-discover")),
         (true, false, Some(_)) => Err(ConfigError::Both("-cluster", "-discover")),
-        (false, true, None) => Ok((to_join, Forming::Alone)),
-        (true, false, None) => Ok((Vec::new(), Forming::List(list))),
-        (true, true, Some(expect)) => Ok((Vec::new(), Forming::Discover { expect })),
+        (false, true, None) => Ok((to_join, FormationMode::Alone)),
+        (true, false, None) => Ok((Vec::new(), FormationMode::List(list))),
+        (true, true, Some(expect)) => Ok((Vec::new(), FormationMode::Discover { expect })),
         (true, true, None) => of_consens(compat_env, own),
     }
 }
 
 fn of_consens(
-    compat_env: &SeedEnvironment,
+    compat_env: &CompatEnvironment,
     own: [&HostPort; 2],
-) -> Result<(Vec<HostPort>, Forming), ConfigError> {
+) -> Result<(Vec<HostPort>, FormationMode), ConfigError> {
     let mut others = addresses("CLUSTER", compat_env.others())?;
     if compat_env.joins()? {
         others.retain(|other| !own.contains(&other));
@@ -88,11 +88,11 @@ fn of_consens(
         if others.is_empty() {
             return Err(ConfigError::JoinNobody);
         }
-        return Ok((others, Forming::Alone));
+        return Ok((others, FormationMode::Alone));
     }
     Ok(match others.is_empty() {
-        true => (Vec::new(), Forming::Alone),
-        false => (Vec::new(), Forming::List(others)),
+        true => (Vec::new(), FormationMode::Alone),
+        false => (Vec::new(), FormationMode::List(others)),
     })
 }
 

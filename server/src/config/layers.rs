@@ -14,8 +14,8 @@ use clap::{Arg, ArgMatches, Command};
 use toml::Value;
 
 use super::cli::ConfigError;
-use super::file::{self, Kind, Place, Setting};
-use super::forming::SeedEnvironment;
+use super::file::{self, FileLine, Setting, SettingType};
+use super::forming::CompatEnvironment;
 use crate::text::escape_controls;
 
 /// Flags that are not node settings and so cannot appear in a file.
@@ -25,7 +25,7 @@ const NO_KEYS: [&str; 4] = ["config", "json", "help", "version"];
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Source {
     Default,
-    File(Place),
+    File(FileLine),
     Environment(String),
     Flag(String),
 }
@@ -43,13 +43,13 @@ impl fmt::Display for Source {
 
 /// Why parsing produced no configuration.
 #[derive(Debug)]
-pub(super) enum Unusable {
+pub(super) enum EarlyExit {
     /// Help was asked for.
     Show(String),
     Wrong(ConfigError),
 }
 
-impl From<clap::Error> for Unusable {
+impl From<clap::Error> for EarlyExit {
     fn from(error: clap::Error) -> Self {
         match error.use_stderr() {
             true => Self::Wrong(ConfigError::Usage(message(error))),
@@ -58,7 +58,7 @@ impl From<clap::Error> for Unusable {
     }
 }
 
-impl From<ConfigError> for Unusable {
+impl From<ConfigError> for EarlyExit {
     fn from(error: ConfigError) -> Self {
         Self::Wrong(error)
     }
@@ -84,8 +84,8 @@ impl Layers {
     pub(super) fn new(
         command: Command,
         arguments: &[OsString],
-        compat_env: &SeedEnvironment,
-    ) -> Result<Self, Unusable> {
+        compat_env: &CompatEnvironment,
+    ) -> Result<Self, EarlyExit> {
         let command = command.mut_args(without_empty_variable);
         let matches = command.clone().try_get_matches_from(arguments);
         let matches = matches.map_err(|error| naming_the_variable(&command, error))?;
@@ -201,14 +201,14 @@ impl Layers {
             .flatten()
             .map(|value| value.to_string_lossy().into_owned())
             .filter(|value| !value.is_empty());
-        match Kind::of(flag) {
-            Kind::List => Some(Value::from(texts.collect::<Vec<_>>())),
-            Kind::Text | Kind::Duration => texts.next().map(Value::from),
-            Kind::Number | Kind::Size => {
+        match SettingType::of(flag) {
+            SettingType::List => Some(Value::from(texts.collect::<Vec<_>>())),
+            SettingType::Text | SettingType::Duration => texts.next().map(Value::from),
+            SettingType::Number | SettingType::Size => {
                 let text = texts.next()?;
                 Some(text.parse().map_or(Value::String(text), Value::Integer))
             }
-            Kind::Switch => {
+            SettingType::Switch => {
                 let on = self.matches.get_one::<bool>(flag.get_id().as_str());
                 on.copied().map(Value::from)
             }
@@ -233,7 +233,7 @@ fn without_empty_variable(flag: Arg) -> Arg {
 }
 
 /// clap names only the flag, even when the wrong value comes from the flag's variable.
-fn naming_the_variable(command: &Command, error: clap::Error) -> Unusable {
+fn naming_the_variable(command: &Command, error: clap::Error) -> EarlyExit {
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let (usage, value) = (
         context(ContextKind::InvalidArg),
@@ -273,7 +273,7 @@ fn is_named(flag: &Arg, name: &str) -> bool {
 
 /// Validates the file's value with the flag's parser, so that an error can name the file.
 fn check(command: &Command, flag: &Arg, setting: &Setting) -> Result<(), ConfigError> {
-    if Kind::of(flag) == Kind::Switch {
+    if SettingType::of(flag) == SettingType::Switch {
         return Ok(());
     }
     let alone = |flag: Arg| flag.env(Resettable::Reset);

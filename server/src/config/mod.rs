@@ -13,6 +13,6 @@ mod yzma;
 
 pub use address::{HostPort, InvalidAddress};
 pub use cli::{Config, ConfigError, HistoryOptions, LogFormat};
-pub use forming::{Forming, SeedEnvironment};
-pub use parse::{Parsed, command_lines, parse};
-pub use tools::{Backup, NewNode, Origin, Recover, Restore, Tool};
+pub use forming::{CompatEnvironment, FormationMode};
+pub use parse::{Invocation, command_lines, parse};
+pub use tools::{BackupFlags, BackupOrigin, NewNode, Recover, Restore, Tool};

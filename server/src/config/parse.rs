@@ -6,13 +6,13 @@ use clap::{Command, CommandFactory, FromArgMatches};
 
 use super::HostPort;
 use super::cli::{Config, ConfigError, Flags, default_directory, resolve};
-use super::forming::SeedEnvironment;
-use super::layers::{Layers, Source, Unusable};
-use super::tools::{self, Backup, ConfigFlags, DoctorFlags, Recover, Restore, Tool};
+use super::forming::CompatEnvironment;
+use super::layers::{EarlyExit, Layers, Source};
+use super::tools::{self, BackupFlags, ConfigFlags, DoctorFlags, Recover, Restore, Tool};
 
 /// What the command line asks for.
 #[derive(Debug)]
-pub enum Parsed {
+pub enum Invocation {
     Run(Box<Config>),
     /// A subcommand that does not run a node.
     Tool(Box<Tool>),
@@ -27,7 +27,7 @@ pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len()] {
         Flags::command(),
         ConfigFlags::command(),
         DoctorFlags::command(),
-        Backup::command(),
+        BackupFlags::command(),
         Restore::command(),
         Recover::command(),
     ]
@@ -40,8 +40,8 @@ pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len()] {
 /// A flag or a key is unknown, or a value is not acceptable; the text names it.
 pub fn parse(
     arguments: impl IntoIterator<Item = OsString>,
-    compat_env: &SeedEnvironment,
-) -> Result<Parsed, ConfigError> {
+    compat_env: &CompatEnvironment,
+) -> Result<Invocation, ConfigError> {
     let mut arguments: Vec<_> = arguments.into_iter().map(two_dashes).collect();
     // A bare `help` or `version` would otherwise be taken for a data directory.
     match arguments.get(1).and_then(|first| first.to_str()) {
@@ -63,16 +63,18 @@ pub fn parse(
         None => node(&arguments, compat_env),
         Some("config") => show(&arguments, compat_env),
         Some("doctor") => doctor(&arguments, compat_env),
-        Some(command) => tools::parse(command, &arguments).map(|tool| Parsed::Tool(Box::new(tool))),
+        Some(command) => {
+            tools::parse(command, &arguments).map(|tool| Invocation::Tool(Box::new(tool)))
+        }
     };
     match parsed {
-        Err(Unusable::Show(text)) => Ok(Parsed::Show(text)),
-        Err(Unusable::Wrong(error)) => Err(error),
+        Err(EarlyExit::Show(text)) => Ok(Invocation::Show(text)),
+        Err(EarlyExit::Wrong(error)) => Err(error),
         Ok(parsed) => Ok(parsed),
     }
 }
 
-fn node(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, Unusable> {
+fn node(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(Flags::command(), arguments, compat_env)?;
     let flags = Flags::from_arg_matches(layers.matches())?;
     // A command name after flags would be taken for a data directory, which is almost certainly a mistake.
@@ -82,23 +84,23 @@ fn node(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, 
             .iter()
             .find(|name| directory.as_os_str() == **name)
     {
-        return Err(Unusable::Wrong(ConfigError::Usage(format!(
+        return Err(EarlyExit::Wrong(ConfigError::Usage(format!(
             "`{name}` is a command and must come first: conclave {name} …; for a directory of that \
              name write ./{name}"
         ))));
     }
     let config = configure(flags, &layers, compat_env)?;
-    Ok(Parsed::Run(Box::new(config)))
+    Ok(Invocation::Run(Box::new(config)))
 }
 
-fn doctor(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, Unusable> {
+fn doctor(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(DoctorFlags::command(), arguments, compat_env)?;
     let DoctorFlags { flags, json } = DoctorFlags::from_arg_matches(layers.matches())?;
     let config = Box::new(configure(flags, &layers, compat_env)?);
-    Ok(Parsed::Tool(Box::new(Tool::Doctor { config, json })))
+    Ok(Invocation::Tool(Box::new(Tool::Doctor { config, json })))
 }
 
-fn show(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, Unusable> {
+fn show(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(ConfigFlags::command(), arguments, compat_env)?;
     let ConfigFlags { flags } = ConfigFlags::from_arg_matches(layers.matches())?;
     let data_dir = flags.data_directory(None);
@@ -113,22 +115,22 @@ fn show(arguments: &[OsString], compat_env: &SeedEnvironment) -> Result<Parsed, 
         ("rlisten", address(&config.raft_listen)),
         ("data-dir", data_dir.to_string_lossy().into_owned()),
     ];
-    Ok(Parsed::Show(layers.effective(&config.name, &derived)))
+    Ok(Invocation::Show(layers.effective(&config.name, &derived)))
 }
 
 fn configure(
     flags: Flags,
     layers: &Layers,
-    compat_env: &SeedEnvironment,
-) -> Result<Config, Unusable> {
+    compat_env: &CompatEnvironment,
+) -> Result<Config, EarlyExit> {
     if layers.is_flag("directory") && layers.is_flag("data_dir") {
         let text = "the data directory is given twice: as DATA_DIR and with -data-dir";
-        return Err(Unusable::Wrong(ConfigError::Usage(text.to_owned())));
+        return Err(EarlyExit::Wrong(ConfigError::Usage(text.to_owned())));
     }
     resolve(flags, compat_env).map_err(|error| {
         // If the value came from a file, point to its line.
         let source = error.flag().map(|flag| layers.source(flag));
-        Unusable::Wrong(match source {
+        EarlyExit::Wrong(match source {
             Some(Source::File(location)) => ConfigError::File(format!("{location}: {error}")),
             _ => error,
         })
@@ -156,24 +158,24 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::config::Forming;
+    use crate::config::FormationMode;
     use crate::config::LogFormat;
 
     fn run(arguments: &[&str]) -> Result<Config, ConfigError> {
         with_port(arguments, None)
     }
 
-    fn compat_env(port: Option<&str>) -> SeedEnvironment {
-        SeedEnvironment {
+    fn compat_env(port: Option<&str>) -> CompatEnvironment {
+        CompatEnvironment {
             port: port.map(str::to_owned),
-            ..SeedEnvironment::default()
+            ..CompatEnvironment::default()
         }
     }
 
     fn with_port(arguments: &[&str], port: Option<&str>) -> Result<Config, ConfigError> {
         let all = std::iter::once("conclave").chain(arguments.iter().copied());
         match parse(all.map(OsString::from), &compat_env(port))? {
-            Parsed::Run(config) => Ok(*config),
+            Invocation::Run(config) => Ok(*config),
             other => panic!("{other:?}"),
         }
     }
@@ -190,7 +192,7 @@ mod tests {
     fn shown(arguments: &[&str], port: Option<&str>) -> Result<String, ConfigError> {
         let all = ["conclave", "config"].iter().chain(arguments).copied();
         match parse(all.map(OsString::from), &compat_env(port))? {
-            Parsed::Show(text) => Ok(text),
+            Invocation::Show(text) => Ok(text),
             other => panic!("{other:?}"),
         }
     }
@@ -323,7 +325,7 @@ mod tests {
         assert!(error.contains("twice"), "{error}");
         for command in tools::COMMANDS {
             let all = ["conclave", command, "-help"].map(OsString::from);
-            let Ok(Parsed::Show(text)) = parse(all, &SeedEnvironment::default()) else {
+            let Ok(Invocation::Show(text)) = parse(all, &CompatEnvironment::default()) else {
                 panic!("no help of {command}");
             };
             for word in [
@@ -344,8 +346,8 @@ mod tests {
             ("conclave version", env!("CARGO_PKG_VERSION")),
         ] {
             let all = line.split_whitespace().map(OsString::from);
-            match parse(all, &SeedEnvironment::default()) {
-                Ok(Parsed::Show(text)) => assert!(text.contains(word), "{line}: {text}"),
+            match parse(all, &CompatEnvironment::default()) {
+                Ok(Invocation::Show(text)) => assert!(text.contains(word), "{line}: {text}"),
                 other => panic!("{line}: {other:?}"),
             }
         }
@@ -355,7 +357,7 @@ mod tests {
     fn the_tools_check_what_they_are_told() {
         let tool = |line: &str| {
             let all = line.split_whitespace().map(OsString::from);
-            parse(all, &SeedEnvironment::default()).map_err(|error| error.to_string())
+            parse(all, &CompatEnvironment::default()).map_err(|error| error.to_string())
         };
         for line in [
             "conclave recover -data-dir a --out b",
@@ -366,7 +368,7 @@ mod tests {
             "conclave doctor --json d",
         ] {
             assert!(
-                matches!(tool(line), Ok(Parsed::Tool(_))),
+                matches!(tool(line), Ok(Invocation::Tool(_))),
                 "{line}: {:?}",
                 tool(line)
             );
@@ -447,17 +449,17 @@ mod tests {
 
     fn with_compat_env(
         arguments: &[&str],
-        compat_env: &SeedEnvironment,
+        compat_env: &CompatEnvironment,
     ) -> Result<Config, ConfigError> {
         let all = std::iter::once("conclave").chain(arguments.iter().copied());
         match parse(all.map(OsString::from), compat_env)? {
-            Parsed::Run(config) => Ok(*config),
+            Invocation::Run(config) => Ok(*config),
             other => panic!("{other:?}"),
         }
     }
 
-    fn consens(cluster: &str, port: Option<&str>, join: Option<&str>) -> SeedEnvironment {
-        SeedEnvironment {
+    fn consens(cluster: &str, port: Option<&str>, join: Option<&str>) -> CompatEnvironment {
+        CompatEnvironment {
             port: port.map(str::to_owned),
             cluster: Some(cluster.to_owned()),
             join: join.map(str::to_owned),
@@ -470,7 +472,7 @@ mod tests {
         let config = with_compat_env(&[], &consens(others, None, None)).unwrap();
         assert_eq!(config.http.to_string(), "localhost:3000");
         assert_eq!(config.raft.to_string(), "localhost:13000");
-        let Forming::List(list) = &config.forming else {
+        let FormationMode::List(list) = &config.forming else {
             panic!("{:?}", config.forming);
         };
         let list: Vec<_> = list.iter().map(ToString::to_string).collect();
@@ -479,7 +481,7 @@ mod tests {
         let config = with_compat_env(&[], &consens(others, Some("6000"), Some("true"))).unwrap();
         assert_eq!(config.join[0].to_string(), "localhost:4000");
         assert_eq!((config.join.len(), config.http.port), (1, 6000));
-        assert_eq!(config.forming, Forming::Alone);
+        assert_eq!(config.forming, FormationMode::Alone);
 
         let config = with_compat_env(&["-j", ":9"], &consens(others, None, None)).unwrap();
         assert_eq!(config.join[0].port, 9, "a flag wins over the environment");
@@ -496,9 +498,9 @@ mod tests {
     #[test]
     fn there_is_one_way_to_a_cluster() {
         let config = run(&["-cluster", "http://a:1,b:2/"]).unwrap();
-        assert!(matches!(config.forming, Forming::List(list) if list.len() == 2));
+        assert!(matches!(config.forming, FormationMode::List(list) if list.len() == 2));
         let config = run(&["-discover", "mdns", "-expect", "5", "-env", "x"]).unwrap();
-        assert_eq!(config.forming, Forming::Discover { expect: 5 });
+        assert_eq!(config.forming, FormationMode::Discover { expect: 5 });
         for (arguments, word) in [
             (vec!["-cluster", "a:1", "-join", "b:1"], "-join"),
             (vec!["-cluster", "a:1", "-discover", "mdns"], "-discover"),
@@ -546,7 +548,10 @@ mod tests {
         for flag in ["-h", "-help", "--help"] {
             let all = ["conclave", flag].map(OsString::from);
             assert!(
-                matches!(parse(all, &SeedEnvironment::default()), Ok(Parsed::Show(_))),
+                matches!(
+                    parse(all, &CompatEnvironment::default()),
+                    Ok(Invocation::Show(_))
+                ),
                 "{flag}"
             );
         }

@@ -8,7 +8,7 @@ use conclave_shared::ReadLevel;
 
 use super::HostPort;
 use super::cli::{Config, ConfigError, Flags, listen, node_name};
-use super::layers::Unusable;
+use super::layers::EarlyExit;
 
 /// First arguments that select a subcommand instead of a data directory.
 pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
@@ -17,7 +17,7 @@ pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore",
 #[derive(Debug)]
 pub enum Tool {
     Doctor { config: Box<Config>, json: bool },
-    Backup(Backup),
+    Backup(BackupFlags),
     Restore(Restore),
     Recover(Recover),
 }
@@ -92,7 +92,7 @@ Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged,
 66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
 cannot be created, 74 disk error, 75 the directory is in use by a node."
 )]
-pub struct Backup {
+pub struct BackupFlags {
     #[command(flatten)]
     source: BackupSource,
 
@@ -107,7 +107,7 @@ pub struct Backup {
 
 /// Where a backup is taken from.
 #[derive(Debug)]
-pub enum Origin<'a> {
+pub enum BackupOrigin<'a> {
     Node(&'a HostPort),
     Directory(&'a PathBuf),
 }
@@ -124,17 +124,17 @@ struct BackupSource {
     data_dir: Option<PathBuf>,
 }
 
-impl Backup {
+impl BackupFlags {
     /// Returns the source of the backup.
     ///
     /// # Panics
     ///
     /// Neither source is set, which the command-line parser rejects.
     #[must_use]
-    pub fn source(&self) -> Origin<'_> {
+    pub fn source(&self) -> BackupOrigin<'_> {
         match (&self.source.from, &self.source.data_dir) {
-            (Some(node), _) => Origin::Node(node),
-            (None, Some(directory)) => Origin::Directory(directory),
+            (Some(node), _) => BackupOrigin::Node(node),
+            (None, Some(directory)) => BackupOrigin::Directory(directory),
             (None, None) => unreachable!("the command line asks for one of them"),
         }
     }
@@ -243,7 +243,7 @@ impl NewNode {
 }
 
 /// Parses the rest of a command line.
-pub(super) fn parse(command: &str, arguments: &[OsString]) -> Result<Tool, Unusable> {
+pub(super) fn parse(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
     let tool = match command {
         "backup" => Tool::Backup(parsed(arguments)?),
         "restore" => Tool::Restore(parsed(arguments)?),
@@ -258,7 +258,7 @@ pub(super) fn parse(command: &str, arguments: &[OsString]) -> Result<Tool, Unusa
     Ok(tool)
 }
 
-fn parsed<T: CommandFactory + FromArgMatches>(arguments: &[OsString]) -> Result<T, Unusable> {
+fn parsed<T: CommandFactory + FromArgMatches>(arguments: &[OsString]) -> Result<T, EarlyExit> {
     let matches = T::command().try_get_matches_from(arguments)?;
     Ok(T::from_arg_matches(&matches)?)
 }

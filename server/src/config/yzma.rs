@@ -3,18 +3,18 @@
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::file::{Place, Setting};
+use super::file::{FileLine, Setting};
 
 /// Hosts that bind all interfaces.
 const EVERYWHERE: [&str; 3] = ["", "0.0.0.0", "[::]"];
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
-struct File {
+struct YzmaConfig {
     #[serde(rename = "API")]
     api: Api,
     peering: Peering,
-    server: Server,
+    server: YzmaServer,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -45,7 +45,7 @@ struct Federation {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
-struct Server {
+struct YzmaServer {
     #[serde(rename = "DBPath")]
     db_path: Option<String>,
 }
@@ -63,11 +63,11 @@ pub(super) fn is_it(text: &str) -> bool {
 ///
 /// The file is not valid JSON or has an unknown field. The message names the file, line and field.
 pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Setting>, String> {
-    let location = |line| Place::new(file, line);
+    let location = |line| FileLine::new(file, line);
     let text = text.trim_start_matches('\u{feff}');
-    let read: File = serde_json::from_str(text)
+    let read: YzmaConfig = serde_json::from_str(text)
         .map_err(|error| format!("{}: {error}", location(error.line())))?;
-    let File {
+    let YzmaConfig {
         api,
         peering,
         server,

@@ -4,7 +4,7 @@ use crate::state::Change;
 
 /// Kinds of changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum ChangeKind {
     Put,
     Delete,
     Expire,
@@ -12,7 +12,7 @@ pub enum Kind {
     Member,
 }
 
-impl Kind {
+impl ChangeKind {
     /// All kinds.
     pub const ALL: [Self; 5] = [
         Self::Put,
@@ -70,7 +70,7 @@ impl Filter {
     /// Matches the given kinds for names that start with any of `prefixes`, or for all names if there is no prefix.
     /// Membership changes match any prefix.
     #[must_use]
-    pub fn prefixes(kinds: impl IntoIterator<Item = Kind>, prefixes: Vec<String>) -> Self {
+    pub fn prefixes(kinds: impl IntoIterator<Item = ChangeKind>, prefixes: Vec<String>) -> Self {
         Self {
             kinds: kinds.into_iter().fold(0, |all, kind| all | kind.bit()),
             names: Names::Prefixes(prefixes),
@@ -80,7 +80,7 @@ impl Filter {
     /// Matches the changes of one key, and of its direct children if `children`.
     #[must_use]
     pub fn key(key: String, children: bool) -> Self {
-        let kinds = [Kind::Put, Kind::Delete, Kind::Expire];
+        let kinds = [ChangeKind::Put, ChangeKind::Delete, ChangeKind::Expire];
         Self {
             names: Names::Key { key, children },
             ..Self::prefixes(kinds, Vec::new())
@@ -90,7 +90,7 @@ impl Filter {
     /// Returns whether a change is wanted.
     #[must_use]
     pub fn matches(&self, change: &Change) -> bool {
-        self.has(Kind::of(change))
+        self.has(ChangeKind::of(change))
             && match change {
                 Change::Put { key, .. }
                 | Change::Delete { key, .. }
@@ -102,7 +102,7 @@ impl Filter {
 
     /// Returns whether a kind is wanted at all.
     #[must_use]
-    pub const fn has(&self, kind: Kind) -> bool {
+    pub const fn has(&self, kind: ChangeKind) -> bool {
         self.kinds & kind.bit() != 0
     }
 

@@ -8,7 +8,7 @@
 //! Readers pull. Each keeps a resume point and reads the changes after it: from the ring, or from the archive once
 //! the ring has evicted them. A stalled reader therefore holds no buffer, and publishing never waits for it
 //! (invariant 17). The ring evicts only archived changes. If neither has a reader's resume point any more, the
-//! reader gets [`Taken::Gone`].
+//! reader gets [`EventBatch::Gone`].
 
 mod filter;
 mod ring;
@@ -27,8 +27,8 @@ use crate::mutants::{self, Mutant};
 use crate::runtime;
 use crate::state::ChangeSet;
 
-pub use filter::{Filter, Kind};
-pub use ring::{Entry, Rendering};
+pub use filter::{ChangeKind, Filter};
+pub use ring::{Rendering, RingEntry};
 pub use selection::Selection;
 
 use ring::Ring;
@@ -70,7 +70,7 @@ pub trait Archive: Send + Sync {
 
 /// What a reader gets.
 #[derive(Debug)]
-pub enum Taken<C = Vec<Arc<Entry>>> {
+pub enum EventBatch<C = Vec<Arc<RingEntry>>> {
     /// Changes after the resume point, oldest first; never empty.
     Changes(C),
     /// There are no new changes up to this applied index.
@@ -83,15 +83,15 @@ pub enum Taken<C = Vec<Arc<Entry>>> {
 #[derive(Debug, Default)]
 pub struct Tail {
     pub floor: u64,
-    pub entries: Vec<Arc<Entry>>,
+    pub entries: Vec<Arc<RingEntry>>,
 }
 
 /// Handle to the changes of one node; clones share them.
 #[derive(Clone, Default)]
-pub struct Events(Arc<Inner>);
+pub struct Events(Arc<EventsInner>);
 
 #[derive(Default)]
-struct Inner {
+struct EventsInner {
     ring: parking_lot::RwLock<Ring>,
     /// Locked after the ring.
     selections: parking_lot::Mutex<Selections>,
@@ -126,9 +126,9 @@ impl Events {
     /// Returns an empty ring of `most` entries, so that resume points expire within a short run.
     #[must_use]
     pub fn keeping(most: usize) -> Self {
-        Self(Arc::new(Inner {
+        Self(Arc::new(EventsInner {
             ring: parking_lot::RwLock::new(Ring::keeping(most)),
-            ..Inner::default()
+            ..EventsInner::default()
         }))
     }
 }
@@ -148,7 +148,7 @@ impl Events {
                 if mutants::is(Mutant::EventBeforeCommit) && set.revision <= ring.last() {
                     continue;
                 }
-                ring.push(now, Arc::new(Entry::new(set)));
+                ring.push(now, Arc::new(RingEntry::new(set)));
             }
             ring.note_applied(applied);
             ring.evict(self.taken());
@@ -187,7 +187,7 @@ impl Events {
             let now = clock::now();
             ring.start_over(floor);
             for set in tail {
-                ring.push(now, Arc::new(Entry::new(set)));
+                ring.push(now, Arc::new(RingEntry::new(set)));
             }
             ring.note_applied(applied);
         }
@@ -242,7 +242,7 @@ impl Events {
     ///
     /// Also returns the ring's floor. After a reset from a snapshot the floor may be above `revision`: then there
     /// is a gap, and the list may be empty.
-    pub async fn wait_after(&self, revision: u64, bytes: usize) -> (u64, Vec<Arc<Entry>>) {
+    pub async fn wait_after(&self, revision: u64, bytes: usize) -> (u64, Vec<Arc<RingEntry>>) {
         loop {
             let published = self.0.published.notified();
             {
@@ -294,14 +294,14 @@ impl Events {
     /// # Errors
     ///
     /// The archive cannot be read.
-    pub async fn take(&self, after: u64, most: usize, bytes: usize) -> io::Result<Taken> {
+    pub async fn take(&self, after: u64, most: usize, bytes: usize) -> io::Result<EventBatch> {
         {
             let ring = self.0.ring.read();
             if after >= ring.floor() {
                 let found = ring.after(after, most, bytes);
                 return Ok(match found.is_empty() {
-                    true => Taken::UpTo(ring.applied().max(after)),
-                    false => Taken::Changes(found),
+                    true => EventBatch::UpTo(ring.applied().max(after)),
+                    false => EventBatch::Changes(found),
                 });
             }
         }
@@ -321,7 +321,7 @@ impl Events {
         before: Option<Instant>,
         most: usize,
         bytes: usize,
-    ) -> io::Result<Taken<Arc<Selection>>> {
+    ) -> io::Result<EventBatch<Arc<Selection>>> {
         {
             let ring = self.0.ring.read();
             if after >= ring.floor() {
@@ -333,31 +333,31 @@ impl Events {
                         found
                     };
                     let mut kept = self.0.selections.lock();
-                    return Ok(Taken::Changes(kept.get(after, newest, filter, take)));
+                    return Ok(EventBatch::Changes(kept.get(after, newest, filter, take)));
                 }
                 let is_all = ring.last() <= after;
                 let applied = if is_all { ring.applied() } else { after };
-                return Ok(Taken::UpTo(applied.max(after)));
+                return Ok(EventBatch::UpTo(applied.max(after)));
             }
         }
         Ok(match self.take_archived(after, bytes).await? {
-            Taken::Changes(entries) => {
+            EventBatch::Changes(entries) => {
                 let selection = Selection::new(after, u64::MAX, filter, entries);
-                Taken::Changes(Arc::new(selection))
+                EventBatch::Changes(Arc::new(selection))
             }
-            Taken::UpTo(applied) => Taken::UpTo(applied),
-            Taken::Gone { oldest } => Taken::Gone { oldest },
+            EventBatch::UpTo(applied) => EventBatch::UpTo(applied),
+            EventBatch::Gone { oldest } => EventBatch::Gone { oldest },
         })
     }
 
-    async fn take_archived(&self, after: u64, bytes: usize) -> io::Result<Taken> {
+    async fn take_archived(&self, after: u64, bytes: usize) -> io::Result<EventBatch> {
         let archive = self
             .0
             .archive
             .get()
             .filter(|archive| archive.taken().is_some());
         let Some(archive) = archive.filter(|archive| after >= archive.floor()).cloned() else {
-            return Ok(Taken::Gone {
+            return Ok(EventBatch::Gone {
                 oldest: self.oldest(),
             });
         };
@@ -370,17 +370,17 @@ impl Events {
         let mut read = runtime::blocking(read).await??;
         if read.first().is_some_and(|set| set.revision > applied) {
             // After a restart the archive may be ahead of log replay. Unapplied changes must stay hidden.
-            return Ok(Taken::UpTo(applied.max(after)));
+            return Ok(EventBatch::UpTo(applied.max(after)));
         }
         read.retain(|set| set.revision <= applied);
         if read.is_empty() {
             // The range was trimmed during the read.
-            return Ok(Taken::Gone {
+            return Ok(EventBatch::Gone {
                 oldest: self.oldest(),
             });
         }
-        let entries = read.into_iter().map(|set| Arc::new(Entry::new(set)));
-        Ok(Taken::Changes(entries.collect()))
+        let entries = read.into_iter().map(|set| Arc::new(RingEntry::new(set)));
+        Ok(EventBatch::Changes(entries.collect()))
     }
 
     /// Waits until there may be a change after the resume point. Cancel safe.

@@ -27,14 +27,14 @@ pub(super) const FORMS: usize = Rendering::Tansu as usize + 1;
 
 /// One revision's changes, with the bytes that readers are sent for them.
 #[derive(Debug)]
-pub struct Entry {
+pub struct RingEntry {
     set: ChangeSet,
     bytes: usize,
     /// Each rendering is made once and shared by all readers.
     forms: [OnceLock<Bytes>; FORMS],
 }
 
-impl Entry {
+impl RingEntry {
     /// Wraps a set of changes.
     #[must_use]
     pub fn new(set: ChangeSet) -> Self {
@@ -75,7 +75,7 @@ impl Entry {
 #[derive(Debug)]
 pub(super) struct Ring {
     /// Each with when it was published here.
-    entries: VecDeque<(Instant, Arc<Entry>)>,
+    entries: VecDeque<(Instant, Arc<RingEntry>)>,
     bytes: usize,
     floor: u64,
     applied: u64,
@@ -109,7 +109,7 @@ impl Ring {
         };
     }
 
-    pub(super) fn push(&mut self, now: Instant, entry: Arc<Entry>) {
+    pub(super) fn push(&mut self, now: Instant, entry: Arc<RingEntry>) {
         self.bytes += entry.bytes();
         self.entries.push_back((now, entry));
     }
@@ -143,7 +143,7 @@ impl Ring {
     }
 
     /// Returns entries after a revision, within limits, but at least one if there is one.
-    pub(super) fn after(&self, revision: u64, most: usize, bytes: usize) -> Vec<Arc<Entry>> {
+    pub(super) fn after(&self, revision: u64, most: usize, bytes: usize) -> Vec<Arc<RingEntry>> {
         let start = self
             .entries
             .partition_point(|(_, entry)| entry.revision() <= revision);
@@ -158,7 +158,7 @@ impl Ring {
         found
     }
 
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<Entry>> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<RingEntry>> {
         self.entries.iter().map(|(_, entry)| entry)
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 
 use super::filter::Filter;
-use super::ring::{Entry, FORMS, Rendering};
+use super::ring::{FORMS, Rendering, RingEntry};
 
 /// Selections that are kept for further readers.
 const KEPT: usize = 16;
@@ -23,7 +23,7 @@ pub struct Selection {
     filter: Filter,
     /// The revision of the last change that was looked at.
     upto: u64,
-    entries: Vec<Arc<Entry>>,
+    entries: Vec<Arc<RingEntry>>,
     /// Each rendering is made once and shared by all readers.
     forms: [OnceLock<Arc<[Bytes]>>; FORMS],
 }
@@ -34,7 +34,7 @@ impl Selection {
         after: u64,
         newest: u64,
         filter: &Filter,
-        mut entries: Vec<Arc<Entry>>,
+        mut entries: Vec<Arc<RingEntry>>,
     ) -> Self {
         let upto = entries.last().map_or(after, |entry| entry.revision());
         entries.retain(|entry| {
@@ -52,7 +52,7 @@ impl Selection {
 
     /// Returns the entries with at least one matching change, in revision order; may be empty.
     #[must_use]
-    pub fn entries(&self) -> &[Arc<Entry>] {
+    pub fn entries(&self) -> &[Arc<RingEntry>] {
         &self.entries
     }
 
@@ -93,7 +93,7 @@ impl Selections {
         after: u64,
         newest: u64,
         filter: &Filter,
-        take: impl FnOnce() -> Vec<Arc<Entry>>,
+        take: impl FnOnce() -> Vec<Arc<RingEntry>>,
     ) -> Arc<Selection> {
         let is_it = |kept: &&Arc<Selection>| kept.key == (after, newest) && kept.filter == *filter;
         if let Some(kept) = self.0.iter().rev().find(is_it) {

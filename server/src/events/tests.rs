@@ -44,23 +44,23 @@ fn set(revision: u64, bytes: usize) -> ChangeSet {
     }
 }
 
-fn revisions(taken: &Taken) -> Vec<u64> {
+fn revisions(taken: &EventBatch) -> Vec<u64> {
     match taken {
-        Taken::Changes(entries) => entries.iter().map(|entry| entry.revision()).collect(),
-        Taken::UpTo(_) | Taken::Gone { .. } => Vec::new(),
+        EventBatch::Changes(entries) => entries.iter().map(|entry| entry.revision()).collect(),
+        EventBatch::UpTo(_) | EventBatch::Gone { .. } => Vec::new(),
     }
 }
 
 /// An archive in memory that takes only what it is told to.
 #[derive(Default)]
-struct Shelf {
+struct FakeArchive {
     sets: Mutex<Vec<ChangeSet>>,
     taken: AtomicU64,
     floor: AtomicU64,
     given_up: AtomicBool,
 }
 
-impl Archive for Shelf {
+impl Archive for FakeArchive {
     fn floor(&self) -> u64 {
         self.floor.load(Ordering::Relaxed)
     }
@@ -85,7 +85,7 @@ impl Archive for Shelf {
     }
 }
 
-impl Shelf {
+impl FakeArchive {
     fn take(&self, events: &Events, upto: u64) {
         let entries: Vec<_> = events.0.ring.read().iter().cloned().collect();
         let known = self.taken.load(Ordering::Relaxed);
@@ -110,10 +110,10 @@ async fn a_reader_takes_what_comes_after_its_place_in_order_and_once() {
     let some = events.take(3, 1, 1 << 20).await.unwrap();
     assert_eq!(revisions(&some), [5]);
     let end = events.take(9, 100, 1 << 20).await.unwrap();
-    assert!(matches!(end, Taken::UpTo(10)), "{end:?}");
+    assert!(matches!(end, EventBatch::UpTo(10)), "{end:?}");
     let ahead = events.take(70, 100, 1 << 20).await.unwrap();
     assert!(
-        matches!(ahead, Taken::UpTo(70)),
+        matches!(ahead, EventBatch::UpTo(70)),
         "a place ahead waits: {ahead:?}"
     );
     assert_eq!(events.oldest(), 1);
@@ -133,7 +133,7 @@ async fn the_ring_is_bounded_and_a_place_that_is_gone_is_told_so() {
         events.publish(vec![set(revision, 1 << 20)], revision);
     }
     let gone = events.take(0, 100, 1 << 20).await.unwrap();
-    let Taken::Gone { oldest } = gone else {
+    let EventBatch::Gone { oldest } = gone else {
         panic!("{gone:?}");
     };
     assert!(oldest > 50, "{oldest}");
@@ -145,7 +145,7 @@ async fn the_ring_is_bounded_and_a_place_that_is_gone_is_told_so() {
 #[tokio::test]
 async fn what_the_archive_has_not_taken_stays_in_the_ring() {
     let events = Events::default();
-    let shelf = Arc::new(Shelf::default());
+    let shelf = Arc::new(FakeArchive::default());
     events.attach(shelf.clone());
     for revision in 1..=32 {
         events.publish(vec![set(revision, 1 << 20)], revision);
@@ -163,7 +163,7 @@ async fn what_the_archive_has_not_taken_stays_in_the_ring() {
 #[tokio::test]
 async fn what_the_archive_knows_ahead_of_the_log_is_not_told_yet() {
     let events = Events::default();
-    let shelf = Arc::new(Shelf::default());
+    let shelf = Arc::new(FakeArchive::default());
     shelf.sets.lock().extend([set(2, 1), set(30, 1)]);
     shelf.taken.store(30, Ordering::Relaxed);
     events.attach(shelf);
@@ -171,13 +171,13 @@ async fn what_the_archive_knows_ahead_of_the_log_is_not_told_yet() {
     assert_eq!(revisions(&events.take(0, 9, 1 << 20).await.unwrap()), [2]);
     // The resume point advances to the start of the ring, where the reader can wait.
     let nothing = events.take(2, 9, 1 << 20).await.unwrap();
-    assert!(matches!(nothing, Taken::UpTo(20)), "{nothing:?}");
+    assert!(matches!(nothing, EventBatch::UpTo(20)), "{nothing:?}");
 }
 
 #[tokio::test]
 async fn an_archive_that_stands_still_is_given_up() {
     let events = Events::default();
-    let shelf = Arc::new(Shelf::default());
+    let shelf = Arc::new(FakeArchive::default());
     events.attach(shelf.clone());
     let mut revision = 0;
     loop {
@@ -197,7 +197,7 @@ async fn an_archive_that_stands_still_is_given_up() {
 #[tokio::test]
 async fn changes_of_one_revision_that_are_very_long_hold_up_nobody_once_they_are_taken() {
     let events = Events::default();
-    let shelf = Arc::new(Shelf::default());
+    let shelf = Arc::new(FakeArchive::default());
     events.attach(shelf.clone());
     assert!(events.publish(vec![set(1, 65 << 20)], 1));
     // A snapshot must not have them: no record of it is so long.
@@ -240,7 +240,7 @@ async fn a_snapshot_brings_its_tail_and_what_is_before_it_is_gone() {
     events.restore(9, sets.collect(), 20);
     assert!(matches!(
         events.take(5, 10, 1 << 20).await.unwrap(),
-        Taken::Gone { oldest: 10 }
+        EventBatch::Gone { oldest: 10 }
     ));
     let resumed = events.take(12, 1, 1 << 20).await.unwrap();
     assert_eq!(revisions(&resumed), [13]);
@@ -249,7 +249,7 @@ async fn a_snapshot_brings_its_tail_and_what_is_before_it_is_gone() {
 
 #[test]
 fn the_tail_of_a_snapshot_is_bounded_but_for_what_nobody_else_has() {
-    let (events, shelf) = (Events::default(), Arc::new(Shelf::default()));
+    let (events, shelf) = (Events::default(), Arc::new(FakeArchive::default()));
     events.attach(shelf.clone());
     for revision in 1..=30 {
         events.publish(vec![set(revision, 1 << 20)], revision);
@@ -266,7 +266,7 @@ fn the_tail_of_a_snapshot_is_bounded_but_for_what_nobody_else_has() {
 
 #[test]
 fn a_form_is_made_once() {
-    let entry = Entry::new(set(1, 1));
+    let entry = RingEntry::new(set(1, 1));
     let first = entry.form(Rendering::Tansu, |_| Bytes::from_static(b"made"));
     let second = entry.form(Rendering::Tansu, |_| unreachable!("it is there"));
     assert_eq!(first, second);
@@ -274,7 +274,7 @@ fn a_form_is_made_once() {
 
 #[test]
 fn filters_select_by_kind_and_name() {
-    let lock = Change::Lock(crate::state::LockChange {
+    let lock = Change::Lock(crate::state::ClaimChange {
         lock: LockName::try_from("a/l").unwrap(),
         kind: crate::state::LockChangeKind::Granted,
         session: crate::state::SessionId(1),
@@ -287,12 +287,12 @@ fn filters_select_by_kind_and_name() {
         before: Vec::new(),
         after: Vec::new(),
     };
-    let all = Filter::prefixes(Kind::ALL, Vec::new());
+    let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
     let some = Filter::prefixes(
-        [Kind::Put, Kind::Lock, Kind::Member],
+        [ChangeKind::Put, ChangeKind::Lock, ChangeKind::Member],
         vec!["a/".into(), "b".into()],
     );
-    let puts = Filter::prefixes([Kind::Put], vec!["a/".into()]);
+    let puts = Filter::prefixes([ChangeKind::Put], vec!["a/".into()]);
     for (change, in_some, in_puts) in [
         (put("a/1", 1), true, true),
         (put("b", 1), true, false),
@@ -330,7 +330,7 @@ fn children_are_one_level_below() {
 
 async fn selected(events: &Events, filter: &Filter, before: Option<Instant>) -> Arc<Selection> {
     match events.select(0, filter, before, 100, 1 << 20).await {
-        Ok(Taken::Changes(selection)) => selection,
+        Ok(EventBatch::Changes(selection)) => selection,
         other => panic!("{other:?}"),
     }
 }
@@ -339,8 +339,8 @@ async fn selected(events: &Events, filter: &Filter, before: Option<Instant>) -> 
 async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
     let events = Events::default();
     let (all, none) = (
-        Filter::prefixes(Kind::ALL, Vec::new()),
-        Filter::prefixes(Kind::ALL, vec!["other/".to_owned()]),
+        Filter::prefixes(ChangeKind::ALL, Vec::new()),
+        Filter::prefixes(ChangeKind::ALL, vec!["other/".to_owned()]),
     );
     events.publish(vec![set(3, 1), set(5, 1)], 5);
     let first = selected(&events, &all, None).await;
@@ -365,14 +365,15 @@ async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
 #[tokio::test]
 async fn a_selection_ends_where_it_is_full_and_a_large_one_is_not_kept() {
     let events = Events::default();
-    let all = Filter::prefixes(Kind::ALL, Vec::new());
+    let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
     events.publish(vec![set(3, 1), set(5, 1 << 20)], 5);
-    let Ok(Taken::Changes(one)) = events.select(0, &all, None, 1, 1 << 20).await else {
+    let Ok(EventBatch::Changes(one)) = events.select(0, &all, None, 1, 1 << 20).await else {
         panic!("there are changes");
     };
     assert_eq!((one.upto(), one.is_all()), (3, false));
     let large = || async { events.select(3, &all, None, 1, 1).await.unwrap() };
-    let (Taken::Changes(first), Taken::Changes(second)) = (large().await, large().await) else {
+    let (EventBatch::Changes(first), EventBatch::Changes(second)) = (large().await, large().await)
+    else {
         panic!("there are changes");
     };
     assert_eq!(first.upto(), 5);
@@ -382,24 +383,24 @@ async fn a_selection_ends_where_it_is_full_and_a_large_one_is_not_kept() {
 #[tokio::test]
 async fn what_came_after_the_moment_is_left_for_later() {
     let events = Events::default();
-    let all = Filter::prefixes(Kind::ALL, Vec::new());
+    let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
     let before = clock::now();
     events.publish(vec![set(3, 1)], 4);
     let early = events.select(0, &all, Some(before), 100, 1 << 20).await;
     assert!(
-        matches!(early, Ok(Taken::UpTo(0))),
+        matches!(early, Ok(EventBatch::UpTo(0))),
         "it is not applied for this reader yet: {early:?}"
     );
     let after = clock::now() + Duration::from_millis(1);
     assert_eq!(selected(&events, &all, Some(after)).await.upto(), 3);
     let told = events.select(3, &all, Some(before), 100, 1 << 20).await;
-    assert!(matches!(told, Ok(Taken::UpTo(4))), "{told:?}");
+    assert!(matches!(told, Ok(EventBatch::UpTo(4))), "{told:?}");
 }
 
 #[tokio::test]
 async fn a_snapshot_forgets_what_was_chosen_before() {
     let events = Events::default();
-    let all = Filter::prefixes(Kind::ALL, Vec::new());
+    let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
     events.publish(vec![set(3, 1)], 3);
     let before = selected(&events, &all, None).await;
     events.restore(0, vec![set(3, 2)], 3);

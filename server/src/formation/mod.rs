@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::{ClusterId, Member, NodeId};
 
-pub use seeker::{Ledger, Seeker, Step};
+pub use seeker::{PledgeStore, Seeker, SeekerStep};
 
 /// The unique id of a data directory, assigned before it takes part in bootstrap.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -70,12 +70,12 @@ pub struct Pledge {
 
 /// The persistent bootstrap state of an empty directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seeking {
+pub struct SeekerState {
     pub directory: DirectoryId,
     pub pledge: Pledge,
 }
 
-impl Seeking {
+impl SeekerState {
     /// Returns the state of a new directory, pledged to itself.
     #[must_use]
     pub fn begin(me: &Member) -> Self {
@@ -173,7 +173,7 @@ impl Founding {
 
 /// A bootstrap request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct FormRequest {
     /// The sender's directory id; all zeros if the sender only wants to identify the receiver.
     pub from: DirectoryId,
     pub member: Member,
@@ -182,7 +182,7 @@ pub struct Question {
     pub pledge: Option<(DirectoryId, u64)>,
 }
 
-impl Question {
+impl FormRequest {
     /// Returns a question that pledges nothing.
     #[must_use]
     pub fn who(member: Member) -> Self {
@@ -201,12 +201,12 @@ pub struct Reply {
     /// `None` for a member whose cluster was not formed in this way.
     pub from: Option<DirectoryId>,
     pub member: Member,
-    pub standing: Standing,
+    pub standing: FormationState,
 }
 
 /// A node's bootstrap state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum FormationState {
     /// It is empty, and looks for others.
     Seeking {
         group: Group,

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use conclave_shared::limits;
 
 use super::{
-    DirectoryId, Founder, Founding, Group, Pledge, Question, Reply, Seeking, Standing, normalised,
+    DirectoryId, FormRequest, FormationState, Founder, Founding, Group, Pledge, Reply, SeekerState,
+    normalised,
 };
 use crate::raft::{ClusterId, Member, NodeId};
 
@@ -19,18 +20,18 @@ const FIRST_ID: NodeId = 1;
 const PLEDGES: usize = 256;
 
 /// Storage for the bootstrap state. The state is durable once `keep` returns `Ok`.
-pub trait Ledger: Send {
+pub trait PledgeStore: Send {
     /// Replaces the stored state.
     ///
     /// # Errors
     ///
     /// The disk fails; the node must not go on.
-    fn keep(&mut self, seeking: &Seeking) -> io::Result<()>;
+    fn keep(&mut self, seeking: &SeekerState) -> io::Result<()>;
 }
 
 /// The next step after a round of requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum SeekerStep {
     /// Poll again later; the text describes what the node is waiting for.
     Wait(String),
     /// Something has changed: ask again at once.
@@ -45,14 +46,14 @@ pub enum Step {
 
 /// A pledge received from another directory.
 #[derive(Debug)]
-struct Held {
+struct ReceivedPledge {
     member: Member,
     last_contact: Instant,
 }
 
 /// The phase of bootstrap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Doing {
+enum SeekerActivity {
     Seeking,
     /// It asks a cluster to be added, and leads no attempt meanwhile.
     Joining,
@@ -65,13 +66,13 @@ enum Doing {
 pub struct Seeker<L> {
     me: Member,
     group: Group,
-    kept: Seeking,
+    kept: SeekerState,
     ledger: L,
-    held: BTreeMap<DirectoryId, Held>,
-    doing: Doing,
+    held: BTreeMap<DirectoryId, ReceivedPledge>,
+    doing: SeekerActivity,
 }
 
-impl<L: Ledger> Seeker<L> {
+impl<L: PledgeStore> Seeker<L> {
     /// Starts bootstrap, or resumes from the stored state. The state is durable when this returns.
     ///
     /// # Errors
@@ -80,13 +81,13 @@ impl<L: Ledger> Seeker<L> {
     pub fn start(
         me: Member,
         group: Group,
-        kept: Option<Seeking>,
+        kept: Option<SeekerState>,
         mut ledger: L,
     ) -> io::Result<Self> {
         let kept = match kept {
             Some(kept) => kept,
             None => {
-                let begun = Seeking::begin(&me);
+                let begun = SeekerState::begin(&me);
                 ledger.keep(&begun)?;
                 begun
             }
@@ -97,20 +98,20 @@ impl<L: Ledger> Seeker<L> {
             kept,
             ledger,
             held: BTreeMap::new(),
-            doing: Doing::Seeking,
+            doing: SeekerActivity::Seeking,
         })
     }
 
     /// Returns the stored state.
     #[must_use]
-    pub const fn kept(&self) -> &Seeking {
+    pub const fn kept(&self) -> &SeekerState {
         &self.kept
     }
 
     /// Returns the request to send to other nodes. It also carries the pledge.
     #[must_use]
-    pub fn question(&self) -> Question {
-        Question {
+    pub fn question(&self) -> FormRequest {
+        FormRequest {
             from: self.kept.directory,
             member: self.me.clone(),
             group: Some(self.group.clone()),
@@ -119,21 +120,21 @@ impl<L: Ledger> Seeker<L> {
     }
 
     /// Replies to another node, and counts its pledge if it is for the current attempt.
-    pub fn answer(&mut self, question: &Question, now: Instant) -> Reply {
+    pub fn answer(&mut self, question: &FormRequest, now: Instant) -> Reply {
         let own = (self.kept.directory, self.kept.pledge.attempt);
         let counts = self.kept.leads()
-            && self.doing == Doing::Seeking
+            && self.doing == SeekerActivity::Seeking
             && question.from != self.kept.directory
             && question.pledge == Some(own)
             && question.group.as_ref() == Some(&self.group);
         if counts {
             self.hold(question, now);
         }
-        let leads = self.kept.leads() && self.doing != Doing::Joining;
+        let leads = self.kept.leads() && self.doing != SeekerActivity::Joining;
         Reply {
             from: Some(self.kept.directory),
             member: self.me.clone(),
-            standing: Standing::Seeking {
+            standing: FormationState::Seeking {
                 group: self.group.clone(),
                 leads: leads.then_some(self.kept.pledge.attempt),
                 pledged_to: self.kept.pledge.name.clone(),
@@ -141,7 +142,7 @@ impl<L: Ledger> Seeker<L> {
         }
     }
 
-    fn hold(&mut self, question: &Question, now: Instant) {
+    fn hold(&mut self, question: &FormRequest, now: Instant) {
         // A node's new directory replaces its old one. Dropping a pledge is always safe.
         let member = &question.member;
         let same = |other: &Member| other.name == member.name || other.http == member.http;
@@ -151,7 +152,7 @@ impl<L: Ledger> Seeker<L> {
         self.held
             .retain(|id, held| *id == question.from || !same(&held.member));
         if self.held.len() < PLEDGES {
-            let held = Held {
+            let held = ReceivedPledge {
                 member: member.clone(),
                 last_contact: now,
             };
@@ -161,8 +162,8 @@ impl<L: Ledger> Seeker<L> {
 
     /// Resumes bootstrap after a failed join.
     pub fn seek_again(&mut self) {
-        if self.doing == Doing::Joining {
-            self.doing = Doing::Seeking;
+        if self.doing == SeekerActivity::Joining {
+            self.doing = SeekerActivity::Seeking;
         }
     }
 
@@ -171,9 +172,9 @@ impl<L: Ledger> Seeker<L> {
     /// # Errors
     ///
     /// The disk fails; the node must not go on.
-    pub fn decide(&mut self, replies: &[Reply], now: Instant) -> io::Result<Step> {
+    pub fn decide(&mut self, replies: &[Reply], now: Instant) -> io::Result<SeekerStep> {
         if let Some(founding) = self.founding_with_me(replies) {
-            return Ok(Step::Adopt(founding));
+            return Ok(SeekerStep::Adopt(founding));
         }
         if !self.kept.leads() && self.is_released(replies) {
             self.lead()?;
@@ -182,15 +183,15 @@ impl<L: Ledger> Seeker<L> {
         if !members.is_empty() {
             if !self.kept.leads() {
                 let text = "a cluster exists, but this node is pledged".to_owned();
-                return Ok(Step::Wait(self.waits_for_leader(&text)));
+                return Ok(SeekerStep::Wait(self.waits_for_leader(&text)));
             }
             // End the current attempt, so that nodes pledged to it can join too.
             self.lead()?;
-            self.doing = Doing::Joining;
-            return Ok(Step::Join(members));
+            self.doing = SeekerActivity::Joining;
+            return Ok(SeekerStep::Join(members));
         }
         if !self.kept.leads() {
-            return Ok(Step::Wait(self.waits_for_leader("pledged")));
+            return Ok(SeekerStep::Wait(self.waits_for_leader("pledged")));
         }
         if let Some(better) = self.better_leader(replies) {
             tracing::info!(
@@ -198,17 +199,17 @@ impl<L: Ledger> Seeker<L> {
                 "pledged to `{}` as a founding member of its cluster", better.name
             );
             self.keep(better)?;
-            return Ok(Step::Again);
+            return Ok(SeekerStep::Again);
         }
         if self.is_enough(now) {
-            self.doing = Doing::Founding;
-            return Ok(Step::Found(self.found(now)));
+            self.doing = SeekerActivity::Founding;
+            return Ok(SeekerStep::Found(self.found(now)));
         }
-        Ok(Step::Wait(self.waits_for_pledges(replies, now)))
+        Ok(SeekerStep::Wait(self.waits_for_pledges(replies, now)))
     }
 
     fn keep(&mut self, pledge: Pledge) -> io::Result<()> {
-        let next = Seeking {
+        let next = SeekerState {
             pledge,
             ..self.kept.clone()
         };
@@ -221,13 +222,13 @@ impl<L: Ledger> Seeker<L> {
 
     /// Starts a new attempt, ending the previous one.
     fn lead(&mut self) -> io::Result<()> {
-        self.keep(Seeking::own(self.kept.directory, &self.me))
+        self.keep(SeekerState::own(self.kept.directory, &self.me))
     }
 
     fn founding_with_me(&self, replies: &[Reply]) -> Option<Founding> {
         let pledge = &self.kept.pledge;
         replies.iter().find_map(|reply| {
-            let Standing::Member {
+            let FormationState::Member {
                 founding: Some(founding),
                 ..
             } = &reply.standing
@@ -248,20 +249,20 @@ impl<L: Ledger> Seeker<L> {
             .iter()
             .filter(|reply| reply.from == Some(pledge.leader))
             .any(|reply| match &reply.standing {
-                Standing::Seeking { leads, .. } => *leads != Some(pledge.attempt),
+                FormationState::Seeking { leads, .. } => *leads != Some(pledge.attempt),
                 // If this directory were a founder, the reply would include the founding record.
-                Standing::Member { founding, .. } => founding.is_none(),
-                Standing::Elsewhere(_) => false,
+                FormationState::Member { founding, .. } => founding.is_none(),
+                FormationState::Elsewhere(_) => false,
             })
     }
 
     /// Returns the members to join through.
     fn members(&self, replies: &[Reply]) -> Vec<Member> {
         let is_ours = |reply: &&Reply| match (&reply.standing, &self.group) {
-            (Standing::Member { .. }, Group::List(list)) => {
+            (FormationState::Member { .. }, Group::List(list)) => {
                 list.contains(&normalised(&reply.member.http))
             }
-            (Standing::Member { environment, .. }, Group::Environment { name, .. }) => {
+            (FormationState::Member { environment, .. }, Group::Environment { name, .. }) => {
                 environment == name
             }
             _ => false,
@@ -277,7 +278,7 @@ impl<L: Ledger> Seeker<L> {
     /// later abandoned.
     fn could_form(&self, replies: &[Reply]) -> bool {
         let here = replies.iter().filter(|reply| {
-            matches!(&reply.standing, Standing::Seeking { group, .. } if *group == self.group)
+            matches!(&reply.standing, FormationState::Seeking { group, .. } if *group == self.group)
         });
         let needed = match &self.group {
             Group::List(list) => list.len(),
@@ -293,7 +294,7 @@ impl<L: Ledger> Seeker<L> {
         }
         let own = self.key(self.kept.directory, &self.me);
         let pledge = |reply: &Reply| {
-            let Standing::Seeking {
+            let FormationState::Seeking {
                 group,
                 leads: Some(attempt),
                 ..

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use super::*;
 use crate::clock;
-use crate::testing::Random;
+use crate::testing::Xorshift;
 
 /// Repeats the runs of an earlier test.
 const SEED: &str = "CONCLAVE_FORMATION_SEED";
 
 /// What survives a crash.
 #[derive(Debug, Default)]
-struct Disk {
-    seeking: Option<Seeking>,
+struct SeekerDisk {
+    seeking: Option<SeekerState>,
     cluster: Option<ClusterId>,
     founding: Option<Founding>,
     /// The next write fails: 1 before it, 2 after it.
@@ -23,11 +23,11 @@ struct Disk {
 }
 
 #[derive(Debug, Clone, Default)]
-struct SharedDisk(Arc<Mutex<Disk>>);
+struct SharedDisk(Arc<Mutex<SeekerDisk>>);
 
 impl SharedDisk {
     /// Runs a write that may be cut off.
-    fn write(&self, write: impl FnOnce(&mut Disk)) -> io::Result<()> {
+    fn write(&self, write: impl FnOnce(&mut SeekerDisk)) -> io::Result<()> {
         let mut disk = self.0.lock().unwrap();
         match std::mem::take(&mut disk.fault) {
             1 => return Err(io::Error::other("cut off before")),
@@ -41,13 +41,13 @@ impl SharedDisk {
     }
 }
 
-impl Ledger for SharedDisk {
-    fn keep(&mut self, seeking: &Seeking) -> io::Result<()> {
+impl PledgeStore for SharedDisk {
+    fn keep(&mut self, seeking: &SeekerState) -> io::Result<()> {
         self.write(|disk| disk.seeking = Some(seeking.clone()))
     }
 }
 
-struct Node {
+struct SeekerNode {
     member: Member,
     disk: SharedDisk,
     seeker: Option<Seeker<SharedDisk>>,
@@ -55,13 +55,13 @@ struct Node {
     round: Vec<Reply>,
 }
 
-struct World {
-    random: Random,
-    nodes: Vec<Node>,
+struct FormationSim {
+    random: Xorshift,
+    nodes: Vec<SeekerNode>,
     group: Group,
     now: Instant,
     /// Requests delivered after their sender has timed out, possibly more than once.
-    late: Vec<(usize, Question)>,
+    late: Vec<(usize, FormRequest)>,
     /// Which nodes can currently discover which.
     links: Vec<Vec<bool>>,
     /// Longest time between two events.
@@ -84,16 +84,16 @@ fn environment(expect: u64) -> Group {
     }
 }
 
-impl World {
+impl FormationSim {
     fn new(seed: u64, count: usize, group: Group) -> Self {
-        let nodes = (0..count).map(|index| Node {
+        let nodes = (0..count).map(|index| SeekerNode {
             member: member(&format!("n{index}")),
             disk: SharedDisk::default(),
             seeker: None,
             up: false,
             round: Vec::new(),
         });
-        let mut random = Random::new(seed);
+        let mut random = Xorshift::new(seed);
         let pace = [2, 20, 200][random.below(3)];
         Self {
             random,
@@ -141,7 +141,7 @@ impl World {
         node.disk.0.lock().unwrap().fault = 0;
     }
 
-    fn answer(&mut self, to: usize, question: &Question) -> Option<Reply> {
+    fn answer(&mut self, to: usize, question: &FormRequest) -> Option<Reply> {
         let now = self.now;
         let node = &mut self.nodes[to];
         if !node.up {
@@ -155,7 +155,7 @@ impl World {
         Some(Reply {
             from: disk.seeking.as_ref().map(|seeking| seeking.directory),
             member: node.member.clone(),
-            standing: Standing::Member {
+            standing: FormationState::Member {
                 cluster: disk.cluster.expect("a member"),
                 environment: "dev".to_owned(),
                 founding: founding.filter(|founding| founding.founder(question.from).is_some()),
@@ -194,12 +194,12 @@ impl World {
         seeker.seek_again();
         match seeker.decide(&replies, now) {
             Err(_) => self.crash(index),
-            Ok(Step::Wait(_) | Step::Again) => {}
-            Ok(Step::Found(founding) | Step::Adopt(founding)) => {
+            Ok(SeekerStep::Wait(_) | SeekerStep::Again) => {}
+            Ok(SeekerStep::Found(founding) | SeekerStep::Adopt(founding)) => {
                 let (cluster, kept) = (founding.cluster, Some(founding));
                 self.become_member(index, cluster, kept);
             }
-            Ok(Step::Join(members)) => {
+            Ok(SeekerStep::Join(members)) => {
                 let at = self.nodes.iter().position(|n| n.member == members[0]);
                 let other = &self.nodes[at.expect("a known node")];
                 let cluster = other.disk.0.lock().unwrap().cluster;
@@ -268,7 +268,7 @@ impl World {
     }
 
     fn all_members(&self) -> bool {
-        let is_member = |node: &Node| node.disk.0.lock().unwrap().cluster.is_some();
+        let is_member = |node: &SeekerNode| node.disk.0.lock().unwrap().cluster.is_some();
         self.nodes.iter().all(is_member)
     }
 
@@ -291,11 +291,11 @@ impl World {
 
 /// Runs with up to `2 × expect - 1` directories, so that there must be one cluster.
 fn one_cluster(seed: u64) {
-    let mut random = Random::new(seed.rotate_left(32));
+    let mut random = Xorshift::new(seed.rotate_left(32));
     let expect = 2 + random.below(3);
     let count = expect + random.below(expect);
     let mut wipes = random.below(2 * expect - count);
-    let mut world = World::new(seed, count, environment(expect as u64));
+    let mut world = FormationSim::new(seed, count, environment(expect as u64));
     let mut lost = false;
     let (seen, faults) = (30 + random.below(71), random.below(60));
     for _ in 0..50 + random.below(3_000) {
@@ -328,7 +328,7 @@ fn one_cluster(seed: u64) {
 
 #[test]
 fn there_is_one_cluster_whatever_crashes_and_whatever_is_late() {
-    let mut seeds = Random::from_environment(SEED);
+    let mut seeds = Xorshift::from_environment(SEED);
     for _ in 0..10_000 {
         let seed = seeds.below(1 << 30) as u64 * 2;
         one_cluster(seed);
@@ -337,11 +337,11 @@ fn there_is_one_cluster_whatever_crashes_and_whatever_is_late() {
 
 #[test]
 fn a_list_forms_one_cluster_and_never_another_while_one_has_data() {
-    let mut seeds = Random::from_environment(SEED);
+    let mut seeds = Xorshift::from_environment(SEED);
     for _ in 0..1_000 {
         let seed = seeds.below(1 << 30) as u64 * 2;
         let list = (0..3).map(|index| format!("n{index}:1")).collect();
-        let mut world = World::new(seed, 3, Group::List(list));
+        let mut world = FormationSim::new(seed, 3, Group::List(list));
         for _ in 0..world.below(1_000) {
             world.act(60);
         }
@@ -372,29 +372,29 @@ fn a_pledge_counts_only_in_its_attempt_and_its_group() {
     let mut a = start("a", environment(2));
     let mut b = start("b", environment(2));
     let reply = a.answer(&b.question(), now);
-    assert_eq!(b.decide(&[reply], now).unwrap(), Step::Again);
+    assert_eq!(b.decide(&[reply], now).unwrap(), SeekerStep::Again);
     let pledge = b.question();
     for other in [
-        Question {
+        FormRequest {
             group: Some(environment(3)),
             ..pledge.clone()
         },
-        Question {
+        FormRequest {
             pledge: pledge.pledge.map(|(to, attempt)| (to, attempt ^ 1)),
             ..pledge.clone()
         },
     ] {
         a.answer(&other, now);
-        assert!(matches!(a.decide(&[], now).unwrap(), Step::Wait(_)));
+        assert!(matches!(a.decide(&[], now).unwrap(), SeekerStep::Wait(_)));
     }
     a.answer(&pledge, now);
     let late = now + Duration::from_secs(60);
     let step = a.decide(&[], late).unwrap();
     assert!(
-        matches!(step, Step::Wait(_)),
+        matches!(step, SeekerStep::Wait(_)),
         "{step:?}: heard too long ago"
     );
-    let Step::Found(founding) = a.decide(&[], now).unwrap() else {
+    let SeekerStep::Found(founding) = a.decide(&[], now).unwrap() else {
         panic!("two of two");
     };
     let ids: Vec<_> = founding
@@ -414,16 +414,16 @@ fn whoever_was_counted_is_not_after_the_attempt_is_over() {
     });
     let [a, b, c] = &mut seekers;
     let reply = b.answer(&c.question(), now);
-    assert_eq!(c.decide(&[reply], now).unwrap(), Step::Again);
+    assert_eq!(c.decide(&[reply], now).unwrap(), SeekerStep::Again);
     b.answer(&c.question(), now);
     // `b` has enough, but `a` leads before it: the attempt that `c` is pledged to is over.
     let reply = a.answer(&b.question(), now);
     assert_eq!(
         b.decide(std::slice::from_ref(&reply), now).unwrap(),
-        Step::Again
+        SeekerStep::Again
     );
     let reply = Reply {
-        standing: Standing::Seeking {
+        standing: FormationState::Seeking {
             group: environment(2),
             leads: None,
             pledged_to: "z".to_owned(),
@@ -432,7 +432,7 @@ fn whoever_was_counted_is_not_after_the_attempt_is_over() {
     };
     let step = b.decide(&[reply], now).unwrap();
     assert!(
-        matches!(step, Step::Wait(_)) && b.kept().leads(),
+        matches!(step, SeekerStep::Wait(_)) && b.kept().leads(),
         "{step:?}"
     );
 }

@@ -32,7 +32,7 @@ const LOCKED_FOR: Duration = Duration::from_secs(5);
 pub(super) const LOCKED: &str = "acquire lock";
 
 /// A name with its value.
-type Named = (Vec<u8>, Vec<u8>);
+type IndexPair = (Vec<u8>, Vec<u8>);
 
 fn failed(error: sled::Error) -> io::Error {
     match error {
@@ -44,7 +44,7 @@ fn failed(error: sled::Error) -> io::Error {
     }
 }
 
-fn owned((name, value): (sled::IVec, sled::IVec)) -> Named {
+fn owned((name, value): (sled::IVec, sled::IVec)) -> IndexPair {
     (name.to_vec(), value.to_vec())
 }
 
@@ -127,7 +127,7 @@ impl Index {
     }
 
     /// Returns the first one from `from` to `to`, both included.
-    pub(super) fn first(&self, from: &[u8], to: &[u8]) -> io::Result<Option<Named>> {
+    pub(super) fn first(&self, from: &[u8], to: &[u8]) -> io::Result<Option<IndexPair>> {
         if from > to {
             return Ok(None);
         }
@@ -145,7 +145,7 @@ impl Index {
     }
 
     /// Returns the last one from `from` to `to`, both included.
-    pub(super) fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<Named>> {
+    pub(super) fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<IndexPair>> {
         if from > to {
             return Ok(None);
         }
@@ -214,6 +214,6 @@ fn between<'a>(from: &'a [u8], to: &'a [u8]) -> (Bound<&'a [u8]>, Bound<&'a [u8]
     (Bound::Included(from), Bound::Included(to))
 }
 
-fn copied((name, value): (&Vec<u8>, &Vec<u8>)) -> Named {
+fn copied((name, value): (&Vec<u8>, &Vec<u8>)) -> IndexPair {
     (name.clone(), value.clone())
 }

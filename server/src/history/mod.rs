@@ -33,7 +33,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-use crate::events::{Archive, Entry, Events};
+use crate::events::{Archive, Events, RingEntry};
 use crate::runtime;
 use crate::state::ChangeSet;
 
@@ -41,7 +41,7 @@ pub use query::{HistoryError, Version, Versions};
 
 use index::guarded;
 use store::Store;
-use writer::{Left, Writer};
+use writer::{PageWriter, TrimBacklog};
 
 /// Bytes read from the ring at once.
 const PULL_BYTES: usize = 1 << 20;
@@ -101,18 +101,18 @@ pub struct Stats {
 
 /// Handle to a node's history; clones share it.
 #[derive(Clone)]
-pub struct History(Arc<Inner>);
+pub struct History(Arc<HistoryInner>);
 
-struct Inner {
+struct HistoryInner {
     /// Where it is kept; `None` in memory.
     path: Option<PathBuf>,
     limits: Limits,
     /// `None` once it was closed.
     store: RwLock<Option<Arc<Store>>>,
     /// Held while changing the store.
-    writer: Mutex<Writer>,
+    writer: Mutex<PageWriter>,
     /// The page that is not full yet, for readers.
-    open: RwLock<Vec<Arc<Entry>>>,
+    open: RwLock<Vec<Arc<RingEntry>>>,
     /// Revision after which every change is kept, up to `taken`.
     floor: AtomicU64,
     taken: AtomicU64,
@@ -145,16 +145,16 @@ impl History {
         let bytes = limits.bytes.min(MEMORY_BYTES);
         let limits = Limits { bytes, ..limits };
         let store = Some(Arc::new(Store::in_memory(limits.segment_bytes())));
-        Self::at(None, limits, store, recovery::Recovered::default())
+        Self::at(None, limits, store, recovery::RecoveredHistory::default())
     }
 
     fn at(
         path: Option<PathBuf>,
         limits: Limits,
         store: Option<Arc<Store>>,
-        recovered: recovery::Recovered,
+        recovered: recovery::RecoveredHistory,
     ) -> Self {
-        Self(Arc::new(Inner {
+        Self(Arc::new(HistoryInner {
             path,
             limits,
             given_up: AtomicBool::new(store.is_none()),
@@ -178,22 +178,22 @@ impl History {
         events.attach(Arc::new(self.clone()));
         let history = self.clone();
         runtime::spawn(async move {
-            let mut left = Left::Nothing;
+            let mut left = TrimBacklog::Nothing;
             while let Some(taken) = history.taken() {
                 if !has_room() {
                     runtime::sleep(ROOM).await;
                     continue;
                 }
                 let patience = match left {
-                    Left::Nothing => IDLE,
-                    Left::Some => GATHER,
+                    TrimBacklog::Nothing => IDLE,
+                    TrimBacklog::Some => GATHER,
                 };
                 let changes = events.wait_after(taken, PULL_BYTES);
                 let pulled = runtime::timeout(patience, changes).await;
                 let inner = history.0.clone();
                 let work = move || match pulled {
                     Ok((floor, entries)) => inner.take(floor, &entries),
-                    Err(runtime::Elapsed) if left == Left::Some => inner.trim_more(),
+                    Err(runtime::Elapsed) if left == TrimBacklog::Some => inner.trim_more(),
                     Err(runtime::Elapsed) => inner.save(),
                 };
                 match runtime::blocking(work).await {
@@ -266,7 +266,7 @@ impl Archive for History {
     }
 }
 
-impl Inner {
+impl HistoryInner {
     fn floor(&self) -> u64 {
         self.floor.load(Ordering::Acquire)
     }

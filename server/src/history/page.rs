@@ -16,7 +16,7 @@
 use std::io;
 
 use super::index::Index;
-use super::segments::{End, Place};
+use super::segments::{EndOffset, SegmentOffset};
 use super::store::Store;
 use crate::encoding;
 use crate::state::{Change, ChangeSet};
@@ -45,7 +45,7 @@ pub(super) struct Totals {
 
 /// A page's metadata.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct PageHeader {
     /// Revision after which the page has every change, up to `last`.
     pub(super) after: u64,
     pub(super) last: u64,
@@ -64,9 +64,9 @@ pub(super) struct Header {
 
 /// A page that was read.
 #[derive(Debug)]
-pub(super) struct Page {
+pub(super) struct HistoryPage {
     pub(super) first: u64,
-    pub(super) header: Header,
+    pub(super) header: PageHeader,
     /// In the order of their revisions; never empty.
     pub(super) sets: Vec<ChangeSet>,
 }
@@ -128,7 +128,7 @@ pub(super) fn append(set: &ChangeSet, body: &mut Vec<u8>) -> io::Result<()> {
     encoding::append(set, body)
 }
 
-impl Header {
+impl PageHeader {
     /// Returns the running totals including this page.
     pub(super) fn through(&self) -> Totals {
         Totals {
@@ -140,15 +140,15 @@ impl Header {
 
 /// A page's record in the index.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Stored {
+pub(super) struct PageRecord {
     pub(super) first: u64,
-    pub(super) header: Header,
-    pub(super) place: Place,
+    pub(super) header: PageHeader,
+    pub(super) place: SegmentOffset,
     /// Of the first revision, the header and the body.
     crc: u32,
 }
 
-impl Stored {
+impl PageRecord {
     fn encode(&self) -> [u8; RECORD_BYTES] {
         let mut bytes = [0; RECORD_BYTES];
         let (place, header) = (&self.place, &self.header);
@@ -184,11 +184,11 @@ impl Stored {
         };
         let stored = Self {
             first,
-            place: Place {
+            place: SegmentOffset {
                 segment: long(0)?,
                 offset: long(1)?,
             },
-            header: Header {
+            header: PageHeader {
                 after: long(2)?,
                 last: long(3)?,
                 before: Totals {
@@ -223,7 +223,7 @@ impl Stored {
     /// # Errors
     ///
     /// The disk fails, or the page is damaged.
-    pub(super) fn read(&self, store: &Store) -> io::Result<Option<Page>> {
+    pub(super) fn read(&self, store: &Store) -> io::Result<Option<HistoryPage>> {
         let Self { first, header, .. } = *self;
         let Some(body) = store.segments.read(self.place, header.body as usize)? else {
             return Ok(None);
@@ -240,7 +240,7 @@ impl Stored {
             rest = left;
         }
         match sets.len() == header.sets as usize && !sets.is_empty() {
-            true => Ok(Some(Page {
+            true => Ok(Some(HistoryPage {
                 first,
                 header,
                 sets,
@@ -255,8 +255,13 @@ impl Stored {
 /// # Errors
 ///
 /// The store fails.
-pub(super) fn write(store: &Store, first: u64, header: Header, body: &[u8]) -> io::Result<Stored> {
-    let mut stored = Stored {
+pub(super) fn write(
+    store: &Store,
+    first: u64,
+    header: PageHeader,
+    body: &[u8],
+) -> io::Result<PageRecord> {
+    let mut stored = PageRecord {
         first,
         header,
         place: store.segments.append(body)?,
@@ -272,9 +277,9 @@ pub(super) fn write(store: &Store, first: u64, header: Header, body: &[u8]) -> i
 /// # Errors
 ///
 /// The store fails, or the page's record is damaged.
-pub(super) fn at_or_below(index: &Index, revision: u64) -> io::Result<Option<Stored>> {
+pub(super) fn at_or_below(index: &Index, revision: u64) -> io::Result<Option<PageRecord>> {
     let last = index.last(&page_name(0), &page_name(revision))?;
-    last.map(|(name, record)| Stored::decode(&name, &record))
+    last.map(|(name, record)| PageRecord::decode(&name, &record))
         .transpose()
 }
 
@@ -283,12 +288,12 @@ pub(super) fn at_or_below(index: &Index, revision: u64) -> io::Result<Option<Sto
 /// # Errors
 ///
 /// The store fails, or the page's record is damaged.
-pub(super) fn next(index: &Index, first: u64) -> io::Result<Option<Stored>> {
+pub(super) fn next(index: &Index, first: u64) -> io::Result<Option<PageRecord>> {
     let Some(from) = first.checked_add(1) else {
         return Ok(None);
     };
     let next = index.first(&page_name(from), &page_name(u64::MAX))?;
-    next.map(|(name, record)| Stored::decode(&name, &record))
+    next.map(|(name, record)| PageRecord::decode(&name, &record))
         .transpose()
 }
 
@@ -297,7 +302,7 @@ pub(super) fn next(index: &Index, first: u64) -> io::Result<Option<Stored>> {
 /// # Errors
 ///
 /// The store fails.
-pub(super) fn note_synced(index: &Index, revision: u64, end: End) -> io::Result<()> {
+pub(super) fn note_synced(index: &Index, revision: u64, end: EndOffset) -> io::Result<()> {
     let numbers = [revision, end.segment, end.offset].map(u64::to_be_bytes);
     index.insert(META_SYNCED, &numbers.concat())
 }
@@ -307,10 +312,10 @@ pub(super) fn note_synced(index: &Index, revision: u64, end: End) -> io::Result<
 /// # Errors
 ///
 /// The store fails, or the record is damaged.
-pub(super) fn synced(index: &Index) -> io::Result<(u64, End)> {
+pub(super) fn synced(index: &Index) -> io::Result<(u64, EndOffset)> {
     let Some(noted) = index.get(META_SYNCED)? else {
-        return Ok((0, End::default()));
+        return Ok((0, EndOffset::default()));
     };
     let (segment, offset) = (number(&noted, 8)?, number(&noted, 16)?);
-    Ok((number(&noted, 0)?, End { segment, offset }))
+    Ok((number(&noted, 0)?, EndOffset { segment, offset }))
 }

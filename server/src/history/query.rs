@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::page::{self, Page, damaged};
+use super::page::{self, HistoryPage, damaged};
 use super::store::Store;
-use super::{History, Inner};
-use crate::events::{Entry, Kind};
+use super::{History, HistoryInner};
+use crate::events::{ChangeKind, RingEntry};
 use crate::state::{Change, ChangeSet, Record};
 
 /// Maximum value bytes in one response; one version always fits.
@@ -43,7 +43,7 @@ pub struct Version {
     /// The client's own label.
     pub client: Option<Arc<str>>,
     /// Put, delete or expire.
-    pub kind: Kind,
+    pub kind: ChangeKind,
     /// The record after the change; `None` after a deletion or expiry.
     pub record: Option<Arc<Record>>,
 }
@@ -104,7 +104,7 @@ impl History {
     }
 }
 
-impl Inner {
+impl HistoryInner {
     fn gone(&self) -> HistoryError {
         let oldest = self.floor() + 1;
         HistoryError::Gone { oldest }
@@ -207,13 +207,13 @@ impl Inner {
 
 /// One backward query over a key's changes.
 pub(super) struct Walk<'a> {
-    inner: &'a Inner,
+    inner: &'a HistoryInner,
     store: &'a Store,
     key: &'a str,
     /// The open page as it was at the beginning.
-    open: Vec<Arc<Entry>>,
+    open: Vec<Arc<RingEntry>>,
     /// The page that was read last: a key's next older change is often in it.
-    page: Option<Page>,
+    page: Option<HistoryPage>,
     /// Pages that it may read, and those that it has read.
     pages: u32,
     read: u32,
@@ -221,7 +221,7 @@ pub(super) struct Walk<'a> {
 
 /// Where a key's next older change is.
 #[derive(Debug, Clone, Copy)]
-enum Place {
+enum VersionCursor {
     /// At this revision.
     At(u64),
     /// The newest deletion or expiry before this revision, if any.
@@ -229,17 +229,17 @@ enum Place {
 }
 
 /// A change with what was before it.
-struct Step {
+struct VersionStep {
     version: Version,
     previous: Option<Arc<Record>>,
 }
 
-impl Step {
+impl VersionStep {
     /// Returns where the change before it is.
-    fn older(&self) -> Place {
+    fn older(&self) -> VersionCursor {
         match &self.previous {
-            Some(previous) => Place::At(previous.mod_revision),
-            None => Place::EndBefore(self.version.revision),
+            Some(previous) => VersionCursor::At(previous.mod_revision),
+            None => VersionCursor::EndBefore(self.version.revision),
         }
     }
 }
@@ -297,7 +297,7 @@ impl Walk<'_> {
         let mut record = current.cloned();
         let mut place = newest(current.map(|record| &**record));
         loop {
-            if record.is_some() && matches!(place, Place::At(at) if at <= revision) {
+            if record.is_some() && matches!(place, VersionCursor::At(at) if at <= revision) {
                 break; // written by then, and the same ever since
             }
             if self.inner.floor() > revision {
@@ -367,10 +367,10 @@ impl Walk<'_> {
     }
 
     /// Returns the change that `place` refers to; `None` if there is none or it was trimmed.
-    fn step(&mut self, place: Place) -> Result<Option<Step>, HistoryError> {
+    fn step(&mut self, place: VersionCursor) -> Result<Option<VersionStep>, HistoryError> {
         let at = match place {
-            Place::At(at) => at,
-            Place::EndBefore(bound) => match self.end_before(bound)? {
+            VersionCursor::At(at) => at,
+            VersionCursor::EndBefore(bound) => match self.end_before(bound)? {
                 Some(at) => at,
                 None => return Ok(None),
             },
@@ -389,7 +389,7 @@ impl Walk<'_> {
     }
 
     /// Returns the key's change at a revision, if that is kept and has one.
-    fn step_at(&mut self, revision: u64) -> Result<Option<Step>, HistoryError> {
+    fn step_at(&mut self, revision: u64) -> Result<Option<VersionStep>, HistoryError> {
         if revision <= self.inner.floor() || revision > self.inner.taken() {
             return Ok(None);
         }
@@ -397,7 +397,7 @@ impl Walk<'_> {
         if let Some(entry) = self.open.get(at).filter(|it| it.revision() == revision) {
             return Ok(step_of(entry.set(), self.key));
         }
-        let is_in = |page: &&Page| (page.first..=page.header.last).contains(&revision);
+        let is_in = |page: &&HistoryPage| (page.first..=page.header.last).contains(&revision);
         if self.page.as_ref().filter(is_in).is_none() {
             self.page = self.page_of(revision)?;
         }
@@ -407,7 +407,7 @@ impl Walk<'_> {
     }
 
     /// Returns the page in which a revision would be; `None` when it is not kept.
-    fn page_of(&mut self, revision: u64) -> Result<Option<Page>, HistoryError> {
+    fn page_of(&mut self, revision: u64) -> Result<Option<HistoryPage>, HistoryError> {
         if self.read == self.pages {
             return Err(HistoryError::TooFar { pages: self.pages });
         }
@@ -425,7 +425,7 @@ impl Walk<'_> {
 
     /// Returns the newest revision before `bound` at which the key ended, if that is kept.
     fn end_before(&self, bound: u64) -> io::Result<Option<u64>> {
-        let ends = |entry: &&Arc<Entry>| {
+        let ends = |entry: &&Arc<RingEntry>| {
             entry.revision() < bound && page::ends(entry.set()).any(|key| key == self.key)
         };
         if let Some(entry) = self.open.iter().rev().find(ends) {
@@ -441,14 +441,14 @@ impl Walk<'_> {
     }
 }
 
-fn newest(current: Option<&Record>) -> Place {
+fn newest(current: Option<&Record>) -> VersionCursor {
     match current {
-        Some(record) => Place::At(record.mod_revision),
-        None => Place::EndBefore(u64::MAX),
+        Some(record) => VersionCursor::At(record.mod_revision),
+        None => VersionCursor::EndBefore(u64::MAX),
     }
 }
 
-fn step_of(set: &ChangeSet, wanted: &str) -> Option<Step> {
+fn step_of(set: &ChangeSet, wanted: &str) -> Option<VersionStep> {
     let (change, record, previous) = set.changes.iter().find_map(|change| match change {
         Change::Put {
             key,
@@ -460,14 +460,14 @@ fn step_of(set: &ChangeSet, wanted: &str) -> Option<Step> {
         }
         _ => None,
     })?;
-    Some(Step {
+    Some(VersionStep {
         version: Version {
             revision: set.revision,
             log_time_ms: set.log_time_ms,
             wall_time_ms: set.wall_time_ms,
             origin: set.origin.clone(),
             client: set.client.clone(),
-            kind: Kind::of(change),
+            kind: ChangeKind::of(change),
             record,
         },
         previous,

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::index::{LOCKED, guarded};
-use super::page::{self, Stored, damaged};
+use super::page::{self, PageRecord, damaged};
 use super::store::Store;
-use super::writer::Writer;
+use super::writer::PageWriter;
 use super::{History, Limits};
 
 /// Marker file: damage was detected at run time.
@@ -20,10 +20,10 @@ const CHECKED: usize = 256;
 
 /// What was found in a store.
 #[derive(Debug, Default)]
-pub(super) struct Recovered {
+pub(super) struct RecoveredHistory {
     pub(super) floor: u64,
     pub(super) taken: u64,
-    pub(super) writer: Writer,
+    pub(super) writer: PageWriter,
 }
 
 /// Opens a directory, or replaces it with an empty one.
@@ -47,12 +47,12 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
         }
         Err(error) => {
             tracing::warn!("history is disabled until this node restarts: {error}");
-            History::at(None, limits, None, Recovered::default())
+            History::at(None, limits, None, RecoveredHistory::default())
         }
     }
 }
 
-fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Recovered)> {
+fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, RecoveredHistory)> {
     fs::create_dir_all(path)?;
     if path.join(DAMAGED_MARKER).exists() {
         return Err(damaged("an earlier run marked it as damaged"));
@@ -118,7 +118,7 @@ fn set_aside(path: &Path) -> io::Result<PathBuf> {
     Ok(aside)
 }
 
-fn recover(store: &Store, owner: &str) -> io::Result<Recovered> {
+fn recover(store: &Store, owner: &str) -> io::Result<RecoveredHistory> {
     let meta = [&[page::FORMAT], owner.as_bytes()].concat();
     let index = &store.index;
     match index.get(page::META)? {
@@ -140,10 +140,10 @@ fn recover(store: &Store, owner: &str) -> io::Result<Recovered> {
     // A gap is noted before anything after it is stored.
     let taken = synced.max(gap);
     let Some(last) = page::at_or_below(index, u64::MAX)? else {
-        return Ok(Recovered {
+        return Ok(RecoveredHistory {
             floor: taken,
             taken,
-            writer: Writer::starting_at(taken, page::Totals::default()),
+            writer: PageWriter::starting_at(taken, page::Totals::default()),
         });
     };
     check(store, last, gap)?;
@@ -151,15 +151,15 @@ fn recover(store: &Store, owner: &str) -> io::Result<Recovered> {
     let oldest = front.as_ref().map_or(0, |front| front.header.after);
     let times = index.last(&page::time_name(0), &page::time_name(u64::MAX))?;
     let second = times.map(|(name, _)| page::number(&name, 1)).transpose()?;
-    Ok(Recovered {
+    Ok(RecoveredHistory {
         floor: oldest.max(gap),
         taken,
-        writer: Writer {
+        writer: PageWriter {
             front,
             second: second.unwrap_or(0),
             newest_in_second: last.header.last,
             wall_ms: last.header.wall_ms,
-            ..Writer::starting_at(taken, last.header.through())
+            ..PageWriter::starting_at(taken, last.header.through())
         },
     })
 }
@@ -182,7 +182,7 @@ fn cut(store: &Store) -> io::Result<u64> {
 }
 
 /// Checks that the newest pages are whole and follow each other.
-fn check(store: &Store, last: Stored, gap: u64) -> io::Result<()> {
+fn check(store: &Store, last: PageRecord, gap: u64) -> io::Result<()> {
     let mut this = last;
     for _ in 0..CHECKED {
         let first = this.first;

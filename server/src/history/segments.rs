@@ -22,13 +22,13 @@ use super::page::damaged;
 
 /// Where a page is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct SegmentOffset {
     pub(super) segment: u64,
     pub(super) offset: u64,
 }
 
 /// The segment offset after the last page.
-pub(super) type End = Place;
+pub(super) type EndOffset = SegmentOffset;
 
 /// Segments of one history. One writer at a time, any number of readers.
 #[derive(Debug)]
@@ -47,11 +47,11 @@ pub(super) struct Segments {
 #[derive(Debug)]
 struct Segment {
     bytes: AtomicU64,
-    content: Content,
+    content: SegmentData,
 }
 
 #[derive(Debug)]
-enum Content {
+enum SegmentData {
     File(File),
     Memory(RwLock<Vec<u8>>),
 }
@@ -76,7 +76,7 @@ impl Segments {
                 .write(true)
                 .open(entry.path())?;
             let bytes = AtomicU64::new(file.metadata()?.len());
-            let content = Content::File(file);
+            let content = SegmentData::File(file);
             all.insert(number, Arc::new(Segment { bytes, content }));
         }
         let next = all.keys().next_back().map_or(1, |newest| newest + 1);
@@ -108,20 +108,20 @@ impl Segments {
     /// # Errors
     ///
     /// The disk fails; the segment must not be appended to again then.
-    pub(super) fn append(&self, page: &[u8]) -> io::Result<Place> {
+    pub(super) fn append(&self, page: &[u8]) -> io::Result<SegmentOffset> {
         let (number, segment) = match self.newest() {
             Some((number, segment)) if segment.bytes() < self.segment_bytes => (number, segment),
             _ => self.create()?,
         };
         let offset = segment.bytes();
         match &segment.content {
-            Content::File(file) => file.write_all_at(page, offset)?,
-            Content::Memory(bytes) => bytes.write().extend_from_slice(page),
+            SegmentData::File(file) => file.write_all_at(page, offset)?,
+            SegmentData::Memory(bytes) => bytes.write().extend_from_slice(page),
         }
         segment
             .bytes
             .store(offset + page.len() as u64, Ordering::Release);
-        Ok(Place {
+        Ok(SegmentOffset {
             segment: number,
             offset,
         })
@@ -132,12 +132,12 @@ impl Segments {
     /// # Errors
     ///
     /// The disk fails, or the segment ends before the page does.
-    pub(super) fn read(&self, place: Place, bytes: usize) -> io::Result<Option<Vec<u8>>> {
+    pub(super) fn read(&self, place: SegmentOffset, bytes: usize) -> io::Result<Option<Vec<u8>>> {
         let segment = self.all.read().get(&place.segment).cloned();
         let Some(segment) = segment else {
             return Ok(None);
         };
-        let Place {
+        let SegmentOffset {
             segment: at,
             offset,
         } = place;
@@ -147,8 +147,8 @@ impl Segments {
         }
         let mut page = vec![0; bytes];
         match &segment.content {
-            Content::File(file) => file.read_exact_at(&mut page, offset)?,
-            Content::Memory(content) => {
+            SegmentData::File(file) => file.read_exact_at(&mut page, offset)?,
+            SegmentData::Memory(content) => {
                 let (content, from) = (content.read(), offset as usize);
                 page.copy_from_slice(content.get(from..from + bytes).ok_or_else(short)?);
             }
@@ -171,7 +171,7 @@ impl Segments {
     /// # Errors
     ///
     /// The disk fails, or the segment is shorter than `end`.
-    pub(super) fn cut(&self, end: End) -> io::Result<()> {
+    pub(super) fn cut(&self, end: EndOffset) -> io::Result<()> {
         self.next.fetch_max(end.segment + 1, Ordering::AcqRel);
         while let Some((newest, segment)) = self.newest().filter(|(it, _)| *it >= end.segment) {
             if newest > end.segment || end.offset == 0 {
@@ -181,7 +181,7 @@ impl Segments {
             if segment.bytes() < end.offset {
                 return Err(damaged(format!("segment {newest} is truncated")));
             }
-            if let Content::File(file) = &segment.content {
+            if let SegmentData::File(file) = &segment.content {
                 file.set_len(end.offset)?;
             }
             segment.bytes.store(end.offset, Ordering::Release);
@@ -195,20 +195,20 @@ impl Segments {
     /// # Errors
     ///
     /// The disk fails.
-    pub(super) fn sync(&self) -> io::Result<End> {
+    pub(super) fn sync(&self) -> io::Result<EndOffset> {
         let from = self.unsynced.load(Ordering::Acquire);
         let unsynced: Vec<_> = {
             let all = self.all.read();
             let range = all.range(from..);
             range.map(|(number, it)| (*number, it.clone())).collect()
         };
-        let mut end = End::default();
+        let mut end = EndOffset::default();
         for (number, segment) in unsynced {
             let offset = segment.bytes();
-            if let Content::File(file) = &segment.content {
+            if let SegmentData::File(file) = &segment.content {
                 file.sync_data()?;
             }
-            end = End {
+            end = EndOffset {
                 segment: number,
                 offset,
             };
@@ -237,9 +237,9 @@ impl Segments {
             Some(folder) => {
                 let mut options = OpenOptions::new();
                 let options = options.read(true).write(true).create_new(true);
-                Content::File(options.open(folder.join(name(number)))?)
+                SegmentData::File(options.open(folder.join(name(number)))?)
             }
-            None => Content::Memory(RwLock::default()),
+            None => SegmentData::Memory(RwLock::default()),
         };
         let bytes = AtomicU64::new(0);
         let segment = Arc::new(Segment { bytes, content });

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use super::index::Index;
-use super::segments::{End, Segments};
+use super::segments::{EndOffset, Segments};
 
 /// Folder of the segments, beside sled's files.
 const PAGES: &str = "pages";
@@ -40,7 +40,10 @@ impl Store {
     /// # Errors
     ///
     /// The disk fails.
-    pub(super) fn sync(&self, note: impl FnOnce(&Index, End) -> io::Result<()>) -> io::Result<()> {
+    pub(super) fn sync(
+        &self,
+        note: impl FnOnce(&Index, EndOffset) -> io::Result<()>,
+    ) -> io::Result<()> {
         let end = self.segments.sync()?;
         note(&self.index, end)?;
         self.index.sync()

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::index::Index;
-use super::page::{self, Header, Stored, Totals};
+use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
-use super::{Inner, Stats};
+use super::{HistoryInner, Stats};
 use crate::clock;
-use crate::events::Entry;
+use crate::events::RingEntry;
 use crate::state::ChangeSet;
 
 /// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next write.
@@ -19,22 +19,22 @@ const END_BYTES: usize = 32;
 
 /// Whether there is more to be trimmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Left {
+pub(super) enum TrimBacklog {
     Nothing,
     Some,
 }
 
 /// State that only the writing task uses.
 #[derive(Debug, Default)]
-pub(super) struct Writer {
+pub(super) struct PageWriter {
     /// The open page: its encoded change sets.
     pub(super) body: Vec<u8>,
     /// The open page's header, as far as it is known.
-    pub(super) header: Header,
+    pub(super) header: PageHeader,
     /// First revision of the open page; `None` while it is empty.
     pub(super) first: Option<u64>,
     /// The oldest page that is stored.
-    pub(super) front: Option<Stored>,
+    pub(super) front: Option<PageRecord>,
     /// The last second in the time index, and its newest revision, which is not indexed yet.
     pub(super) second: u64,
     pub(super) newest_in_second: u64,
@@ -42,7 +42,7 @@ pub(super) struct Writer {
     pub(super) wall_ms: u64,
 }
 
-impl Writer {
+impl PageWriter {
     /// Returns a writer whose first page comes after `after`.
     pub(super) fn starting_at(after: u64, before: Totals) -> Self {
         Self {
@@ -131,12 +131,12 @@ impl Writer {
     }
 }
 
-fn empty_page(after: u64, before: Totals) -> Header {
-    Header {
+fn empty_page(after: u64, before: Totals) -> PageHeader {
+    PageHeader {
         after,
         last: after,
         before,
-        ..Header::default()
+        ..PageHeader::default()
     }
 }
 
@@ -154,9 +154,9 @@ fn sweep_ends(index: &Index, floor: u64) -> io::Result<()> {
     Ok(())
 }
 
-impl Inner {
+impl HistoryInner {
     /// Archives entries from the ring, which has every change after `floor`.
-    pub(super) fn take(&self, floor: u64, entries: &[Arc<Entry>]) -> Left {
+    pub(super) fn take(&self, floor: u64, entries: &[Arc<RingEntry>]) -> TrimBacklog {
         let mut writer = self.writer.lock();
         let done = self.using(|store| {
             if floor > self.taken.load(Ordering::Acquire) {
@@ -170,24 +170,24 @@ impl Inner {
             self.trim(store, &mut writer)
         });
         // A failure has already been logged and has disabled history.
-        done.unwrap_or(Left::Nothing)
+        done.unwrap_or(TrimBacklog::Nothing)
     }
 
     /// Stores the open page though it is not full.
-    pub(super) fn save(&self) -> Left {
+    pub(super) fn save(&self) -> TrimBacklog {
         let mut writer = self.writer.lock();
         let done = self.using(|store| {
             self.close_page(store, &mut writer)?;
             self.trim(store, &mut writer)
         });
-        done.unwrap_or(Left::Nothing)
+        done.unwrap_or(TrimBacklog::Nothing)
     }
 
     /// Removes more of what is above a limit.
-    pub(super) fn trim_more(&self) -> Left {
+    pub(super) fn trim_more(&self) -> TrimBacklog {
         let mut writer = self.writer.lock();
         let done = self.using(|store| self.trim(store, &mut writer));
-        done.unwrap_or(Left::Nothing)
+        done.unwrap_or(TrimBacklog::Nothing)
     }
 
     /// Returns the range and size of the history.
@@ -211,7 +211,7 @@ impl Inner {
     }
 
     /// Continues after a gap. Older pages are ignored from now on and trimmed later.
-    fn start_over(&self, store: &Store, writer: &mut Writer, floor: u64) -> io::Result<()> {
+    fn start_over(&self, store: &Store, writer: &mut PageWriter, floor: u64) -> io::Result<()> {
         let taken = self.taken.load(Ordering::Acquire);
         self.close_page(store, writer)?;
         store.index.insert(page::META_FLOOR, &floor.to_be_bytes())?;
@@ -227,7 +227,12 @@ impl Inner {
         sweep_ends(&store.index, floor)
     }
 
-    fn pack(&self, store: &Store, writer: &mut Writer, entry: &Arc<Entry>) -> io::Result<()> {
+    fn pack(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        entry: &Arc<RingEntry>,
+    ) -> io::Result<()> {
         if entry.bytes() > page::LONGEST_SET {
             let (revision, bytes) = (entry.revision(), entry.bytes());
             tracing::warn!("revision {revision} is too large for the history ({bytes} bytes)");
@@ -251,11 +256,11 @@ impl Inner {
     }
 
     /// Stores the open page, and starts another one.
-    pub(super) fn close_page(&self, store: &Store, writer: &mut Writer) -> io::Result<()> {
+    pub(super) fn close_page(&self, store: &Store, writer: &mut PageWriter) -> io::Result<()> {
         let Some(first) = writer.first.take() else {
             return Ok(());
         };
-        let header = Header {
+        let header = PageHeader {
             body: writer.body.len() as u32,
             ..writer.header
         };
@@ -273,7 +278,7 @@ impl Inner {
     }
 
     /// Removes pages from the front that are above a limit or before a gap.
-    fn trim(&self, store: &Store, writer: &mut Writer) -> io::Result<Left> {
+    fn trim(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
         // Use the earlier clock, so that one wrong clock cannot expire the history.
         let now = clock::wall_ms().min(writer.wall_ms);
         let too_old = now.saturating_sub(clock::millis(self.limits.age));
@@ -300,12 +305,12 @@ impl Inner {
             }
         }
         Ok(match trimmed {
-            TRIMMED_AT_ONCE => Left::Some,
-            _ => Left::Nothing,
+            TRIMMED_AT_ONCE => TrimBacklog::Some,
+            _ => TrimBacklog::Nothing,
         })
     }
 
-    fn remove_page(&self, store: &Store, stored: &Stored) -> io::Result<()> {
+    fn remove_page(&self, store: &Store, stored: &PageRecord) -> io::Result<()> {
         let page = match stored.header.ends {
             0 => None,
             _ => stored.read(store)?,

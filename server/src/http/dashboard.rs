@@ -51,12 +51,12 @@ struct Embedded {
     /// Source expressions of the page's inline scripts, each after a space.
     script_hashes: &'static str,
     /// Sorted by name.
-    files: &'static [File],
+    files: &'static [Asset],
 }
 
 /// A file and its compressed copies.
 #[derive(Debug)]
-struct File {
+struct Asset {
     name: &'static str,
     /// Digest of the uncompressed content, hexadecimal.
     tag: &'static str,
@@ -135,7 +135,7 @@ impl Embedded {
         page.answer(headers, members)
     }
 
-    fn find(&self, name: &str) -> Option<&File> {
+    fn find(&self, name: &str) -> Option<&Asset> {
         let index = self
             .files
             .binary_search_by(|file| file.name.cmp(name))
@@ -160,7 +160,7 @@ impl Embedded {
     }
 }
 
-impl File {
+impl Asset {
     fn answer(&self, headers: &HeaderMap, members: &str) -> Response {
         let encoding = self.negotiate(headers);
         let version = self.version(members);
@@ -318,14 +318,14 @@ mod tests {
         build: "0123456789ab",
         script_hashes: " 'sha256-abc='",
         files: &[
-            File {
+            Asset {
                 name: "app-0123456789abcdef_bg.wasm",
                 tag: "aa",
                 identity: Some(b"wasm"),
                 brotli: Some(b"br"),
                 gzip: Some(b"gz"),
             },
-            File {
+            Asset {
                 name: "index.html",
                 tag: "bb",
                 identity: Some(b"page"),

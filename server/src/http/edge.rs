@@ -16,7 +16,7 @@ use crate::clock;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::node::listing::Pins;
-use crate::node::{Joined, Node, ServiceError};
+use crate::node::{JoinOutcome, Node, ServiceError};
 
 /// A request to move this node into another cluster.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Move {
     /// Members of that cluster, `host:port`.
     pub peers: Vec<String>,
     /// Receives the outcome. After an error, the node is unchanged.
-    pub reply: oneshot::Sender<Result<Joined, ServiceError>>,
+    pub reply: oneshot::Sender<Result<JoinOutcome, ServiceError>>,
 }
 
 /// This node's identity, available even before it has a cluster.
@@ -37,9 +37,9 @@ pub struct Whoami {
 
 /// Shared by all handlers; cheap to clone.
 #[derive(Clone)]
-pub struct Edge(Arc<Inner>);
+pub struct Edge(Arc<EdgeInner>);
 
-struct Inner {
+struct EdgeInner {
     options: HttpOptions,
     /// The advertised HTTP address, `host:port`.
     http_address: String,
@@ -83,7 +83,7 @@ impl Edge {
         http_address: impl Into<String>,
         metrics: Metrics,
     ) -> Self {
-        Self(Arc::new(Inner {
+        Self(Arc::new(EdgeInner {
             options,
             http_address: http_address.into(),
             node: ArcSwapOption::empty(),
@@ -153,7 +153,7 @@ impl Edge {
     /// # Errors
     ///
     /// The move was refused or failed; the node is unchanged.
-    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<Joined, ServiceError> {
+    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<JoinOutcome, ServiceError> {
         let mover = self.0.mover.load_full();
         let mover = mover.ok_or_else(|| {
             ServiceError::Internal("no handler for cluster moves is set".to_owned())

@@ -22,11 +22,11 @@ const RETRY_AFTER_MS: u64 = 1_000;
 pub(crate) struct Failure {
     code: ErrorCode,
     detail: Cow<'static, str>,
-    more: Option<Box<More>>,
+    more: Option<Box<ErrorFields>>,
 }
 
 #[derive(Debug, Default)]
-struct More {
+struct ErrorFields {
     request_id: Option<RequestId>,
     revision: Option<u64>,
     limit: Option<u64>,
@@ -116,7 +116,7 @@ impl Failure {
         self.code
     }
 
-    fn more(&mut self) -> &mut More {
+    fn more(&mut self) -> &mut ErrorFields {
         self.more.get_or_insert_default()
     }
 }
@@ -164,7 +164,7 @@ impl From<ServiceError> for Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let more = self.more.map_or_else(More::default, |more| *more);
+        let more = self.more.map_or_else(ErrorFields::default, |more| *more);
         if let Some(leader) = &more.redirect {
             return redirect(leader);
         }

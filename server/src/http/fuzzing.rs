@@ -17,14 +17,14 @@ use super::{Edge, HttpOptions, RequestService, service};
 use crate::node::listing::Cursor;
 
 /// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the body.
-struct Written {
+struct FuzzRequest {
     method: Method,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 }
 
-impl Written {
+impl FuzzRequest {
     /// Parses a request; `None` if an HTTP parser would reject it.
     fn read(bytes: &[u8]) -> Option<Self> {
         let end = bytes.windows(2).position(|pair| pair == b"\n\n");
@@ -69,7 +69,7 @@ pub fn http(bytes: &[u8]) {
             starting(),
         );
     }
-    let Some(written) = Written::read(bytes) else {
+    let Some(written) = FuzzRequest::read(bytes) else {
         return;
     };
     for text in [written.uri.path(), written.uri.query().unwrap_or_default()] {

@@ -43,14 +43,14 @@ const SLOTS: usize = 16;
 
 /// Sets the headers that every response about state carries.
 pub(crate) fn put(headers: &mut HeaderMap, meta: &AnswerMeta) {
-    let mut writer = Pen::new();
+    let mut writer = HeaderWriter::new();
     write_meta(&mut writer, headers, meta);
     writer.finish(headers);
 }
 
 /// Sets the headers of a response that shows or has written one record.
 pub(crate) fn put_with_stamps(headers: &mut HeaderMap, meta: &AnswerMeta, stamps: Stamps) {
-    let mut writer = Pen::new();
+    let mut writer = HeaderWriter::new();
     write_meta(&mut writer, headers, meta);
     writer.write(ETAG, |buffer| {
         buffer.extend_from_slice(b"\"");
@@ -71,7 +71,7 @@ pub(crate) fn put_multi(
     served_by: &str,
 ) {
     headers.insert(CACHE_CONTROL, NO_STORE);
-    let mut writer = Pen::new();
+    let mut writer = HeaderWriter::new();
     writer.text(CONTEXT, context);
     writer.number(VALUES, values as u64);
     writer.text(PEERS, &format!("{covered}/{members}"));
@@ -110,7 +110,7 @@ pub(crate) fn names_tag(headers: &HeaderMap, name: &HeaderName, tag: &str) -> bo
         .any(|known| known == tag || known == "*")
 }
 
-fn write_meta(writer: &mut Pen, headers: &mut HeaderMap, meta: &AnswerMeta) {
+fn write_meta(writer: &mut HeaderWriter, headers: &mut HeaderMap, meta: &AnswerMeta) {
     // Reserve once to avoid reallocations.
     headers.reserve(SLOTS);
     headers.insert(CACHE_CONTROL, NO_STORE);
@@ -143,10 +143,10 @@ fn write_meta(writer: &mut Pen, headers: &mut HeaderMap, meta: &AnswerMeta) {
     }
 }
 
-type Parts = [(&'static [u8], Option<std::time::Duration>); 3];
+type TimingParts = [(&'static [u8], Option<std::time::Duration>); 3];
 
-fn timing(timing: &Timing) -> Option<Parts> {
-    let parts: Parts = [
+fn timing(timing: &Timing) -> Option<TimingParts> {
+    let parts: TimingParts = [
         (b"read_index;dur=", timing.read_index),
         (b"commit;dur=", timing.commit),
         (b"forward;dur=", timing.forward),
@@ -157,7 +157,7 @@ fn timing(timing: &Timing) -> Option<Parts> {
         .then_some(parts)
 }
 
-fn push_timing(buffer: &mut BytesMut, parts: Parts) {
+fn push_timing(buffer: &mut BytesMut, parts: TimingParts) {
     let start = buffer.len();
     for (name, time) in parts {
         let Some(time) = time else { continue };
@@ -185,13 +185,13 @@ const fn truth(is: bool) -> HeaderValue {
 }
 
 /// Appends header values to one buffer, and slices it at the end.
-struct Pen {
+struct HeaderWriter {
     buffer: BytesMut,
     slots: [Option<(HeaderName, Range<usize>)>; SLOTS],
     used: usize,
 }
 
-impl Pen {
+impl HeaderWriter {
     fn new() -> Self {
         Self {
             buffer: BytesMut::with_capacity(256),

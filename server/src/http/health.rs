@@ -17,7 +17,7 @@ use crate::metrics::CONTENT_TYPE;
 
 /// 200 as long as the process can answer at all. Never needs a quorum or a node.
 pub(crate) async fn livez(uri: Uri) -> Result<Response, Failure> {
-    answer(&uri, &[Check::passed("process")])
+    answer(&uri, &[HealthCheck::passed("process")])
 }
 
 /// 200 when this node can serve every request now, or with `?level=stale` every stale read.
@@ -25,14 +25,14 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
     let is_stale = read_level(&mut Params::parse(uri.query())?)? == ReadLevel::Stale;
     let mut checks = Vec::with_capacity(4);
     checks.push(if edge.is_draining() {
-        Check::failed("accepting", "the node is stopping")
+        HealthCheck::failed("accepting", "the node is stopping")
     } else {
-        Check::passed("accepting")
+        HealthCheck::passed("accepting")
     });
     match edge.node() {
-        Err(error) => checks.push(Check::failed("started", error.to_string())),
+        Err(error) => checks.push(HealthCheck::failed("started", error.to_string())),
         Ok(node) => {
-            checks.push(Check::passed("started"));
+            checks.push(HealthCheck::passed("started"));
             let status = node.status();
             if is_stale {
                 checks.push(member(&status));
@@ -58,12 +58,12 @@ pub(crate) async fn metrics(State(edge): State<Edge>) -> Result<Response, Failur
 }
 
 #[derive(Debug)]
-struct Check {
+struct HealthCheck {
     name: &'static str,
     failure: Option<String>,
 }
 
-impl Check {
+impl HealthCheck {
     const fn passed(name: &'static str) -> Self {
         Self {
             name,
@@ -79,26 +79,30 @@ impl Check {
     }
 }
 
-fn of_status(status: &NodeStatus, waiting: Option<String>) -> [Check; 2] {
+fn of_status(status: &NodeStatus, waiting: Option<String>) -> [HealthCheck; 2] {
     let leader = match waiting {
-        None => Check::passed("leader"),
-        Some(why) => Check::failed("leader", why),
+        None => HealthCheck::passed("leader"),
+        Some(why) => HealthCheck::failed("leader", why),
     };
     let role = match status.role {
-        Role::Candidate => Check::failed("role", "an election is under way"),
+        Role::Candidate => HealthCheck::failed("role", "an election is under way"),
         _ => member(status),
     };
     [leader, role]
 }
 
-fn member(status: &NodeStatus) -> Check {
+fn member(status: &NodeStatus) -> HealthCheck {
     match status.role {
-        Role::Removed => Check::failed("role", "the node is no longer a member of its cluster"),
-        Role::Leader | Role::Follower | Role::Learner | Role::Candidate => Check::passed("role"),
+        Role::Removed => {
+            HealthCheck::failed("role", "the node is no longer a member of its cluster")
+        }
+        Role::Leader | Role::Follower | Role::Learner | Role::Candidate => {
+            HealthCheck::passed("role")
+        }
     }
 }
 
-fn answer(uri: &Uri, checks: &[Check]) -> Result<Response, Failure> {
+fn answer(uri: &Uri, checks: &[HealthCheck]) -> Result<Response, Failure> {
     let is_verbose = Params::parse(uri.query())?.is_on("verbose")?;
     let is_fine = checks.iter().all(|check| check.failure.is_none());
     if is_fine && !is_verbose {
@@ -129,9 +133,9 @@ mod tests {
     #[test]
     fn readiness_says_which_check_failed() {
         let uri = "/readyz?verbose".parse().unwrap();
-        let fine = answer(&uri, &[Check::passed("a")]).unwrap();
+        let fine = answer(&uri, &[HealthCheck::passed("a")]).unwrap();
         assert_eq!(fine.status(), 200);
-        let failed = [Check::passed("a"), Check::failed("b", "why")];
+        let failed = [HealthCheck::passed("a"), HealthCheck::failed("b", "why")];
         let response = answer(&uri, &failed).unwrap();
         assert_eq!(
             (response.status().as_u16(), &response.headers()[RETRY_AFTER]),

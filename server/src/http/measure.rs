@@ -11,13 +11,13 @@ use crate::metrics::{Level, Method, Metrics, RequestLabels, Route, Status};
 
 /// A request that is being answered.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Begun {
+pub(crate) struct RequestTimer {
     pub(crate) route: Route,
     method: Method,
     at: Instant,
 }
 
-impl Begun {
+impl RequestTimer {
     pub(crate) fn new<B>(request: &Request<B>) -> Self {
         Self {
             route: ROUTER.class_of(request.uri().path()),

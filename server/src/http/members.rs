@@ -4,14 +4,14 @@ use conclave_shared::api::cluster::JoinResult;
 use conclave_shared::limits;
 
 use super::error::Failure;
-use crate::node::{JoinRequest, Joined};
+use crate::node::{JoinOutcome, JoinRequest};
 
 pub(crate) fn join_result(
-    Joined {
+    JoinOutcome {
         id,
         cluster_id,
         leader,
-    }: Joined,
+    }: JoinOutcome,
 ) -> JoinResult {
     JoinResult {
         id,

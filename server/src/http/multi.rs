@@ -10,7 +10,9 @@ use super::headers::{self, IDEMPOTENCY_KEY, LOCK, TTL};
 use super::request::extract;
 use super::request::params::Params;
 use super::wire;
-use crate::multi::{self, Content, Error, Name, State, Value, Write, Written, distinct};
+use crate::multi::{
+    self, ChangeId, Content, Error, MultiOutcome, MultiState, MultiWrite, Sibling, distinct,
+};
 use crate::state::Key;
 
 /// The hint for features that multi-master keys do not support.
@@ -41,12 +43,12 @@ pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
 }
 
 /// Returns this node's local copy of all keys.
-pub(crate) async fn state(edge: &Edge) -> Result<State, Failure> {
+pub(crate) async fn state(edge: &Edge) -> Result<MultiState, Failure> {
     Ok(edge.multi()?.state().await?)
 }
 
 /// Parses the value names in a write's `Conclave-Context`; `None` without that header.
-pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Name>>, Failure> {
+pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<ChangeId>>, Failure> {
     for name in [IF_MATCH, IF_NONE_MATCH, TTL, LOCK, IDEMPOTENCY_KEY] {
         if headers.contains_key(&name) {
             return Err(Failure::invalid(format!("header `{name}`: {ELSEWHERE}")));
@@ -67,10 +69,10 @@ pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Name>
 pub(crate) async fn write(
     edge: &Edge,
     key: &Key,
-    context: Option<Vec<Name>>,
+    context: Option<Vec<ChangeId>>,
     content: Option<Content>,
-) -> Result<Written, Failure> {
-    let write = Write {
+) -> Result<MultiOutcome, Failure> {
+    let write = MultiWrite {
         key: key.clone(),
         context,
         content,
@@ -103,7 +105,7 @@ pub(crate) fn put_headers<B>(
 }
 
 /// Returns the context that names all values of a key.
-pub(crate) fn context_of(key: &str, values: &[Value]) -> String {
+pub(crate) fn context_of(key: &str, values: &[Sibling]) -> String {
     multi::context(key, values.iter().map(|value| value.name))
 }
 
@@ -121,8 +123,8 @@ pub(crate) fn absent(edge: &Edge, failure: Failure) -> axum::response::Response 
 pub(crate) fn raw(
     edge: &Edge,
     key: &str,
-    values: &[Value],
-    shown: &Value,
+    values: &[Sibling],
+    shown: &Sibling,
 ) -> axum::response::Response {
     let content = &shown.content;
     let response = wire::sandboxed(content.bytes.clone(), &content.content_type);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 
 use super::fuzzing::{answer, parse, starting};
-use crate::testing::Random;
+use crate::testing::Xorshift;
 
 const PIECES: [&str; 60] = [
     "/",
@@ -118,7 +118,7 @@ const BODIES: [&str; 12] = [
     "\u{0}\u{7f}",
 ];
 
-impl Random {
+impl Xorshift {
     fn joined(&mut self, most: usize) -> String {
         (0..self.below(most + 1))
             .map(|_| self.one(&PIECES))
@@ -176,7 +176,7 @@ impl Random {
 
 #[tokio::test]
 async fn no_request_panics_and_every_refusal_is_a_problem() {
-    let mut random = Random::from_environment("CONCLAVE_FUZZ_SEED");
+    let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
     let service = starting();
     for _ in 0..20_000 {
         if let Some(request) = random.request() {
@@ -187,7 +187,7 @@ async fn no_request_panics_and_every_refusal_is_a_problem() {
 
 #[test]
 fn no_text_makes_a_parser_panic() {
-    let mut random = Random::from_environment("CONCLAVE_FUZZ_SEED");
+    let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
     for _ in 0..50_000 {
         let joined = random.joined(8);
         let bytes = random.bytes(40);

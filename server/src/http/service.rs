@@ -13,7 +13,7 @@ use tower::{Layer as _, Service};
 use tower_http::catch_panic::{CatchPanic, CatchPanicLayer};
 use tracing::Level;
 
-use super::browser::cors::Reader;
+use super::browser::cors::MemberOrigin;
 use super::browser::cross_site;
 use super::edge::Edge;
 use super::error::{Failure, LeaderLocation};
@@ -27,28 +27,28 @@ const LOCATION_BYTES: usize = 16 << 10;
 
 /// Answers requests; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Plain {
+pub struct HttpService {
     edge: Edge,
 }
 
 /// The request service, wrapped in the panic handler.
-pub type RequestService = CatchPanic<Plain, fn(Box<dyn Any + Send>) -> Response>;
+pub type RequestService = CatchPanic<HttpService, fn(Box<dyn Any + Send>) -> Response>;
 
 /// Returns the service that answers all HTTP requests of a node.
 #[must_use]
 pub fn service(edge: Edge) -> RequestService {
-    let plain = Plain { edge };
+    let plain = HttpService { edge };
     CatchPanicLayer::custom(on_panic as fn(Box<dyn Any + Send>) -> Response).layer(plain)
 }
 
-impl Plain {
+impl HttpService {
     /// Returns the metrics that count requests.
     pub(crate) fn metrics(&self) -> &Metrics {
         self.edge.metrics()
     }
 }
 
-impl Service<Request<Body>> for Plain {
+impl Service<Request<Body>> for HttpService {
     type Response = Response;
     type Error = Infallible;
     type Future = ResponseFuture;
@@ -63,7 +63,7 @@ impl Service<Request<Body>> for Plain {
             let refused = std::future::ready(Ok(failure.into_response()));
             return Box::pin(refused);
         }
-        let reader = Reader::of(&self.edge, &request);
+        let reader = MemberOrigin::of(&self.edge, &request);
         let reader = match reader {
             Some(reader) if request.method() == Method::OPTIONS => {
                 let preflight = std::future::ready(Ok(reader.preflight()));

@@ -19,8 +19,8 @@ use super::edge::Edge;
 use super::error::Failure;
 use super::request::extract;
 use super::request::params::number;
-use super::waiting::Patience;
-use crate::events::{Entry, Filter, Rendering, Selection};
+use super::waiting::WaitPolicy;
+use crate::events::{Filter, Rendering, RingEntry, Selection};
 use crate::node::watch::{Watch, WatchEvent, WatchRequest};
 use crate::state::{Change, ChangeSet};
 
@@ -94,7 +94,7 @@ pub(crate) fn lagged(out: &mut BytesMut, resume: u64, oldest: u64) {
 }
 
 /// How an API renders watch events.
-pub(crate) trait Shape: Send + Sync + 'static {
+pub(crate) trait EventFormat: Send + Sync + 'static {
     /// The key under which entries cache this rendering of their changes.
     fn form(&self) -> Rendering;
 
@@ -109,24 +109,24 @@ pub(crate) trait Shape: Send + Sync + 'static {
 ///
 /// # Errors
 ///
-/// As [`Node::watch`](crate::node::Node::watch), and `Starting` with [`Patience::Short`].
+/// As [`Node::watch`](crate::node::Node::watch), and `Starting` with [`WaitPolicy::Short`].
 pub(crate) async fn open(
     edge: Edge,
-    patience: Patience,
+    patience: WaitPolicy,
     request: WatchRequest,
-    shape: impl Shape,
+    shape: impl EventFormat,
 ) -> Result<Response, Failure> {
     let node = match patience {
-        Patience::Short => edge.node_for_stream().await?,
-        Patience::Long => edge.attached().await,
+        WaitPolicy::Short => edge.node_for_stream().await?,
+        WaitPolicy::Long => edge.attached().await,
     };
     let watch = node.watch(request).await?;
     Ok(changes(edge, watch, shape))
 }
 
 /// Streams a watch's events until the watch ends or the node stops.
-fn changes(edge: Edge, watch: Watch, shape: impl Shape) -> Response {
-    let writer = Writer {
+fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
+    let writer = SseWriter {
         watch,
         shape,
         pieces: [].into(),
@@ -147,26 +147,26 @@ fn changes(edge: Edge, watch: Watch, shape: impl Shape) -> Response {
 }
 
 /// Turns watch events into body chunks.
-struct Writer<S> {
+struct SseWriter<S> {
     watch: Watch,
     shape: S,
     /// The chunks being sent, shared with watchers of the same changes. `next` indexes them.
     pieces: Arc<[Bytes]>,
     next: usize,
     /// The large revision being sent.
-    large: Option<Large>,
+    large: Option<LargeRevision>,
     /// Other output, sent before any changes.
     out: BytesMut,
 }
 
 /// A revision that goes out in several pieces.
-struct Large {
+struct LargeRevision {
     selection: Arc<Selection>,
     /// Number of changes already written.
     written: usize,
 }
 
-impl<S: Shape> Writer<S> {
+impl<S: EventFormat> SseWriter<S> {
     async fn next(&mut self) -> Option<Bytes> {
         loop {
             if let Some(piece) = self.piece() {
@@ -185,11 +185,11 @@ impl<S: Shape> Writer<S> {
     }
 
     fn begin(&mut self, selection: Arc<Selection>) {
-        let is_large = |entry: &Arc<Entry>| entry.bytes() >= LARGE_BYTES;
+        let is_large = |entry: &Arc<RingEntry>| entry.bytes() >= LARGE_BYTES;
         // A large revision is always alone in its selection.
         if selection.entries().first().is_some_and(is_large) {
             let written = 0;
-            self.large = Some(Large { selection, written });
+            self.large = Some(LargeRevision { selection, written });
         } else {
             let make = |selection: &Selection| pieces(selection, &self.shape);
             self.pieces = selection.form(self.shape.form(), make);
@@ -203,7 +203,7 @@ impl<S: Shape> Writer<S> {
         }
         if let Some(large) = &self.large {
             let (part, written) = self.part(large);
-            self.large = (written > 0).then(|| Large {
+            self.large = (written > 0).then(|| LargeRevision {
                 selection: large.selection.clone(),
                 written,
             });
@@ -219,7 +219,7 @@ impl<S: Shape> Writer<S> {
 
     /// Returns the next chunk of a large revision and the number of changes written so far, or 0 when done. Only the
     /// last message has the id, so a client that disconnects midway gets the whole revision again.
-    fn part(&self, large: &Large) -> (Bytes, usize) {
+    fn part(&self, large: &LargeRevision) -> (Bytes, usize) {
         let filter = large.selection.filter();
         let Some(entry) = large.selection.entries().first() else {
             return (Bytes::new(), 0);
@@ -247,7 +247,7 @@ impl<S: Shape> Writer<S> {
 }
 
 /// Packs whole revisions into chunks of at most [`PIECE_BYTES`]. A larger revision gets its own chunk.
-fn pieces(selection: &Selection, shape: &impl Shape) -> Vec<Bytes> {
+fn pieces(selection: &Selection, shape: &impl EventFormat) -> Vec<Bytes> {
     let mut pieces = Vec::new();
     let mut out = BytesMut::new();
     for entry in selection.entries() {
@@ -272,7 +272,7 @@ fn pieces(selection: &Selection, shape: &impl Shape) -> Vec<Bytes> {
 
 /// Renders the changes of one revision that match a filter. If all match, the result is cached for other watchers. The
 /// last message carries the id.
-fn render(entry: &Entry, filter: &Filter, shape: &impl Shape) -> Bytes {
+fn render(entry: &RingEntry, filter: &Filter, shape: &impl EventFormat) -> Bytes {
     let write = |set: &ChangeSet, wanted: &dyn Fn(&Change) -> bool| {
         let mut out = BytesMut::new();
         let last = set.changes.iter().rposition(wanted);

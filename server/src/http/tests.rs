@@ -16,13 +16,13 @@ use super::compat::consens::RESERVED;
 use super::connection::listener;
 use super::{Edge, HttpOptions, Threads, service};
 
-struct Answer {
+struct TestReply {
     status: StatusCode,
     headers: HeaderMap,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl TestReply {
     fn code(&self) -> ErrorCode {
         let problem: Problem = serde_json::from_slice(&self.body)
             .unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&self.body)));
@@ -40,18 +40,18 @@ fn edge() -> Edge {
     Edge::new(options, "localhost:11000")
 }
 
-async fn send(edge: &Edge, request: Request<Body>) -> Answer {
+async fn send(edge: &Edge, request: Request<Body>) -> TestReply {
     let response = service(edge.clone()).oneshot(request).await.unwrap();
     let (parts, body) = response.into_parts();
     let body = body.collect().await.unwrap().to_bytes().to_vec();
-    Answer {
+    TestReply {
         status: parts.status,
         headers: parts.headers,
         body,
     }
 }
 
-async fn ask(method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+async fn ask(method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> TestReply {
     let mut request = Request::builder().method(method).uri(target);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -384,27 +384,27 @@ async fn the_root_sends_browsers_to_the_dashboard() {
     );
 }
 
-struct Running {
+struct TestApi {
     address: std::net::SocketAddr,
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
 
-async fn run(options: HttpOptions) -> Running {
+async fn run(options: HttpOptions) -> TestApi {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let stop = CancellationToken::new();
     let edge = Edge::new(options, address.to_string());
     let threads = Arc::new(Threads::start(1).unwrap());
     let task = tokio::spawn(serve(listener, edge, threads, stop.clone()));
-    Running {
+    TestApi {
         address,
         stop,
         task,
     }
 }
 
-impl Running {
+impl TestApi {
     async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.address).await.unwrap()
     }

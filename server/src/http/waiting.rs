@@ -27,14 +27,14 @@ const STATUS_WITHIN: Duration = Duration::from_secs(1);
 
 /// What a request for a stream gets while there is no node or no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum WaitPolicy {
     /// An error status, after a short wait.
     Short,
     /// An open stream.
     Long,
 }
 
-impl Patience {
+impl WaitPolicy {
     pub(crate) fn of(headers: &HeaderMap) -> Self {
         if names_event_stream(headers) {
             Self::Long
@@ -57,7 +57,7 @@ impl Patience {
             None => STATUS_WITHIN,
             Some(_) => Duration::ZERO,
         };
-        let mut open: Open = Box::pin(open);
+        let mut open: OpenFuture = Box::pin(open);
         match tokio::time::timeout(status_within, &mut open).await {
             // The node is stopping. A 200 keeps the client reconnecting, to this node or another.
             Ok(Err(failure)) if failure.code() == ErrorCode::Draining => {
@@ -93,20 +93,20 @@ fn is_quality_zero(parameter: &str) -> bool {
     name.trim().eq_ignore_ascii_case("q") && is_zero(value.trim())
 }
 
-type Open = Pin<Box<dyn Future<Output = Result<Response, Failure>> + Send>>;
+type OpenFuture = Pin<Box<dyn Future<Output = Result<Response, Failure>> + Send>>;
 
-enum Stage {
-    Begun(Open),
-    Waiting(Open),
+enum WaitStage {
+    Begun(OpenFuture),
+    Waiting(OpenFuture),
     Over,
 }
 
 /// Sends comments until `open` completes, then its result. Stops waiting when the node stops or after
 /// [`HttpOptions::stream_wait`](super::HttpOptions::stream_wait).
-fn wait(edge: Edge, open: Open) -> impl Stream<Item = Bytes> + Send {
+fn wait(edge: Edge, open: OpenFuture) -> impl Stream<Item = Bytes> + Send {
     let until = Instant::from_std(clock::now()) + edge.options().stream_wait;
     let parts = stream::unfold(
-        (edge, Stage::Begun(open)),
+        (edge, WaitStage::Begun(open)),
         move |(edge, stage)| async move {
             let (part, stage) = next(&edge, until, stage).await?;
             Some((part, (edge, stage)))
@@ -118,13 +118,13 @@ fn wait(edge: Edge, open: Open) -> impl Stream<Item = Bytes> + Send {
 async fn next(
     edge: &Edge,
     until: Instant,
-    stage: Stage,
-) -> Option<(BoxStream<'static, Bytes>, Stage)> {
+    stage: WaitStage,
+) -> Option<(BoxStream<'static, Bytes>, WaitStage)> {
     let mut open = match stage {
         // Send the first bytes immediately, so that the client sees the stream as open.
-        Stage::Begun(open) => return Some((waits(edge), Stage::Waiting(open))),
-        Stage::Waiting(open) => open,
-        Stage::Over => return None,
+        WaitStage::Begun(open) => return Some((waits(edge), WaitStage::Waiting(open))),
+        WaitStage::Waiting(open) => open,
+        WaitStage::Over => return None,
     };
     tokio::select! {
         biased;
@@ -136,11 +136,11 @@ async fn next(
                 }
                 Err(failure) => only(comment(failure.detail())),
             };
-            Some((rest, Stage::Over))
+            Some((rest, WaitStage::Over))
         }
         () = edge.draining() => None,
         () = tokio::time::sleep_until(until) => None,
-        () = tokio::time::sleep(edge.options().stream_comment) => Some((waits(edge), Stage::Waiting(open))),
+        () = tokio::time::sleep(edge.options().stream_comment) => Some((waits(edge), WaitStage::Waiting(open))),
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
             Ok(Response::new(Body::from("event: hello\ndata: {}\n\n")))
         };
         let edge = edge(Duration::from_secs(60));
-        let response = Patience::Long.answer(edge, open).await.unwrap();
+        let response = WaitPolicy::Long.answer(edge, open).await.unwrap();
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["content-type"], EVENT_STREAM);
         let mut body = response.into_body();
@@ -243,13 +243,13 @@ mod tests {
     async fn an_early_refusal_is_the_status_and_a_late_one_ends_the_stream() {
         let refuse = async || Err(Failure::new(ErrorCode::RevisionGone, "too old"));
         let edge = edge(Duration::from_secs(60));
-        let early = Patience::Long.answer(edge.clone(), refuse()).await;
+        let early = WaitPolicy::Long.answer(edge.clone(), refuse()).await;
         assert_eq!(early.unwrap_err().code(), ErrorCode::RevisionGone);
         let late = async move {
             tokio::time::sleep(Duration::from_secs(1)).await;
             refuse().await
         };
-        let response = Patience::Long.answer(edge, late).await.unwrap();
+        let response = WaitPolicy::Long.answer(edge, late).await.unwrap();
         let all = response.into_body().collect().await.unwrap().to_bytes();
         assert!(all.ends_with(b"\n\n: too old\n\n"), "{all:?}");
     }
@@ -259,7 +259,7 @@ mod tests {
         let brief = Duration::from_millis(30);
         for (longest, stops) in [(brief, false), (Duration::from_secs(3_600), true)] {
             let (edge, open) = (edge(longest), std::future::pending());
-            let response = Patience::Long.answer(edge.clone(), open).await.unwrap();
+            let response = WaitPolicy::Long.answer(edge.clone(), open).await.unwrap();
             if stops {
                 edge.drain();
             }

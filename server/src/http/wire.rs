@@ -18,7 +18,7 @@ use super::error::Failure;
 use super::headers;
 use super::request::conditions;
 use crate::node::{Answer, AnswerMeta};
-use crate::state::{HeldBy, Outcome, Record, Rejection, SessionId, Stamps};
+use crate::state::{HolderInfo, Outcome, Record, Rejection, SessionId, Stamps};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 pub(crate) const PLAIN: &str = "text/plain";
@@ -26,7 +26,7 @@ pub(crate) const BINARY: &str = "application/octet-stream";
 
 /// What a listing shows of each key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Show {
+pub(crate) enum ListDetail {
     /// The value and its metadata.
     Values,
     /// The metadata and the value's size, without the value.
@@ -37,14 +37,14 @@ pub(crate) enum Show {
 pub(crate) fn envelope_ref<'a>(
     key: &'a str,
     record: &'a Record,
-    show: Show,
+    show: ListDetail,
     now_ms: u64,
 ) -> Envelope<&'a str> {
     let text = std::str::from_utf8(&record.value);
     let (value, value_base64, value_bytes) = match (show, text) {
-        (Show::KeysOnly, _) => (None, None, Some(record.value.len() as u64)),
-        (Show::Values, Ok(text)) => (Some(text), None, None),
-        (Show::Values, Err(_)) => (None, Some(BASE64_STANDARD.encode(&record.value)), None),
+        (ListDetail::KeysOnly, _) => (None, None, Some(record.value.len() as u64)),
+        (ListDetail::Values, Ok(text)) => (Some(text), None, None),
+        (ListDetail::Values, Err(_)) => (None, Some(BASE64_STANDARD.encode(&record.value)), None),
     };
     Envelope {
         key,
@@ -62,7 +62,7 @@ pub(crate) fn envelope_ref<'a>(
 
 /// Returns a record as the wire shows it at log time `now_ms`.
 pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
-    let shown = envelope_ref(key, record, Show::Values, now_ms);
+    let shown = envelope_ref(key, record, ListDetail::Values, now_ms);
     Envelope {
         key: key.to_owned(),
         value: shown.value.map(str::to_owned),
@@ -290,7 +290,7 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
 /// Returns the error for a held lock, with the caller's queue position.
 pub(crate) fn lock_held(
     name: &str,
-    holder: Option<&HeldBy>,
+    holder: Option<&HolderInfo>,
     (session, position): (Option<SessionId>, u64),
     meta: AnswerMeta,
 ) -> Failure {
@@ -315,7 +315,7 @@ pub(crate) fn lock_held(
 }
 
 /// Returns the holder of a lock as the wire shows it.
-pub(crate) fn held_by(holder: &HeldBy) -> LockHolder {
+pub(crate) fn held_by(holder: &HolderInfo) -> LockHolder {
     LockHolder {
         owner: holder.owner.to_string(),
         session: holder.session.to_string(),
@@ -396,13 +396,14 @@ pub(crate) mod tests {
     fn envelopes_read_back_as_the_shared_type() {
         for value in [&b"text"[..], b"\xff\x00", b""] {
             let record = record(value, "x/y");
-            let shown = envelope_ref("a/b", &record, Show::Values, 0);
+            let shown = envelope_ref("a/b", &record, ListDetail::Values, 0);
             let read: Envelope =
                 serde_json::from_str(&serde_json::to_string(&shown).unwrap()).unwrap();
             assert_eq!(read, envelope("a/b", &record, 0));
         }
         let record = record(b"text", "x/y");
-        let keys = serde_json::to_value(envelope_ref("k", &record, Show::KeysOnly, 0)).unwrap();
+        let keys =
+            serde_json::to_value(envelope_ref("k", &record, ListDetail::KeysOnly, 0)).unwrap();
         assert_eq!((keys.get("value"), &keys["value_bytes"]), (None, &4.into()));
     }
 

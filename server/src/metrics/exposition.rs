@@ -15,9 +15,9 @@ use prometheus_client::encoding::{
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 
-use super::histogram::{Latencies, Shown};
+use super::histogram::{HistogramData, Latencies};
 use super::requests::{Method, Route};
-use super::{Metrics, Proposed, process};
+use super::{Metrics, ProposalResult, process};
 
 /// Content type of [`Metrics::exposition`].
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -151,7 +151,7 @@ struct Scrape {
 
 impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut page = Page(encoder);
+        let mut page = FamilyWriter(encoder);
         self.http(&mut page)?;
         self.writes(&mut page)?;
         self.raft(&mut page)?;
@@ -163,9 +163,9 @@ impl Collector for Scrape {
 }
 
 /// Writes one family after the other.
-struct Page<'a>(DescriptorEncoder<'a>);
+struct FamilyWriter<'a>(DescriptorEncoder<'a>);
 
-impl Page<'_> {
+impl FamilyWriter<'_> {
     fn family(
         &mut self,
         family: &Family,
@@ -216,7 +216,7 @@ fn count(encoder: &mut MetricEncoder<'_>, value: u64) -> fmt::Result {
     encoder.encode_counter::<NoLabelSet, _, f64>(&value, None)
 }
 
-fn histogram(encoder: &mut MetricEncoder<'_>, shown: &Shown) -> fmt::Result {
+fn histogram(encoder: &mut MetricEncoder<'_>, shown: &HistogramData) -> fmt::Result {
     encoder.encode_histogram::<NoLabelSet>(shown.sum, shown.count, &shown.buckets, None)
 }
 
@@ -225,7 +225,7 @@ fn seconds(ms: u64) -> f64 {
 }
 
 impl Scrape {
-    fn http(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn http(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let inner = &*self.metrics.0;
         page.family(&HTTP_REQUESTS, |mut encoder| {
             for (labels, value) in inner.requests.counted() {
@@ -260,10 +260,10 @@ impl Scrape {
         page.gauge(&WATCHERS, Some(self.metrics.watchers()))
     }
 
-    fn writes(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn writes(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let inner = &*self.metrics.0;
         page.family(&PROPOSALS, |mut encoder| {
-            for outcome in Proposed::ALL {
+            for outcome in ProposalResult::ALL {
                 let labels = [("outcome", outcome.as_str())];
                 let value = inner.proposals[outcome as usize].load(Ordering::Relaxed);
                 count(&mut encoder.encode_family(&labels)?, value)?;
@@ -279,7 +279,7 @@ impl Scrape {
         page.latencies(&SYNC, &inner.sync)
     }
 
-    fn raft(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn raft(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         const ROLES: [Role; 5] = [
             Role::Leader,
             Role::Follower,
@@ -307,7 +307,7 @@ impl Scrape {
         page.gauge(&CONTACT_AGE, age(|status| status.leader_contact_age_ms))
     }
 
-    fn replication(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn replication(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         // While a member is replaced, two have its name; the samples of a family must differ.
         let mut followers = std::collections::BTreeMap::new();
         let mut members = [("voter", 0_u64), ("learner", 0)];
@@ -340,7 +340,7 @@ impl Scrape {
         page.gauge(&DEAD_VOTERS, dead)
     }
 
-    fn state(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn state(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let status = self.status.as_ref();
         page.gauge(&REVISION, status.map(|status| status.revision))?;
         page.gauge(&KEYS, status.map(|status| status.keys))?;
@@ -357,7 +357,7 @@ impl Scrape {
         page.counter(&MULTI_COPIES, copies)
     }
 
-    fn disk(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn disk(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         const STATES: [DiskState; 3] = [DiskState::Ok, DiskState::Low, DiskState::Full];
         let disk = self.status.as_ref().and_then(|status| status.disk);
         let states = disk
@@ -368,7 +368,7 @@ impl Scrape {
         page.gauge(&DISK_RESERVE, disk.map(|disk| disk.reserve_bytes))
     }
 
-    fn process(&self, page: &mut Page<'_>) -> fmt::Result {
+    fn process(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         page.family(&BUILD, |mut encoder| {
             encoder.encode_info(&[("version", env!("CARGO_PKG_VERSION"))])
         })?;
@@ -420,8 +420,8 @@ mod tests {
         for _ in 0..3 {
             metrics.request(labels, Duration::from_micros(150));
         }
-        metrics.proposed(Proposed::Committed, Duration::from_millis(3));
-        metrics.proposed(Proposed::Unknown, Duration::from_secs(5));
+        metrics.proposed(ProposalResult::Committed, Duration::from_millis(3));
+        metrics.proposed(ProposalResult::Unknown, Duration::from_secs(5));
         metrics.batch(2);
         metrics.applied(7, Duration::from_millis(1));
         metrics.leader_changed("a leader".to_owned());

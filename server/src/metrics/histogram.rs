@@ -49,15 +49,15 @@ impl Latencies {
     }
 
     /// Returns the current counts. Concurrent observations may or may not be included.
-    pub(super) fn counts(&self) -> Counts {
-        Counts(std::array::from_fn(|at| {
+    pub(super) fn counts(&self) -> BucketCounts {
+        BucketCounts(std::array::from_fn(|at| {
             self.buckets[at].load(Ordering::Relaxed)
         }))
     }
 
     /// Returns what the exposition shows: bounds of 1, 2 and 5, and infinity, in seconds.
-    pub(super) fn shown(&self) -> Shown {
-        let Counts(counts) = self.counts();
+    pub(super) fn shown(&self) -> HistogramData {
+        let BucketCounts(counts) = self.counts();
         let mut buckets = Vec::with_capacity(18);
         let mut gathered = 0;
         for (at, count) in counts.iter().enumerate() {
@@ -69,7 +69,7 @@ impl Latencies {
                 buckets.push((seconds, std::mem::take(&mut gathered)));
             }
         }
-        Shown {
+        HistogramData {
             sum: self.sum_ns.load(Ordering::Relaxed) as f64 / 1e9,
             count: counts.iter().sum(),
             buckets,
@@ -79,15 +79,15 @@ impl Latencies {
 
 /// What a [`Latencies`] has counted, per bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Counts([u64; BUCKETS]);
+pub(super) struct BucketCounts([u64; BUCKETS]);
 
-impl Default for Counts {
+impl Default for BucketCounts {
     fn default() -> Self {
         Self([0; BUCKETS])
     }
 }
 
-impl Counts {
+impl BucketCounts {
     /// Returns the counts added since `earlier`.
     pub(super) fn since(&self, earlier: &Self) -> Self {
         Self(std::array::from_fn(|at| {
@@ -137,11 +137,11 @@ impl Sizes {
         self.sum.fetch_add(size, Ordering::Relaxed);
     }
 
-    pub(super) fn shown(&self) -> Shown {
+    pub(super) fn shown(&self) -> HistogramData {
         let bounds = SIZES.iter().map(|size| *size as f64);
         let counts = self.buckets.iter().map(|one| one.load(Ordering::Relaxed));
         let buckets: Vec<_> = bounds.chain([f64::INFINITY]).zip(counts).collect();
-        Shown {
+        HistogramData {
             sum: self.sum.load(Ordering::Relaxed) as f64,
             count: buckets.iter().map(|(_, count)| count).sum(),
             buckets,
@@ -151,7 +151,7 @@ impl Sizes {
 
 /// A histogram as the exposition wants it; the buckets are not cumulative.
 #[derive(Debug)]
-pub(super) struct Shown {
+pub(super) struct HistogramData {
     pub(super) sum: f64,
     pub(super) count: u64,
     pub(super) buckets: Vec<(f64, u64)>,
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_percentile_of_nothing_is_nothing_and_of_the_endless_is_the_last_bound() {
-        assert_eq!(Counts::default().quantile_ms(0.99), None);
+        assert_eq!(BucketCounts::default().quantile_ms(0.99), None);
         let endless = recorded([60_000_000]).counts();
         assert_eq!(endless.quantile_ms(0.5), Some(10_000.0));
     }

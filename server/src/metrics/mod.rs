@@ -24,14 +24,14 @@ use parking_lot::Mutex;
 use crate::clock;
 use histogram::{Latencies, Sizes};
 use requests::RequestCounters;
-use series::{Cumulative, Moment, Ring, Window};
+use series::{CounterSample, Cumulative, SampleRing, Window};
 
 pub use exposition::CONTENT_TYPE;
 pub use requests::{Level, Method, RequestLabels, Route, Status};
 
 /// The outcome of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Proposed {
+pub enum ProposalResult {
     /// Committed and applied, refusals of the state machine included.
     Committed,
     /// Certainly not appended.
@@ -40,7 +40,7 @@ pub enum Proposed {
     Unknown,
 }
 
-impl Proposed {
+impl ProposalResult {
     const ALL: [Self; 3] = [Self::Committed, Self::Refused, Self::Unknown];
 
     const fn as_str(self) -> &'static str {
@@ -54,15 +54,15 @@ impl Proposed {
 
 /// Handle to one node's metrics; clones share them.
 #[derive(Debug, Clone)]
-pub struct Metrics(Arc<Inner>);
+pub struct Metrics(Arc<MetricsInner>);
 
 #[derive(Debug)]
-struct Inner {
+struct MetricsInner {
     /// The seconds of the series count from here.
     started: Instant,
     started_wall_ms: u64,
     requests: RequestCounters,
-    proposals: [AtomicU64; Proposed::ALL.len()],
+    proposals: [AtomicU64; ProposalResult::ALL.len()],
     batches: Sizes,
     commit: Latencies,
     applied: AtomicU64,
@@ -77,12 +77,12 @@ struct Inner {
     /// Counts the lines that are missing in the log.
     lost_lines: OnceLock<fn() -> u64>,
     /// Locked by the sampler, by series requests, and on leader and membership changes.
-    series: Mutex<Ring>,
+    series: Mutex<SampleRing>,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        Self(Arc::new(Inner {
+        Self(Arc::new(MetricsInner {
             started: clock::now(),
             started_wall_ms: clock::wall_ms(),
             requests: RequestCounters::default(),
@@ -110,9 +110,9 @@ impl Metrics {
     }
 
     /// Counts a proposal, and the time until its outcome when it was committed.
-    pub fn proposed(&self, outcome: Proposed, duration: Duration) {
+    pub fn proposed(&self, outcome: ProposalResult, duration: Duration) {
         self.0.proposals[outcome as usize].fetch_add(1, Ordering::Relaxed);
-        if outcome == Proposed::Committed {
+        if outcome == ProposalResult::Committed {
             self.0.commit.record(duration);
         }
     }
@@ -178,17 +178,17 @@ impl Metrics {
 
     /// Counts a watcher of changes until the result is dropped.
     #[must_use]
-    pub fn watcher(&self) -> Watcher {
+    pub fn watcher(&self) -> WatcherGauge {
         self.0.watchers.fetch_add(1, Ordering::Relaxed);
-        Watcher(self.clone())
+        WatcherGauge(self.clone())
     }
 }
 
 /// One client that watches for changes.
 #[derive(Debug)]
-pub struct Watcher(Metrics);
+pub struct WatcherGauge(Metrics);
 
-impl Drop for Watcher {
+impl Drop for WatcherGauge {
     fn drop(&mut self) {
         self.0.0.watchers.fetch_sub(1, Ordering::Relaxed);
     }
@@ -212,7 +212,7 @@ impl Metrics {
     /// Appends this second's sample; a second one of the same second is dropped.
     pub fn sample(&self, status: &NodeStatus) {
         let resident = process::resident_bytes();
-        let moment = Moment {
+        let moment = CounterSample {
             at: clock::since(self.0.started),
             sums: self.sums(),
         };

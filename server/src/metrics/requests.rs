@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 
-use super::histogram::{Counts, Latencies};
+use super::histogram::{BucketCounts, Latencies};
 
 macro_rules! labels {
     ($(#[$doc:meta])* $label:ident { $($(#[$variant_doc:meta])* $name:ident = $text:literal,)* }) => {
@@ -172,8 +172,8 @@ impl RequestCounters {
     }
 
     /// Returns the durations of all reads and writes.
-    pub(super) fn all_durations(&self) -> Counts {
-        let mut sum = Counts::default();
+    pub(super) fn all_durations(&self) -> BucketCounts {
+        let mut sum = BucketCounts::default();
         for durations in &self.durations {
             sum = sum.and(&durations.counts());
         }

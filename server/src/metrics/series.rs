@@ -8,7 +8,7 @@ use std::time::Duration;
 use conclave_shared::api::metrics::{Aggregation, Points, RANGE_S};
 use conclave_shared::{Mark, MarkKind, MetricsSeries, NodeStatus, SeriesName};
 
-use super::histogram::Counts;
+use super::histogram::BucketCounts;
 use super::lag;
 use super::requests::{Level, Method, RequestLabels, Route, Status};
 
@@ -27,10 +27,10 @@ pub(super) struct Cumulative {
     pub(super) requests: u64,
     pub(super) errors: u64,
     pub(super) applied: u64,
-    pub(super) commit: Counts,
-    pub(super) apply: Counts,
-    pub(super) sync: Counts,
-    pub(super) durations: Counts,
+    pub(super) commit: BucketCounts,
+    pub(super) apply: BucketCounts,
+    pub(super) sync: BucketCounts,
+    pub(super) durations: BucketCounts,
 }
 
 impl Cumulative {
@@ -57,7 +57,7 @@ impl Cumulative {
 
 /// All counts at one moment.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Moment {
+pub(super) struct CounterSample {
     /// Time since the start.
     pub(super) at: Duration,
     pub(super) sums: Cumulative,
@@ -108,16 +108,21 @@ impl Window {
 
 /// Samples and marks.
 #[derive(Debug, Default)]
-pub(super) struct Ring {
+pub(super) struct SampleRing {
     samples: VecDeque<Sample>,
     marks: VecDeque<(Duration, MarkKind, String)>,
     /// The newest sample's counts; all 0 at the start.
-    before: Moment,
+    before: CounterSample,
 }
 
-impl Ring {
+impl SampleRing {
     /// Appends the sample of a second that has none.
-    pub(super) fn append(&mut self, now: Moment, status: &NodeStatus, resident: Option<u64>) {
+    pub(super) fn append(
+        &mut self,
+        now: CounterSample,
+        status: &NodeStatus,
+        resident: Option<u64>,
+    ) {
         let second = now.at.as_secs();
         let newest = self.samples.back().map(|sample| sample.second);
         if newest.is_some_and(|newest| newest >= second) {
@@ -267,7 +272,7 @@ fn gauges(values: &mut [f64; SERIES], status: &NodeStatus, resident: Option<u64>
     }
 }
 
-fn rates(values: &mut [f64; SERIES], before: &Moment, now: &Moment) {
+fn rates(values: &mut [f64; SERIES], before: &CounterSample, now: &CounterSample) {
     use SeriesName as S;
     let seconds = now.at.saturating_sub(before.at).as_secs_f64();
     let (old, new) = (&before.sums, &now.sums);
@@ -363,8 +368,8 @@ mod tests {
     }
 
     /// Samples of the given seconds: their number in keys, ten times as much applied.
-    fn ring(seconds: impl IntoIterator<Item = u64>) -> Ring {
-        let mut ring = Ring::default();
+    fn ring(seconds: impl IntoIterator<Item = u64>) -> SampleRing {
+        let mut ring = SampleRing::default();
         for second in seconds {
             let mut sums = Cumulative {
                 applied: second * 10,
@@ -378,12 +383,12 @@ mod tests {
             };
             sums.add_requests(labels, second * second);
             let at = Duration::from_secs(second);
-            ring.append(Moment { at, sums }, &status(second), None);
+            ring.append(CounterSample { at, sums }, &status(second), None);
         }
         ring
     }
 
-    fn shown(ring: &Ring, newest: u64, range_s: u64, step_s: u64) -> MetricsSeries {
+    fn shown(ring: &SampleRing, newest: u64, range_s: u64, step_s: u64) -> MetricsSeries {
         let window = Window::ending(newest, range_s, step_s);
         ring.show(&window, &status(0), 1_000_000, 1_000_000 + newest * 1_000)
     }
@@ -451,7 +456,7 @@ mod tests {
         let mut paused = ring;
         let sums = Cumulative::default();
         let at = Duration::from_secs(2_500);
-        paused.append(Moment { at, sums }, &status(1), None);
+        paused.append(CounterSample { at, sums }, &status(1), None);
         assert_eq!(paused.samples.len(), 400);
     }
 
@@ -469,7 +474,7 @@ mod tests {
         let mut ring = ring([5]);
         let at = Duration::from_millis(5_900);
         let sums = Cumulative::default();
-        ring.append(Moment { at, sums }, &status(77), None);
+        ring.append(CounterSample { at, sums }, &status(77), None);
         assert_eq!(ring.samples.len(), 1);
         assert_eq!(ring.newest_second(Duration::from_millis(5_999)), 5);
         assert_eq!(ring.newest_second(Duration::from_millis(6_001)), 5);

@@ -3,21 +3,21 @@
 
 use std::fmt::Write as _;
 
-use super::state::Name;
+use super::state::ChangeId;
 
 /// A context without any name: of an absent key, and after a delete.
 const NONE: &str = "none";
 
 /// Writes the context of values of a key.
 #[must_use]
-pub fn context(key: &str, names: impl IntoIterator<Item = Name>) -> String {
+pub fn context(key: &str, names: impl IntoIterator<Item = ChangeId>) -> String {
     let mut names: Vec<_> = names.into_iter().collect();
     if names.is_empty() {
         return NONE.to_owned();
     }
     names.sort_unstable();
     let mut text = String::new();
-    for Name { run, n } in names {
+    for ChangeId { run, n } in names {
         let written = write!(text, "{run:x}-{n}.");
         debug_assert!(written.is_ok(), "writing to a String cannot fail");
     }
@@ -27,7 +27,7 @@ pub fn context(key: &str, names: impl IntoIterator<Item = Name>) -> String {
 
 /// Reads a context; `None` for one that is damaged or of another key.
 #[must_use]
-pub fn parse(key: &str, text: &str) -> Option<Vec<Name>> {
+pub fn parse(key: &str, text: &str) -> Option<Vec<ChangeId>> {
     if text == NONE {
         return Some(Vec::new());
     }
@@ -38,7 +38,7 @@ pub fn parse(key: &str, text: &str) -> Option<Vec<Name>> {
     }
     let name = |text: &str| {
         let (run, n) = text.split_once('-')?;
-        Some(Name {
+        Some(ChangeId {
             run: u64::from_str_radix(run, 16).ok()?,
             n: n.parse().ok()?,
         })
@@ -62,11 +62,11 @@ mod tests {
     #[test]
     fn a_context_is_read_as_it_was_written_and_fits_its_key_only() {
         let names = [
-            Name {
+            ChangeId {
                 run: u64::MAX,
                 n: 7,
             },
-            Name { run: 10, n: 1 },
+            ChangeId { run: 10, n: 1 },
         ];
         let text = context("cart", names);
         assert!(text.starts_with("a-1.ffffffffffffffff-7."), "{text}");

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::recent::View;
-use super::state::{Change, Copy, Name, State, Value};
+use super::recent::MultiView;
+use super::state::{ChangeId, MultiChange, MultiState, Sibling, StateCopy};
 use crate::state::Key;
 
 /// Frame size limit, bytes; a single change may exceed it.
@@ -23,7 +23,7 @@ const STILL: Duration = Duration::from_secs(1);
 
 /// From the receiver of changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Report {
+pub enum PeerReport {
     /// The receiver's last change in each run. The first report has all runs, later reports only updates.
     Seen(Vec<(u64, u64)>),
     /// The sender may send a copy.
@@ -32,29 +32,29 @@ pub enum Report {
 
 /// From the sender of changes. Variants are only appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Sent {
-    Changes(Vec<Arc<Change>>),
+pub enum SyncMessage {
+    Changes(Vec<Arc<MultiChange>>),
     /// The receiver lacks this change, which is no longer kept, so it needs a full copy.
-    Behind(Name),
+    Behind(ChangeId),
     /// A copy begins.
     Start {
         seen: Vec<(u64, u64)>,
-        early: Vec<Name>,
+        early: Vec<ChangeId>,
     },
     Part {
         /// Names of values by their runs.
         names: Vec<(u64, Vec<u64>)>,
         /// Those values that the receiver may lack.
-        values: Vec<(Key, Value)>,
+        values: Vec<(Key, Sibling)>,
     },
     End,
 }
 
 /// What is to be sent next.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Next {
-    Changes(Vec<Arc<Change>>),
-    Behind(Name),
+pub enum NextBatch {
+    Changes(Vec<Arc<MultiChange>>),
+    Behind(ChangeId),
     Nothing,
 }
 
@@ -89,25 +89,25 @@ impl Outbox {
     }
 
     /// Returns what is to be sent of this node's own run.
-    pub fn next_own(&mut self, view: &View, now: Instant) -> Next {
+    pub fn next_own(&mut self, view: &MultiView, now: Instant) -> NextBatch {
         let own = view.run.map(|run| (run, view.state.last(run)));
         self.next_of(own.into_iter(), view, now)
     }
 
     /// Returns what is to be sent of all runs.
-    pub fn next(&mut self, view: &View, now: Instant) -> Next {
+    pub fn next(&mut self, view: &MultiView, now: Instant) -> NextBatch {
         self.next_of(view.state.seen(), view, now)
     }
 
     fn next_of(
         &mut self,
         runs: impl Iterator<Item = (u64, u64)>,
-        view: &View,
+        view: &MultiView,
         now: Instant,
-    ) -> Next {
+    ) -> NextBatch {
         let (mut changes, mut bytes, mut behind) = (Vec::new(), 0, None);
         if !self.has_first_report {
-            return Next::Nothing;
+            return NextBatch::Nothing;
         }
         for (run, top) in runs {
             let known = last(&self.known, run);
@@ -119,16 +119,16 @@ impl Outbox {
             if view.run != Some(run) && !self.is_stalled(run, known, now) {
                 continue;
             }
-            if !view.recent.contains_key(&Name { run, n: at + 1 }) {
+            if !view.recent.contains_key(&ChangeId { run, n: at + 1 }) {
                 if known >= at {
-                    behind = behind.or(Some(Name { run, n: at + 1 }));
+                    behind = behind.or(Some(ChangeId { run, n: at + 1 }));
                 }
                 continue;
             }
-            while let Some(change) = view.recent.get(&Name { run, n: at + 1 }) {
+            while let Some(change) = view.recent.get(&ChangeId { run, n: at + 1 }) {
                 bytes += change.bytes();
                 if bytes > FRAME_BYTES && !changes.is_empty() {
-                    return Next::Changes(changes);
+                    return NextBatch::Changes(changes);
                 }
                 at += 1;
                 self.sent.insert(run, at);
@@ -136,9 +136,9 @@ impl Outbox {
             }
         }
         match behind {
-            _ if !changes.is_empty() => Next::Changes(changes),
-            Some(name) if std::mem::take(&mut self.has_new_report) => Next::Behind(name),
-            _ => Next::Nothing,
+            _ if !changes.is_empty() => NextBatch::Changes(changes),
+            Some(name) if std::mem::take(&mut self.has_new_report) => NextBatch::Behind(name),
+            _ => NextBatch::Nothing,
         }
     }
 
@@ -154,13 +154,13 @@ impl Outbox {
 /// A copy of a state in frames, for a receiver that has `known`.
 #[derive(Debug)]
 pub struct Frames {
-    state: State,
+    state: MultiState,
     known: BTreeMap<u64, u64>,
-    place: Place,
+    place: CopyCursor,
 }
 
 #[derive(Debug)]
-enum Place {
+enum CopyCursor {
     Start,
     /// After this key; `None`: at the first one.
     After(Option<Key>),
@@ -170,21 +170,21 @@ enum Place {
 
 impl Frames {
     #[must_use]
-    pub const fn new(state: State, known: BTreeMap<u64, u64>) -> Self {
+    pub const fn new(state: MultiState, known: BTreeMap<u64, u64>) -> Self {
         Self {
             state,
             known,
-            place: Place::Start,
+            place: CopyCursor::Start,
         }
     }
 
-    fn part(&self, after: Option<&Key>) -> (Sent, Option<Key>) {
+    fn part(&self, after: Option<&Key>) -> (SyncMessage, Option<Key>) {
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
         let mut names: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         let (mut values, mut bytes, mut end) = (Vec::new(), 0, None);
         for (key, all) in self.state.range(from) {
             for value in all {
-                let Name { run, n } = value.name;
+                let ChangeId { run, n } = value.name;
                 names.entry(run).or_default().push(n);
                 bytes += size_of::<u64>();
                 if n > last(&self.known, run) {
@@ -198,36 +198,36 @@ impl Frames {
             }
         }
         let names = names.into_iter().collect();
-        (Sent::Part { names, values }, end)
+        (SyncMessage::Part { names, values }, end)
     }
 }
 
 impl Iterator for Frames {
-    type Item = Sent;
+    type Item = SyncMessage;
 
-    fn next(&mut self) -> Option<Sent> {
+    fn next(&mut self) -> Option<SyncMessage> {
         let (frame, place) = match &self.place {
-            Place::Start => {
-                let Copy { seen, early, .. } = self.state.frame();
-                (Sent::Start { seen, early }, Place::After(None))
+            CopyCursor::Start => {
+                let StateCopy { seen, early, .. } = self.state.frame();
+                (SyncMessage::Start { seen, early }, CopyCursor::After(None))
             }
-            Place::After(after) => match self.part(after.as_ref()) {
-                (part, Some(end)) => (part, Place::After(Some(end))),
-                (part, None) => (part, Place::End),
+            CopyCursor::After(after) => match self.part(after.as_ref()) {
+                (part, Some(end)) => (part, CopyCursor::After(Some(end))),
+                (part, None) => (part, CopyCursor::End),
             },
-            Place::End => (Sent::End, Place::Over),
-            Place::Over => return None,
+            CopyCursor::End => (SyncMessage::End, CopyCursor::Over),
+            CopyCursor::Over => return None,
         };
         self.place = place;
         Some(frame)
     }
 }
 
-impl Copy {
+impl StateCopy {
     /// Adds a part of a copy.
-    pub fn add(&mut self, names: Vec<(u64, Vec<u64>)>, values: Vec<(Key, Value)>) {
+    pub fn add(&mut self, names: Vec<(u64, Vec<u64>)>, values: Vec<(Key, Sibling)>) {
         let names = names.into_iter();
-        let names = names.flat_map(|(run, all)| all.into_iter().map(move |n| Name { run, n }));
+        let names = names.flat_map(|(run, all)| all.into_iter().map(move |n| ChangeId { run, n }));
         self.names.extend(names);
         self.values.extend(values);
     }
@@ -238,15 +238,15 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::multi::state::{Content, Write};
+    use crate::multi::state::{Content, MultiWrite};
     use crate::state::shared;
 
     #[test]
     fn a_copy_in_several_parts_is_the_state() {
         const VALUES: u64 = 8;
-        let mut state = State::default();
+        let mut state = MultiState::default();
         for n in 1..=VALUES {
-            let write = Write {
+            let write = MultiWrite {
                 key: Key::try_from(format!("key-{n}").as_str()).unwrap(),
                 context: None,
                 content: Some(Content {
@@ -254,19 +254,19 @@ mod tests {
                     content_type: shared("text/plain"),
                 }),
             };
-            let change = state.change(Name { run: 7, n }, write, n).unwrap();
+            let change = state.change(ChangeId { run: 7, n }, write, n).unwrap();
             state.take(&change).unwrap();
         }
         let frames: Vec<_> = Frames::new(state.clone(), [(7, 2)].into()).collect();
         let parts = frames.len() - 2;
         assert!((2..=4).contains(&parts), "{parts} parts");
-        assert_eq!(frames.last(), Some(&Sent::End));
-        let mut copy = Copy::default();
+        assert_eq!(frames.last(), Some(&SyncMessage::End));
+        let mut copy = StateCopy::default();
         for frame in frames {
             match frame {
-                Sent::Start { seen, early } => (copy.seen, copy.early) = (seen, early),
-                Sent::Part { names, values } => copy.add(names, values),
-                Sent::Changes(_) | Sent::Behind(_) | Sent::End => {}
+                SyncMessage::Start { seen, early } => (copy.seen, copy.early) = (seen, early),
+                SyncMessage::Part { names, values } => copy.add(names, values),
+                SyncMessage::Changes(_) | SyncMessage::Behind(_) | SyncMessage::End => {}
             }
         }
         assert_eq!(copy.names.len() as u64, VALUES);

@@ -13,9 +13,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::recent::Keeper;
+use super::recent::ViewWriter;
 use super::record::{Decoded, damaged, decode, encode, named};
-use super::state::{Change, State};
+use super::state::{MultiChange, MultiState};
 use super::state_file;
 use crate::storage::{copy_with_holes, torn_tail};
 
@@ -45,7 +45,7 @@ impl Files {
     /// # Errors
     ///
     /// A file is damaged or cannot be read. The text names it.
-    pub(super) fn load(directory: &Path, keeper: &mut Keeper) -> io::Result<Option<Self>> {
+    pub(super) fn load(directory: &Path, keeper: &mut ViewWriter) -> io::Result<Option<Self>> {
         if !directory.exists() {
             return Ok(None);
         }
@@ -55,7 +55,7 @@ impl Files {
         let (logs, states) = (numbers(directory, LOG)?, numbers(directory, STATE)?);
         let first = states.last().copied();
         let (state, state_bytes) = match first {
-            None => (State::default(), 0),
+            None => (MultiState::default(), 0),
             Some(number) => state_file::read(&file(directory, number, STATE))?,
         };
         keeper.view.state = state;
@@ -102,7 +102,7 @@ impl Files {
     }
 
     /// Makes changes durable, as one record. After an error for which [`is_disk_full`] holds, the log is unchanged.
-    pub(super) fn append(&mut self, changes: &[Arc<Change>]) -> io::Result<()> {
+    pub(super) fn append(&mut self, changes: &[Arc<MultiChange>]) -> io::Result<()> {
         let record = encode(&changes)?;
         let length = self.log.metadata()?.len();
         let written = self.log.write_all(&record);
@@ -149,7 +149,7 @@ pub(super) struct StateFile {
 
 impl StateFile {
     /// Writes the state as it was when its log began, and deletes what is older. Returns its size. Blocks.
-    pub(super) fn write(&self, state: &State) -> io::Result<u64> {
+    pub(super) fn write(&self, state: &MultiState) -> io::Result<u64> {
         let path = file(&self.directory, self.number, STATE);
         let unfinished = path.with_extension(UNFINISHED);
         let written = File::create(&unfinished).and_then(|file| {
@@ -179,9 +179,9 @@ impl StateFile {
 /// # Errors
 ///
 /// A file is damaged or cannot be copied. The text names the original.
-pub fn copy_folder(from: &Path, to: &Path) -> io::Result<State> {
+pub fn copy_folder(from: &Path, to: &Path) -> io::Result<MultiState> {
     if !from.try_exists()? {
-        return Ok(State::default());
+        return Ok(MultiState::default());
     }
     // Drops cached pages, which would make a hole look like data.
     torn_tail::find(from)?;
@@ -191,7 +191,7 @@ pub fn copy_folder(from: &Path, to: &Path) -> io::Result<State> {
             copy_with_holes(&file(from, number, kind), &file(to, number, kind))?;
         }
     }
-    let mut keeper = Keeper::keeping(0);
+    let mut keeper = ViewWriter::keeping(0);
     let loaded = Files::load(to, &mut keeper);
     sync_directory(to)?;
     loaded.map_err(|error| {
@@ -258,11 +258,11 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
 
 /// Replays a log and returns its length. An incomplete record at the end of the last log was never acknowledged,
 /// and is truncated.
-fn replay(path: &Path, is_last: bool, keeper: &mut Keeper) -> io::Result<u64> {
+fn replay(path: &Path, is_last: bool, keeper: &mut ViewWriter) -> io::Result<u64> {
     let bytes = fs::read(path).map_err(|error| named(path, &error))?;
     let mut at = 0;
     while at < bytes.len() {
-        match decode::<Vec<Arc<Change>>>(&bytes[at..]) {
+        match decode::<Vec<Arc<MultiChange>>>(&bytes[at..]) {
             Ok(Decoded::Record(changes, length)) => {
                 for change in &changes {
                     keeper
@@ -294,12 +294,12 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::multi::state::{Content, Name, Write as Wish};
+    use crate::multi::state::{ChangeId, Content, MultiWrite as Wish};
     use crate::state::{Key, shared};
 
     /// Writes so many values, each in a record of its own, and returns what the state is then.
-    fn fill(directory: &Path, run: u64, values: u64) -> (Files, Keeper) {
-        let mut keeper = Keeper::default();
+    fn fill(directory: &Path, run: u64, values: u64) -> (Files, ViewWriter) {
+        let mut keeper = ViewWriter::default();
         let files = Files::load(directory, &mut keeper).unwrap();
         let mut files = files.unwrap_or_else(|| Files::create(directory).unwrap());
         for n in 1..=values {
@@ -312,20 +312,20 @@ mod tests {
                 }),
             };
             let state = &keeper.view.state;
-            let change = Arc::new(state.change(Name { run, n }, wish, n).unwrap());
+            let change = Arc::new(state.change(ChangeId { run, n }, wish, n).unwrap());
             keeper.take(&change).unwrap();
             files.append(&[change]).unwrap();
         }
         (files, keeper)
     }
 
-    fn load(directory: &Path) -> io::Result<State> {
-        let mut keeper = Keeper::default();
+    fn load(directory: &Path) -> io::Result<MultiState> {
+        let mut keeper = ViewWriter::default();
         Files::load(directory, &mut keeper)?;
         Ok(keeper.view.state)
     }
 
-    fn assert_same(one: &State, other: &State) {
+    fn assert_same(one: &MultiState, other: &MultiState) {
         assert_eq!(one.frame(), other.frame());
         assert_eq!(one.hash(), other.hash());
         assert_eq!(one.bytes(), other.bytes());
@@ -393,10 +393,10 @@ mod tests {
     /// What is stored opens in every later release.
     #[test]
     fn a_record_has_these_bytes() {
-        let change = Change {
-            name: Name { run: 300, n: 1 },
+        let change = MultiChange {
+            name: ChangeId { run: 300, n: 1 },
             key: Key::try_from("a").unwrap(),
-            replaces: vec![Name { run: 2, n: 5 }],
+            replaces: vec![ChangeId { run: 2, n: 5 }],
             content: Some(Content {
                 bytes: Bytes::from("v"),
                 content_type: shared("t"),

@@ -31,17 +31,17 @@ use tokio_util::sync::CancellationToken;
 use crate::clock;
 use crate::metrics::Metrics;
 use crate::runtime;
-use crate::storage::{Admitted, DiskSpace, Writer as DiskWriter};
+use crate::storage::{DiskSpace, Reservation, WriterRole as DiskWriter};
 
 pub use context::{context, parse};
 pub use files::{FOLDER, copy_folder, restore_folder};
-pub use recent::View;
-pub use reports::{Contact, Standing};
-pub use state::{Content, Name, State, VALUES, Value, Write, distinct};
+pub use recent::MultiView;
+pub use reports::{PeerContact, SyncStatus};
+pub use state::{ChangeId, Content, MultiState, MultiWrite, Sibling, VALUES, distinct};
 
 use reports::Reports;
-use state::{Change, Copy, Refused};
-use writer::{ChangesJob, Job, WriteJob, Writer};
+use state::{MultiChange, StateCopy, WriteRefusal};
+use writer::{ChangesJob, Job, MultiWriter, WriteJob};
 
 /// Limit of queued writes, KiB; further writes are refused.
 const WAITING_KIB: usize = 64 << 10;
@@ -77,20 +77,20 @@ pub enum Error {
     TooManyValues(usize),
 }
 
-impl From<Refused> for Error {
-    fn from(refused: Refused) -> Self {
+impl From<WriteRefusal> for Error {
+    fn from(refused: WriteRefusal) -> Self {
         match refused {
-            Refused::NotFound => Self::NotFound,
-            Refused::TooManyValues(values) => Self::TooManyValues(values),
+            WriteRefusal::NotFound => Self::NotFound,
+            WriteRefusal::TooManyValues(values) => Self::TooManyValues(values),
         }
     }
 }
 
 /// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Written {
+pub struct MultiOutcome {
     /// The name of the new change.
-    pub name: Name,
+    pub name: ChangeId,
     /// This node had a value of the key before.
     pub had_value: bool,
     /// Different values that the key has now.
@@ -99,19 +99,19 @@ pub struct Written {
 
 /// The life cycle of the key space.
 #[derive(Debug, Clone)]
-enum Phase {
+enum FilePhase {
     Starting,
-    Open(View),
+    Open(MultiView),
     Closed(Arc<str>),
 }
 
 /// Handle to the key space; clones share it.
 #[derive(Debug, Clone)]
-pub struct Multi(Arc<Inner>);
+pub struct Multi(Arc<MultiInner>);
 
 #[derive(Debug)]
-struct Inner {
-    shown: Arc<Shown>,
+struct MultiInner {
+    shown: Arc<MultiShared>,
     jobs: Sender<Job>,
     waiting: Arc<Semaphore>,
     received: Arc<Semaphore>,
@@ -119,24 +119,24 @@ struct Inner {
     copying: Arc<Semaphore>,
     backups: Arc<Semaphore>,
     reports: Mutex<Reports>,
-    standing: ArcSwap<Standing>,
+    standing: ArcSwap<SyncStatus>,
 }
 
 /// State shared by the writer thread and readers.
 #[derive(Debug)]
-struct Shown {
-    phase: ArcSwap<Phase>,
+struct MultiShared {
+    phase: ArcSwap<FilePhase>,
     /// Notified when the phase or view changes, and when this node starts serving clients.
     changed: Notify,
     disk: DiskSpace,
     metrics: Metrics,
 }
 
-impl Shown {
-    fn show(&self, view: View) {
+impl MultiShared {
+    fn show(&self, view: MultiView) {
         self.metrics
             .multi_keys(view.state.keys() as u64, view.state.conflicts());
-        self.enter(Phase::Open(view));
+        self.enter(FilePhase::Open(view));
     }
 
     fn close(&self, why: &std::io::Error) -> Arc<str> {
@@ -146,20 +146,20 @@ impl Shown {
         )
         .into();
         tracing::error!("the multi-master keys are unavailable: {text}");
-        self.enter(Phase::Closed(text.clone()));
+        self.enter(FilePhase::Closed(text.clone()));
         text
     }
 
-    fn enter(&self, phase: Phase) {
+    fn enter(&self, phase: FilePhase) {
         self.phase.store(Arc::new(phase));
         self.changed.notify_waiters();
     }
 
-    fn view(&self) -> Result<View, Error> {
+    fn view(&self) -> Result<MultiView, Error> {
         match &**self.phase.load() {
-            Phase::Starting => Err(Error::Starting),
-            Phase::Open(view) => Ok(view.clone()),
-            Phase::Closed(why) => Err(Error::Closed(why.clone())),
+            FilePhase::Starting => Err(Error::Starting),
+            FilePhase::Open(view) => Ok(view.clone()),
+            FilePhase::Closed(why) => Err(Error::Closed(why.clone())),
         }
     }
 }
@@ -169,15 +169,15 @@ impl Multi {
     /// Starts loading a directory, which need not exist. With `None`, the keys are kept in memory only.
     #[must_use]
     pub fn open(directory: Option<PathBuf>, disk: DiskSpace, metrics: Metrics) -> Self {
-        let shown = Arc::new(Shown {
-            phase: ArcSwap::from_pointee(Phase::Starting),
+        let shown = Arc::new(MultiShared {
+            phase: ArcSwap::from_pointee(FilePhase::Starting),
             changed: Notify::new(),
             disk,
             metrics,
         });
         let (jobs, waiting) = mpsc::channel();
-        Writer::start(directory, shown.clone(), waiting);
-        Self(Arc::new(Inner {
+        MultiWriter::start(directory, shown.clone(), waiting);
+        Self(Arc::new(MultiInner {
             shown,
             jobs,
             waiting: Arc::new(Semaphore::new(WAITING_KIB)),
@@ -194,7 +194,7 @@ impl Multi {
     /// # Errors
     ///
     /// `Starting` after a while, and `Closed`.
-    pub async fn state(&self) -> Result<State, Error> {
+    pub async fn state(&self) -> Result<MultiState, Error> {
         let opened = async {
             loop {
                 let changed = self.0.shown.changed.notified();
@@ -214,7 +214,7 @@ impl Multi {
     /// # Errors
     ///
     /// `Starting` and `Closed`.
-    pub fn state_now(&self) -> Result<State, Error> {
+    pub fn state_now(&self) -> Result<MultiState, Error> {
         let view = self.0.shown.view()?;
         match self.0.reports.lock().is_open {
             true => Ok(view.state),
@@ -227,7 +227,7 @@ impl Multi {
     /// # Errors
     ///
     /// See [`Error`]. Only with `Unknown` may the write have been applied.
-    pub async fn write(&self, write: Write) -> Result<Written, Error> {
+    pub async fn write(&self, write: MultiWrite) -> Result<MultiOutcome, Error> {
         self.state().await?;
         let bytes = write.key.len() + write.content.as_ref().map_or(0, |it| it.bytes.len());
         let permit = self.0.waiting.clone().try_acquire_many_owned(kib(bytes));
@@ -255,7 +255,7 @@ impl Multi {
     /// # Errors
     ///
     /// As [`Self::state`], and `Overloaded` while four backups are running.
-    pub async fn backup(&self) -> Result<(State, OwnedSemaphorePermit), Error> {
+    pub async fn backup(&self) -> Result<(MultiState, OwnedSemaphorePermit), Error> {
         let permit = self.0.backups.clone().try_acquire_owned();
         let permit = permit.map_err(|_full| Error::Overloaded)?;
         Ok((self.state().await?, permit))
@@ -263,13 +263,13 @@ impl Multi {
 
     /// Returns this node's replication status.
     #[must_use]
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> SyncStatus {
         **self.0.standing.load()
     }
 
     /// Returns the other members.
     #[must_use]
-    pub fn contacts(&self) -> Vec<Contact> {
+    pub fn contacts(&self) -> Vec<PeerContact> {
         self.0.reports.lock().contacts(clock::now())
     }
 }
@@ -281,7 +281,7 @@ impl Multi {
     /// # Errors
     ///
     /// The files are being read, or closed.
-    pub fn view(&self) -> Result<View, Error> {
+    pub fn view(&self) -> Result<MultiView, Error> {
         self.0.shown.view()
     }
 
@@ -292,7 +292,7 @@ impl Multi {
 
     /// Queues a member's changes, waiting while the queue or the disk is full. Cancels `failed` if a change cannot
     /// be applied.
-    pub async fn take(&self, changes: Vec<Arc<Change>>, failed: &CancellationToken) {
+    pub async fn take(&self, changes: Vec<Arc<MultiChange>>, failed: &CancellationToken) {
         let bytes = changes.iter().map(|change| change.bytes()).sum();
         let kib = kib(bytes).min(RECEIVED_KIB as u32);
         let Ok(permit) = self.0.received.clone().acquire_many_owned(kib).await else {
@@ -310,7 +310,7 @@ impl Multi {
     }
 
     /// Waits until there is room on the disk.
-    async fn admit(&self, entries: usize, bytes: usize) -> Admitted {
+    async fn admit(&self, entries: usize, bytes: usize) -> Reservation {
         loop {
             let disk = &self.0.shown.disk;
             // A full disk still admits some entries, but only the Raft log has space allocated for them.
@@ -330,7 +330,7 @@ impl Multi {
     }
 
     /// Merges a copy that was received whole. Returns when it is on the disk.
-    pub async fn merge(&self, copy: Copy) {
+    pub async fn merge(&self, copy: StateCopy) {
         let (done, is_done) = oneshot::channel();
         if self.0.jobs.send(Job::Merge(copy, done)).is_ok() {
             // An error means that the key space has closed, which is reported elsewhere.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::state::{Change, Gap, Name, State};
+use super::state::{ChangeGap, ChangeId, MultiChange, MultiState};
 
 /// Bytes of changes that are kept.
 const KEPT_BYTES: usize = 16 << 20;
@@ -14,34 +14,34 @@ const CHANGE_BYTES: usize = 64;
 
 /// The state and the recent changes at one moment.
 #[derive(Debug, Clone, Default)]
-pub struct View {
-    pub state: State,
-    pub recent: OrdMap<Name, Arc<Change>>,
+pub struct MultiView {
+    pub state: MultiState,
+    pub recent: OrdMap<ChangeId, Arc<MultiChange>>,
     /// The run of this process, once it has written something.
     pub run: Option<u64>,
 }
 
 /// Applies changes to a view, and bounds its buffer of recent changes.
 #[derive(Debug, Clone)]
-pub(super) struct Keeper {
-    pub(super) view: View,
+pub(super) struct ViewWriter {
+    pub(super) view: MultiView,
     /// The kept changes in the order in which they came.
-    order: VecDeque<(Name, usize)>,
+    order: VecDeque<(ChangeId, usize)>,
     bytes: usize,
     most: usize,
 }
 
-impl Default for Keeper {
+impl Default for ViewWriter {
     fn default() -> Self {
         Self::keeping(KEPT_BYTES)
     }
 }
 
-impl Keeper {
+impl ViewWriter {
     /// Keeps so many bytes of changes.
     pub(super) fn keeping(most: usize) -> Self {
         Self {
-            view: View::default(),
+            view: MultiView::default(),
             order: VecDeque::new(),
             bytes: 0,
             most,
@@ -49,7 +49,7 @@ impl Keeper {
     }
 
     /// Returns to an earlier view, after changes that could not be written.
-    pub(super) fn roll_back(&mut self, view: View) {
+    pub(super) fn roll_back(&mut self, view: MultiView) {
         let sizes = view.recent.iter();
         self.order = sizes
             .map(|(name, change)| (*name, change.bytes() + CHANGE_BYTES))
@@ -58,8 +58,8 @@ impl Keeper {
         self.view = view;
     }
 
-    /// As [`State::take`].
-    pub(super) fn take(&mut self, change: &Arc<Change>) -> Result<bool, Gap> {
+    /// As [`MultiState::take`].
+    pub(super) fn take(&mut self, change: &Arc<MultiChange>) -> Result<bool, ChangeGap> {
         if !self.view.state.take(change)? {
             return Ok(false);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::state::State;
+use super::state::MultiState;
 
 /// Longest wait at startup for a member's first report.
 const FIRST_REPORT: Duration = Duration::from_secs(1);
@@ -14,7 +14,7 @@ pub(super) const RECENT: Duration = Duration::from_secs(3);
 
 /// Another member, by its Raft id.
 #[derive(Debug, Default)]
-struct Member {
+struct PeerProgress {
     name: String,
     /// The last change of each run that it has.
     seen: BTreeMap<u64, u64>,
@@ -30,7 +30,7 @@ struct Member {
 /// The progress of all other members.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    members: BTreeMap<u64, Member>,
+    members: BTreeMap<u64, PeerProgress>,
     /// When the members were first known.
     began: Option<Instant>,
     had_keys: bool,
@@ -39,7 +39,7 @@ pub(super) struct Reports {
 
 /// This node's replication status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Standing {
+pub struct SyncStatus {
     /// Members with which this node was recently up to date.
     pub covered: usize,
     /// Other members.
@@ -52,7 +52,7 @@ pub struct Standing {
 
 /// The last contact with a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Contact {
+pub struct PeerContact {
     pub node: String,
     /// Time since its last report.
     pub age: Option<Duration>,
@@ -60,7 +60,7 @@ pub struct Contact {
 
 impl Reports {
     /// Sets the other members, by id and name.
-    pub(super) fn set(&mut self, members: BTreeMap<u64, String>, state: &State, now: Instant) {
+    pub(super) fn set(&mut self, members: BTreeMap<u64, String>, state: &MultiState, now: Instant) {
         if self.began.is_none() {
             (self.began, self.had_keys) = (Some(now), state.keys() > 0);
         }
@@ -94,12 +94,12 @@ impl Reports {
     }
 
     /// Compares the state with the reports. To be called often.
-    pub(super) fn look(&mut self, state: &State, now: Instant) -> Standing {
+    pub(super) fn look(&mut self, state: &MultiState, now: Instant) -> SyncStatus {
         let since = |at: Instant| now.saturating_duration_since(at);
         let mut most: BTreeMap<u64, u64> = BTreeMap::new();
-        let mut standing = Standing {
+        let mut standing = SyncStatus {
             members: self.members.len(),
-            ..Standing::default()
+            ..SyncStatus::default()
         };
         for member in self.members.values_mut() {
             let is_reachable = member.last_contact.is_some_and(|at| since(at) <= RECENT);
@@ -124,11 +124,11 @@ impl Reports {
     }
 
     /// Returns whether this node has caught up with each member's first report, or has stopped waiting for it.
-    fn may_open(&self, state: &State, now: Instant) -> bool {
+    fn may_open(&self, state: &MultiState, now: Instant) -> bool {
         let Some(time) = self.began.map(|at| now.saturating_duration_since(at)) else {
             return false;
         };
-        let is_enough = |member: &Member| match &member.first {
+        let is_enough = |member: &PeerProgress| match &member.first {
             _ if member.has_ended => true,
             Some(first) => state.covers(first),
             None => time >= FIRST_REPORT,
@@ -145,8 +145,8 @@ impl Reports {
         last_contact.any(|at| now.saturating_duration_since(at) <= RECENT)
     }
 
-    pub(super) fn contacts(&self, now: Instant) -> Vec<Contact> {
-        let contact = |member: &Member| Contact {
+    pub(super) fn contacts(&self, now: Instant) -> Vec<PeerContact> {
+        let contact = |member: &PeerProgress| PeerContact {
             node: member.name.clone(),
             age: member
                 .last_contact
@@ -162,13 +162,13 @@ mod tests {
 
     use super::*;
     use crate::clock;
-    use crate::multi::state::{Content, Name, Write};
+    use crate::multi::state::{ChangeId, Content, MultiWrite};
     use crate::state::{Key, shared};
 
-    fn state(run: u64, changes: u64) -> State {
-        let mut state = State::default();
+    fn state(run: u64, changes: u64) -> MultiState {
+        let mut state = MultiState::default();
         for n in 1..=changes {
-            let write = Write {
+            let write = MultiWrite {
                 key: Key::try_from("a").unwrap(),
                 context: None,
                 content: Some(Content {
@@ -176,7 +176,7 @@ mod tests {
                     content_type: shared("text/plain"),
                 }),
             };
-            let change = state.change(Name { run, n }, write, 1).unwrap();
+            let change = state.change(ChangeId { run, n }, write, 1).unwrap();
             state.take(&change).unwrap();
         }
         state

@@ -26,7 +26,7 @@ pub const VALUES: usize = 16;
 
 /// The name of a change, which is never given twice. A run begins with a node's first write after its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Name {
+pub struct ChangeId {
     pub run: u64,
     /// Counts the changes of the run from 1.
     pub n: u64,
@@ -42,9 +42,9 @@ pub struct Content {
 
 /// One value of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Value {
+pub struct Sibling {
     /// Of the change that wrote it.
-    pub name: Name,
+    pub name: ChangeId,
     pub content: Content,
     /// Wall clock of the node that took the write, milliseconds since 1970.
     pub written_ms: u64,
@@ -52,17 +52,17 @@ pub struct Value {
 
 /// A write or a delete, as it is kept and sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
-    pub name: Name,
+pub struct MultiChange {
+    pub name: ChangeId,
     pub key: Key,
     /// The values that this change replaces.
-    pub replaces: Vec<Name>,
+    pub replaces: Vec<ChangeId>,
     /// `None`: a delete.
     pub content: Option<Content>,
     pub written_ms: u64,
 }
 
-impl Change {
+impl MultiChange {
     /// Returns the bytes of its key and its value.
     #[must_use]
     pub fn bytes(&self) -> usize {
@@ -76,17 +76,17 @@ impl Change {
 
 /// A client's write request.
 #[derive(Debug, Clone)]
-pub struct Write {
+pub struct MultiWrite {
     pub key: Key,
     /// The values that are replaced; `None`: all that this node has.
-    pub context: Option<Vec<Name>>,
+    pub context: Option<Vec<ChangeId>>,
     /// `None`: a delete.
     pub content: Option<Content>,
 }
 
 /// Why a write was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refused {
+pub enum WriteRefusal {
     /// There is nothing to delete.
     NotFound,
     /// The key would have so many values.
@@ -96,25 +96,25 @@ pub enum Refused {
 /// A change whose predecessor in its run is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("change {} of run {:x} arrived before its predecessor", .0.n, .0.run)]
-pub struct Gap(pub Name);
+pub struct ChangeGap(pub ChangeId);
 
 /// A full copy of a state, possibly without the values that the receiver already has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Copy {
+pub struct StateCopy {
     pub seen: Vec<(u64, u64)>,
-    pub early: Vec<Name>,
+    pub early: Vec<ChangeId>,
     /// Names of all values, also of those that are not in `values`.
-    pub names: BTreeSet<Name>,
-    pub values: Vec<(Key, Value)>,
+    pub names: BTreeSet<ChangeId>,
+    pub values: Vec<(Key, Sibling)>,
 }
 
 /// All keys. A clone freezes it in constant time.
 #[derive(Debug, Clone, Default)]
-pub struct State {
+pub struct MultiState {
     seen: OrdMap<u64, u64>,
     /// Each key's values, newest first.
-    live: OrdMap<Key, Arc<[Value]>>,
-    early: OrdSet<Name>,
+    live: OrdMap<Key, Arc<[Sibling]>>,
+    early: OrdSet<ChangeId>,
     bytes: u64,
     conflicts: u64,
     hash: u64,
@@ -123,26 +123,26 @@ pub struct State {
 /// Returns the run id for a node that has just started. It is never read from disk, because lost data would then
 /// lead to reused change names.
 #[must_use]
-pub fn new_run(state: &State, random: u64) -> u64 {
+pub fn new_run(state: &MultiState, random: u64) -> u64 {
     match mutants::is(Mutant::RunFromDisk) {
         true => state.seen().last().map_or(random, |(run, _)| run),
         false => random,
     }
 }
 
-fn covers(seen: &OrdMap<u64, u64>, name: Name) -> bool {
+fn covers(seen: &OrdMap<u64, u64>, name: ChangeId) -> bool {
     seen.get(&name.run).is_some_and(|last| name.n <= *last)
 }
 
-impl State {
+impl MultiState {
     /// Returns the values of a key, the shown one first.
     #[must_use]
-    pub fn values(&self, key: &str) -> &[Value] {
+    pub fn values(&self, key: &str) -> &[Sibling] {
         self.live.get(key).map_or(&[], |values| values)
     }
 
     /// Returns the keys in byte order, starting at the bound `from`.
-    pub fn range(&self, from: Bound<&str>) -> impl Iterator<Item = (&Key, &[Value])> {
+    pub fn range(&self, from: Bound<&str>) -> impl Iterator<Item = (&Key, &[Sibling])> {
         let keys = self.live.range::<_, str>((from, Bound::Unbounded));
         keys.map(|(key, values)| (key, &**values))
     }
@@ -202,16 +202,21 @@ impl State {
     ///
     /// # Errors
     ///
-    /// See [`Refused`]. Nothing has changed then, and the name is still free.
-    pub fn change(&self, name: Name, write: Write, wall_ms: u64) -> Result<Change, Refused> {
-        let Write {
+    /// See [`WriteRefusal`]. Nothing has changed then, and the name is still free.
+    pub fn change(
+        &self,
+        name: ChangeId,
+        write: MultiWrite,
+        wall_ms: u64,
+    ) -> Result<MultiChange, WriteRefusal> {
+        let MultiWrite {
             key,
             context,
             content,
         } = write;
         let here = self.values(&key);
         if here.is_empty() && context.is_none() && content.is_none() {
-            return Err(Refused::NotFound);
+            return Err(WriteRefusal::NotFound);
         }
         let replaces = match context {
             None => here.iter().map(|value| value.name).collect(),
@@ -224,10 +229,10 @@ impl State {
         let stay = here.iter().filter(|value| !replaces.contains(&value.name));
         let values = stay.count() + 1;
         if content.is_some() && values > VALUES {
-            return Err(Refused::TooManyValues(values));
+            return Err(WriteRefusal::TooManyValues(values));
         }
         let newest = here.iter().map(|value| value.written_ms).max();
-        Ok(Change {
+        Ok(MultiChange {
             name,
             written_ms: newest.map_or(wall_ms, |newest| wall_ms.max(newest.saturating_add(1))),
             key,
@@ -241,14 +246,14 @@ impl State {
     /// # Errors
     ///
     /// The previous change of the same run is missing.
-    pub fn take(&mut self, change: &Change) -> Result<bool, Gap> {
-        let Name { run, n } = change.name;
+    pub fn take(&mut self, change: &MultiChange) -> Result<bool, ChangeGap> {
+        let ChangeId { run, n } = change.name;
         let last = self.last(run);
         if n <= last {
             return Ok(false);
         }
         if n > last + 1 {
-            return Err(Gap(change.name));
+            return Err(ChangeGap(change.name));
         }
         for name in &change.replaces {
             if !covers(&self.seen, *name) && !mutants::is(Mutant::NoEarly) {
@@ -261,7 +266,7 @@ impl State {
         self.seen.insert(run, n);
         let is_replaced = self.early.remove(&change.name).is_some();
         if let Some(content) = change.content.as_ref().filter(|_| !is_replaced) {
-            values.push(Value {
+            values.push(Sibling {
                 name: change.name,
                 content: content.clone(),
                 written_ms: change.written_ms,
@@ -272,13 +277,13 @@ impl State {
     }
 
     /// Merges the state of a member, in one step.
-    pub fn merge(&mut self, copy: Copy) {
+    pub fn merge(&mut self, copy: StateCopy) {
         let seen: OrdMap<u64, u64> = copy.seen.into_iter().collect();
-        let early: OrdSet<Name> = match mutants::is(Mutant::CopyWithoutEarly) {
+        let early: OrdSet<ChangeId> = match mutants::is(Mutant::CopyWithoutEarly) {
             true => OrdSet::new(),
             false => copy.early.into_iter().collect(),
         };
-        let is_gone = |value: &Value| {
+        let is_gone = |value: &Sibling| {
             !copy.names.contains(&value.name)
                 && (covers(&seen, value.name) || early.contains(&value.name))
         };
@@ -319,17 +324,17 @@ impl State {
 
     /// Returns a copy without values; [`Self::range`] supplies those.
     #[must_use]
-    pub fn frame(&self) -> Copy {
-        Copy {
+    pub fn frame(&self) -> StateCopy {
+        StateCopy {
             seen: self.seen().collect(),
             early: self.early.iter().copied().collect(),
-            ..Copy::default()
+            ..StateCopy::default()
         }
     }
 
-    fn set(&mut self, key: &Key, mut values: Vec<Value>) {
+    fn set(&mut self, key: &Key, mut values: Vec<Sibling>) {
         values.sort_unstable_by_key(|value| std::cmp::Reverse((value.written_ms, value.name)));
-        let new: Arc<[Value]> = values.into();
+        let new: Arc<[Sibling]> = values.into();
         let (bytes, is_conflict, hash) = figures(key, &new);
         self.bytes += bytes;
         self.conflicts += u64::from(is_conflict);
@@ -348,10 +353,10 @@ impl State {
 }
 
 /// Returns the size of a key with its values, whether the values are in conflict, and the key's part of the state's hash.
-fn figures(key: &Key, values: &[Value]) -> (u64, bool, u64) {
-    let bytes = |value: &Value| (key.len() + value.content.bytes.len()) as u64;
-    let digest = |value: &Value| {
-        let Name { run, n } = value.name;
+fn figures(key: &Key, values: &[Sibling]) -> (u64, bool, u64) {
+    let bytes = |value: &Sibling| (key.len() + value.content.bytes.len()) as u64;
+    let digest = |value: &Sibling| {
+        let ChangeId { run, n } = value.name;
         xxh3_64(&[run.to_le_bytes(), n.to_le_bytes()].concat())
     };
     (
@@ -362,7 +367,7 @@ fn figures(key: &Key, values: &[Value]) -> (u64, bool, u64) {
 }
 
 /// Returns the values, skipping later ones with equal content.
-pub fn distinct(values: &[Value]) -> impl Iterator<Item = &Value> {
+pub fn distinct(values: &[Sibling]) -> impl Iterator<Item = &Sibling> {
     let is_first = |at: usize| {
         !values[..at]
             .iter()
@@ -380,8 +385,14 @@ mod tests {
     use super::*;
     use crate::state::shared;
 
-    fn put(state: &mut State, n: u64, value: &str, context: Option<Vec<Name>>, wall_ms: u64) {
-        let write = Write {
+    fn put(
+        state: &mut MultiState,
+        n: u64,
+        value: &str,
+        context: Option<Vec<ChangeId>>,
+        wall_ms: u64,
+    ) {
+        let write = MultiWrite {
             key: Key::try_from("k").unwrap(),
             context,
             content: Some(Content {
@@ -389,13 +400,15 @@ mod tests {
                 content_type: shared("text/plain"),
             }),
         };
-        let change = state.change(Name { run: 7, n }, write, wall_ms).unwrap();
+        let change = state
+            .change(ChangeId { run: 7, n }, write, wall_ms)
+            .unwrap();
         state.take(&change).unwrap();
     }
 
     #[test]
     fn a_write_replaces_what_is_there_whatever_the_clocks_say() {
-        let mut state = State::default();
+        let mut state = MultiState::default();
         put(&mut state, 1, "an hour ahead", None, 3_600_000);
         put(&mut state, 2, "later", None, 5);
         let [shown] = state.values("k") else {
@@ -409,7 +422,7 @@ mod tests {
 
     #[test]
     fn equal_values_show_as_one_and_clients_leave_at_most_sixteen() {
-        let mut state = State::default();
+        let mut state = MultiState::default();
         put(&mut state, 1, "same", None, 1);
         put(&mut state, 2, "same", Some(Vec::new()), 2);
         assert_eq!((state.values("k").len(), state.conflicts()), (2, 0));
@@ -417,13 +430,13 @@ mod tests {
             put(&mut state, n, &n.to_string(), Some(Vec::new()), n);
         }
         assert_eq!((state.values("k").len(), state.conflicts()), (VALUES, 1));
-        let write = Write {
+        let write = MultiWrite {
             key: Key::try_from("k").unwrap(),
             context: Some(Vec::new()),
             content: Some(state.values("k")[0].content.clone()),
         };
-        let refused = state.change(Name { run: 7, n: 17 }, write, 1);
-        assert_eq!(refused, Err(Refused::TooManyValues(VALUES + 1)));
+        let refused = state.change(ChangeId { run: 7, n: 17 }, write, 1);
+        assert_eq!(refused, Err(WriteRefusal::TooManyValues(VALUES + 1)));
         put(&mut state, 17, "all", None, 1);
         assert_eq!((state.values("k").len(), state.conflicts()), (1, 0));
     }

@@ -9,7 +9,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::record::{Decoded, damaged, decode, encode, named};
-use super::state::{Copy, Name, State, Value};
+use super::state::{ChangeId, MultiState, Sibling, StateCopy};
 use crate::state::Key;
 
 /// Approximate size of one record.
@@ -17,19 +17,19 @@ const PART_BYTES: usize = 1 << 20;
 
 /// The records of a state file, in this order.
 #[derive(Debug, Serialize, Deserialize)]
-enum Part {
+enum StateRecord {
     Frame {
         seen: Vec<(u64, u64)>,
-        early: Vec<Name>,
+        early: Vec<ChangeId>,
     },
-    Values(Vec<(Key, Value)>),
+    Values(Vec<(Key, Sibling)>),
     /// Number of all values.
     End(u64),
 }
 
 /// Encodes a state one record at a time, so that the whole file is never in memory.
-pub fn records(state: State) -> impl Iterator<Item = io::Result<Vec<u8>>> + Send {
-    let Copy { seen, early, .. } = state.frame();
+pub fn records(state: MultiState) -> impl Iterator<Item = io::Result<Vec<u8>>> + Send {
+    let StateCopy { seen, early, .. } = state.frame();
     let (mut last_key, mut count, mut has_ended) = (None, 0, false);
     let rest = iter::from_fn(move || {
         if has_ended {
@@ -38,17 +38,17 @@ pub fn records(state: State) -> impl Iterator<Item = io::Result<Vec<u8>>> + Send
         let values = values_after(&state, last_key.as_ref());
         let Some((key, _)) = values.last() else {
             has_ended = true;
-            return Some(Part::End(count));
+            return Some(StateRecord::End(count));
         };
         last_key = Some(key.clone());
         count += values.len() as u64;
-        Some(Part::Values(values))
+        Some(StateRecord::Values(values))
     });
-    let parts = iter::once(Part::Frame { seen, early }).chain(rest);
+    let parts = iter::once(StateRecord::Frame { seen, early }).chain(rest);
     parts.map(|part| encode(&part))
 }
 
-fn values_after(state: &State, after: Option<&Key>) -> Vec<(Key, Value)> {
+fn values_after(state: &MultiState, after: Option<&Key>) -> Vec<(Key, Sibling)> {
     let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
     let (mut part, mut bytes) = (Vec::new(), 0);
     for (key, values) in state.range(from) {
@@ -68,7 +68,7 @@ fn values_after(state: &State, after: Option<&Key>) -> Vec<(Key, Value)> {
 /// # Errors
 ///
 /// The disk fails or is full.
-pub fn write(mut file: &File, state: &State) -> io::Result<u64> {
+pub fn write(mut file: &File, state: &MultiState) -> io::Result<u64> {
     let mut bytes = 0;
     for record in records(state.clone()) {
         let record = record?;
@@ -80,18 +80,18 @@ pub fn write(mut file: &File, state: &State) -> io::Result<u64> {
 }
 
 /// Returns the state in a file, and the file's size.
-pub(super) fn read(path: &Path) -> io::Result<(State, u64)> {
-    let mut copy = Copy::default();
+pub(super) fn read(path: &Path) -> io::Result<(MultiState, u64)> {
+    let mut copy = StateCopy::default();
     let bytes = for_each_part(path, |part| match part {
-        Part::Frame { seen, early } => (copy.seen, copy.early) = (seen, early),
-        Part::Values(values) => {
+        StateRecord::Frame { seen, early } => (copy.seen, copy.early) = (seen, early),
+        StateRecord::Values(values) => {
             let names = values.iter().map(|(_, value)| value.name);
             copy.names.extend(names);
             copy.values.extend(values);
         }
-        Part::End(_) => {}
+        StateRecord::End(_) => {}
     })?;
-    let mut state = State::default();
+    let mut state = MultiState::default();
     state.merge(copy);
     Ok((state, bytes))
 }
@@ -104,7 +104,9 @@ pub(super) fn read(path: &Path) -> io::Result<(State, u64)> {
 pub fn verify(path: &Path) -> io::Result<u64> {
     let (mut keys, mut last_key) = (0, None);
     for_each_part(path, |part| {
-        let Part::Values(values) = part else { return };
+        let StateRecord::Values(values) = part else {
+            return;
+        };
         for (key, _) in values {
             keys += u64::from(last_key.as_ref() != Some(&key));
             last_key = Some(key);
@@ -114,11 +116,11 @@ pub fn verify(path: &Path) -> io::Result<u64> {
 }
 
 /// Decodes a whole file and returns its size.
-fn for_each_part(path: &Path, mut visit: impl FnMut(Part)) -> io::Result<u64> {
+fn for_each_part(path: &Path, mut visit: impl FnMut(StateRecord)) -> io::Result<u64> {
     let file = File::open(path).map_err(|error| named(path, &error))?;
     let (mut buffer, mut offset, mut count) = (Vec::new(), 0, 0);
     loop {
-        let (part, length) = match decode::<Part>(&buffer) {
+        let (part, length) = match decode::<StateRecord>(&buffer) {
             Ok(Decoded::Record(part, length)) => (part, length),
             Ok(Decoded::CutOff) => {
                 let read = (&file).take(PART_BYTES as u64).read_to_end(&mut buffer);
@@ -132,12 +134,14 @@ fn for_each_part(path: &Path, mut visit: impl FnMut(Part)) -> io::Result<u64> {
         buffer.drain(..length);
         offset += length as u64;
         match &part {
-            Part::Frame { .. } => {}
-            Part::Values(values) => count += values.len() as u64,
-            Part::End(all) if *all == count && offset == file.metadata()?.len() => {
+            StateRecord::Frame { .. } => {}
+            StateRecord::Values(values) => count += values.len() as u64,
+            StateRecord::End(all) if *all == count && offset == file.metadata()?.len() => {
                 return Ok(offset);
             }
-            Part::End(_) => return Err(damaged(path, "the file has missing or extra records")),
+            StateRecord::End(_) => {
+                return Err(damaged(path, "the file has missing or extra records"));
+            }
         }
         visit(part);
     }

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::exchange::{Frames, Next, Outbox, Sent};
-use super::recent::Keeper;
-use super::state::{Change, Content, Copy, Name, State, Write, new_run};
+use super::exchange::{Frames, NextBatch, Outbox, SyncMessage};
+use super::recent::ViewWriter;
+use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy, new_run};
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::state::{Key, shared};
-use crate::testing::Random;
+use crate::testing::Xorshift;
 
 const SCHEDULES: u64 = 2_000;
 /// With `CONCLAVE_TEST_FULL`.
@@ -25,52 +25,52 @@ const KEYS: [&str; 3] = ["x", "y", "z"];
 const START_MS: u64 = 10_000_000;
 
 /// Returns true in so many of a hundred cases.
-fn percent(random: &mut Random, chance: usize) -> bool {
+fn percent(random: &mut Xorshift, chance: usize) -> bool {
     random.below(100) < chance
 }
 
-fn one<'a, T>(random: &mut Random, of: &'a [T]) -> &'a T {
+fn one<'a, T>(random: &mut Xorshift, of: &'a [T]) -> &'a T {
     &of[random.below(of.len())]
 }
 
-struct Node {
+struct MultiNode {
     is_member: bool,
     clock_ms: u64,
-    keeper: Keeper,
+    keeper: ViewWriter,
     /// What the last state file has, the changes after it, and what follows from both.
-    file: State,
-    log: Vec<Arc<Change>>,
-    disk: State,
+    file: MultiState,
+    log: Vec<Arc<MultiChange>>,
+    disk: MultiState,
     /// Steps until the state file is written that a copy needs, with what it has, and how much of the log is in it.
-    saving: Option<(usize, State, usize)>,
+    saving: Option<(usize, MultiState, usize)>,
     /// The link over which a copy comes, and what has come.
-    copying: Option<(usize, Copy)>,
+    copying: Option<(usize, StateCopy)>,
     /// Something has changed since the last check.
     is_unchecked: bool,
 }
 
-impl Node {
-    fn new(random: &mut Random, recent: usize) -> Self {
+impl MultiNode {
+    fn new(random: &mut Xorshift, recent: usize) -> Self {
         Self {
             is_member: true,
             clock_ms: START_MS + [0, 0, 0, 3_600_000][random.below(4)],
-            keeper: Keeper::keeping(recent),
-            file: State::default(),
+            keeper: ViewWriter::keeping(recent),
+            file: MultiState::default(),
             log: Vec::new(),
-            disk: State::default(),
+            disk: MultiState::default(),
             saving: None,
             copying: None,
             is_unchecked: false,
         }
     }
 
-    const fn state(&self) -> &State {
+    const fn state(&self) -> &MultiState {
         &self.keeper.view.state
     }
 
     /// The process starts with what is on the disk.
-    fn start(&mut self, state: State, recent: usize) {
-        self.keeper = Keeper::keeping(recent);
+    fn start(&mut self, state: MultiState, recent: usize) {
+        self.keeper = ViewWriter::keeping(recent);
         self.keeper.view.state = state.clone();
         (self.disk, self.file) = (state.clone(), state);
         (self.saving, self.copying) = (None, None);
@@ -79,7 +79,7 @@ impl Node {
     }
 
     /// The state file is written that has the first changes of the log.
-    fn saved(&mut self, file: State, changes: usize) {
+    fn saved(&mut self, file: MultiState, changes: usize) {
         self.log.drain(..changes);
         (self.disk, self.file) = (file.clone(), file);
         for change in &self.log {
@@ -88,7 +88,7 @@ impl Node {
         self.is_unchecked = true;
     }
 
-    fn take(&mut self, change: &Arc<Change>) {
+    fn take(&mut self, change: &Arc<MultiChange>) {
         if self.keeper.take(change).expect("no gap over a link") {
             self.disk.take(change).expect("no gap in a log");
             self.log.push(change.clone());
@@ -97,14 +97,16 @@ impl Node {
     }
 
     /// Takes what came over a link; returns whether a copy is complete.
-    fn receive(&mut self, sent: Sent) -> bool {
+    fn receive(&mut self, sent: SyncMessage) -> bool {
         match (sent, &mut self.copying) {
-            (Sent::Changes(changes), _) => changes.iter().for_each(|change| self.take(change)),
-            (Sent::Start { seen, early }, Some((_, copy))) => {
+            (SyncMessage::Changes(changes), _) => {
+                changes.iter().for_each(|change| self.take(change))
+            }
+            (SyncMessage::Start { seen, early }, Some((_, copy))) => {
                 (copy.seen, copy.early) = (seen, early);
             }
-            (Sent::Part { names, values }, Some((_, copy))) => copy.add(names, values),
-            (Sent::End, _) => {
+            (SyncMessage::Part { names, values }, Some((_, copy))) => copy.add(names, values),
+            (SyncMessage::End, _) => {
                 let (_, copy) = self.copying.take().expect("a copy");
                 self.keeper.view.state.merge(copy);
                 self.is_unchecked = true;
@@ -117,19 +119,19 @@ impl Node {
 }
 
 /// One sends, the other reports what it has; a cut empties it.
-struct Link {
+struct TestLink {
     from: usize,
     to: usize,
     is_open: bool,
     outbox: Outbox,
-    queue: VecDeque<Sent>,
+    queue: VecDeque<SyncMessage>,
 }
 
-struct World {
-    random: Random,
-    nodes: Vec<Node>,
-    links: Vec<Link>,
-    journal: Vec<Arc<Change>>,
+struct MultiSim {
+    random: Xorshift,
+    nodes: Vec<MultiNode>,
+    links: Vec<TestLink>,
+    journal: Vec<Arc<MultiChange>>,
     runs: u64,
     /// Bytes of changes that a node keeps in memory for others.
     recent: usize,
@@ -138,13 +140,15 @@ struct World {
     ticks: usize,
 }
 
-impl World {
+impl MultiSim {
     fn new(seed: u64, recent: usize) -> Self {
-        let mut random = Random::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) << 1);
+        let mut random = Xorshift::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) << 1);
         let count = 2 + random.below(4);
-        let nodes = (0..count).map(|_| Node::new(&mut random, recent)).collect();
+        let nodes = (0..count)
+            .map(|_| MultiNode::new(&mut random, recent))
+            .collect();
         let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
-        let link = |(from, to)| Link {
+        let link = |(from, to)| TestLink {
             from,
             to,
             is_open: false,
@@ -164,7 +168,7 @@ impl World {
         }
     }
 
-    fn write(&mut self, at: usize, key: &str, context: Option<Vec<Name>>, value: Option<u64>) {
+    fn write(&mut self, at: usize, key: &str, context: Option<Vec<ChangeId>>, value: Option<u64>) {
         let node = &mut self.nodes[at];
         let view = &mut node.keeper.view;
         let run = *view.run.get_or_insert_with(|| {
@@ -172,7 +176,7 @@ impl World {
             // Not in the order in which they begin.
             new_run(&view.state, self.runs.wrapping_mul(0x9e37_79b9_7f4a_7c15))
         });
-        let name = Name {
+        let name = ChangeId {
             run,
             n: view.state.last(run) + 1,
         };
@@ -180,7 +184,7 @@ impl World {
             bytes: Bytes::from(value.to_string()),
             content_type: shared("text/plain"),
         });
-        let write = Write {
+        let write = MultiWrite {
             key: Key::try_from(key).expect("a key"),
             context,
             content,
@@ -193,7 +197,7 @@ impl World {
         }
     }
 
-    fn restart(&mut self, at: usize, state: State) {
+    fn restart(&mut self, at: usize, state: MultiState) {
         self.nodes[at].start(state, self.recent);
         for link in 0..self.links.len() {
             if self.links[link].from == at || self.links[link].to == at {
@@ -227,18 +231,18 @@ impl World {
         let is_copying = matches!(self.nodes[link.to].copying, Some((over, _)) if over == at);
         loop {
             let next = match is_copying {
-                true => Next::Nothing,
+                true => NextBatch::Nothing,
                 false => link.outbox.next(from, now),
             };
             match next {
-                Next::Changes(changes) => link.queue.push_back(Sent::Changes(changes)),
-                Next::Behind(_) if self.nodes[link.to].copying.is_none() => {
+                NextBatch::Changes(changes) => link.queue.push_back(SyncMessage::Changes(changes)),
+                NextBatch::Behind(_) if self.nodes[link.to].copying.is_none() => {
                     let known = link.outbox.known().clone();
                     link.queue.extend(Frames::new(from.state.clone(), known));
-                    self.nodes[link.to].copying = Some((at, Copy::default()));
+                    self.nodes[link.to].copying = Some((at, StateCopy::default()));
                     break;
                 }
-                Next::Behind(_) | Next::Nothing => break,
+                NextBatch::Behind(_) | NextBatch::Nothing => break,
             }
         }
         let to = &mut self.nodes[link.to];
@@ -291,10 +295,11 @@ impl World {
     }
 
     /// Checks that a state is what follows from the changes that it has seen.
-    fn check(&self, state: &State) {
-        let covered = |name: Name| name.n <= state.last(name.run);
+    fn check(&self, state: &MultiState) {
+        let covered = |name: ChangeId| name.n <= state.last(name.run);
         let taken = || self.journal.iter().filter(|change| covered(change.name));
-        let replaced: BTreeSet<Name> = taken().flat_map(|change| change.replaces.clone()).collect();
+        let replaced: BTreeSet<ChangeId> =
+            taken().flat_map(|change| change.replaces.clone()).collect();
         let right: BTreeSet<_> = taken()
             .filter(|change| change.content.is_some() && !replaced.contains(&change.name))
             .map(|change| (&*change.key, change.name))
@@ -317,8 +322,8 @@ impl World {
 }
 
 /// Returns whether two states have seen, and show, the same.
-fn is_same(one: &State, other: &State) -> bool {
-    let live = |state: &State| {
+fn is_same(one: &MultiState, other: &MultiState) -> bool {
+    let live = |state: &MultiState| {
         state
             .range(Bound::Unbounded)
             .map(|(_, it)| it.to_vec())
@@ -328,7 +333,7 @@ fn is_same(one: &State, other: &State) -> bool {
 }
 
 fn play(seed: u64, has_bad_disks: bool, recent: usize) {
-    let mut world = World::new(seed, recent);
+    let mut world = MultiSim::new(seed, recent);
     let (mut cut, mut old, mut read) = (BTreeSet::new(), Vec::new(), Vec::new());
     let steps = 20 + world.random.below(100) as u64;
     for now in 0..steps {
@@ -369,7 +374,7 @@ fn play(seed: u64, has_bad_disks: bool, recent: usize) {
                 let (at, state) = one(&mut world.random, &old).clone();
                 world.restart(at, state);
             }
-            91 if has_bad_disks => world.restart(at, State::default()),
+            91 if has_bad_disks => world.restart(at, MultiState::default()),
             _ => {}
         }
         let most = world.random.below(7);
@@ -387,7 +392,7 @@ fn play(seed: u64, has_bad_disks: bool, recent: usize) {
 }
 
 /// Heals everything, and waits until all nodes are equal.
-fn settle(world: &mut World) {
+fn settle(world: &mut MultiSim) {
     const TICKS: usize = 400;
     for node in &mut world.nodes {
         node.is_member = true;

@@ -13,13 +13,13 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::files::{Files, is_disk_full};
-use super::recent::Keeper;
-use super::state::{Change, Copy, Name, Write, distinct, new_run};
-use super::{Error, Shown, Written};
+use super::recent::ViewWriter;
+use super::state::{ChangeId, MultiChange, MultiWrite, StateCopy, distinct, new_run};
+use super::{Error, MultiOutcome, MultiShared};
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
-use crate::storage::Admitted;
+use crate::storage::Reservation;
 
 /// Jobs in one group.
 const GROUP: usize = 4_096;
@@ -34,23 +34,23 @@ pub(super) enum Job {
     Write(WriteJob),
     Changes(ChangesJob),
     /// A member's state, and the channel to signal once it is durable.
-    Merge(Copy, oneshot::Sender<()>),
+    Merge(StateCopy, oneshot::Sender<()>),
 }
 
 /// A write of a client.
 pub(super) struct WriteJob {
-    pub(super) write: Write,
-    pub(super) reply: oneshot::Sender<Result<Written, Error>>,
+    pub(super) write: MultiWrite,
+    pub(super) reply: oneshot::Sender<Result<MultiOutcome, Error>>,
     /// Released after the response.
-    pub(super) held: (OwnedSemaphorePermit, Admitted),
+    pub(super) held: (OwnedSemaphorePermit, Reservation),
 }
 
 /// Changes that a member has sent.
 pub(super) struct ChangesJob {
-    pub(super) changes: Vec<Arc<Change>>,
+    pub(super) changes: Vec<Arc<MultiChange>>,
     /// Cancelled when one of them cannot be taken.
     pub(super) failed: CancellationToken,
-    pub(super) held: (OwnedSemaphorePermit, Admitted),
+    pub(super) held: (OwnedSemaphorePermit, Reservation),
 }
 
 impl std::fmt::Debug for WriteJob {
@@ -70,15 +70,15 @@ impl std::fmt::Debug for ChangesJob {
 }
 
 /// A write that is part of a group, or refused.
-type Answer = (WriteJob, Result<Written, Error>);
+type JobResult = (WriteJob, Result<MultiOutcome, Error>);
 
-pub(super) struct Writer {
+pub(super) struct MultiWriter {
     /// `None`: nothing is written.
     directory: Option<PathBuf>,
     /// `None` until the first change.
     files: Option<Files>,
-    keeper: Keeper,
-    shown: Arc<Shown>,
+    keeper: ViewWriter,
+    shown: Arc<MultiShared>,
     saving: Option<JoinHandle<io::Result<u64>>>,
     /// Set until a merged copy is durable in a state file. Members' changes may depend on the copy, so they wait.
     merging: Option<oneshot::Sender<()>>,
@@ -87,12 +87,12 @@ pub(super) struct Writer {
     failed: Option<Instant>,
 }
 
-impl Writer {
+impl MultiWriter {
     /// Starts the thread. It ends when all senders of `jobs` are dropped.
-    pub(super) fn start(directory: Option<PathBuf>, shown: Arc<Shown>, jobs: Receiver<Job>) {
+    pub(super) fn start(directory: Option<PathBuf>, shown: Arc<MultiShared>, jobs: Receiver<Job>) {
         let shared = shown.clone();
         let run = move || {
-            let mut keeper = Keeper::default();
+            let mut keeper = ViewWriter::default();
             let loaded = match &directory {
                 None => Ok(None),
                 Some(directory) => Files::load(directory, &mut keeper),
@@ -219,12 +219,12 @@ impl Writer {
     }
 
     /// Makes a change of a client's write.
-    fn change(&mut self, write: &Write) -> Result<(Arc<Change>, Written), Error> {
+    fn change(&mut self, write: &MultiWrite) -> Result<(Arc<MultiChange>, MultiOutcome), Error> {
         let view = &mut self.keeper.view;
         let run = view
             .run
             .get_or_insert_with(|| new_run(&view.state, runtime::random()));
-        let name = Name {
+        let name = ChangeId {
             run: *run,
             n: view.state.last(*run) + 1,
         };
@@ -235,7 +235,7 @@ impl Writer {
             debug_assert!(false, "{gap}, although it was named by the state");
         }
         let values = self.keeper.view.state.values(&write.key);
-        let written = Written {
+        let written = MultiOutcome {
             name,
             had_value,
             values: distinct(values).count(),
@@ -246,9 +246,9 @@ impl Writer {
     /// Applies a member's changes, stopping at the first gap.
     fn take(
         &mut self,
-        theirs: Vec<Arc<Change>>,
+        theirs: Vec<Arc<MultiChange>>,
         failed: &CancellationToken,
-        taken: &mut Vec<Arc<Change>>,
+        taken: &mut Vec<Arc<MultiChange>>,
     ) {
         for change in theirs {
             match self.keeper.take(&change) {
@@ -263,7 +263,7 @@ impl Writer {
         }
     }
 
-    fn append(&mut self, changes: &[Arc<Change>]) -> io::Result<()> {
+    fn append(&mut self, changes: &[Arc<MultiChange>]) -> io::Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
@@ -279,7 +279,7 @@ impl Writer {
     }
 
     /// Merges a copy and starts a state file, because copies are not written to the log.
-    fn merge(&mut self, copy: Copy, done: oneshot::Sender<()>) -> io::Result<()> {
+    fn merge(&mut self, copy: StateCopy, done: oneshot::Sender<()>) -> io::Result<()> {
         if let Some(saving) = self.saving.take() {
             self.saved(saving.join());
         }
@@ -350,7 +350,7 @@ impl Writer {
     }
 }
 
-fn answer(answers: Vec<Answer>) {
+fn answer(answers: Vec<JobResult>) {
     for (job, answer) in answers {
         // The client may have disconnected.
         drop(job.reply.send(answer));

@@ -16,19 +16,19 @@ use crate::raft::{Member, NodeId};
 /// The membership alone is not enough: if a majority changes address, there is no leader to update it.
 #[derive(Debug, Clone, Default)]
 pub struct Addresses {
-    inner: Arc<RwLock<Inner>>,
+    inner: Arc<RwLock<AddressTable>>,
     round_trips: RoundTrips,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct AddressTable {
     members: BTreeMap<NodeId, Member>,
-    reported: BTreeMap<NodeId, Told>,
+    reported: BTreeMap<NodeId, ReportedAddress>,
 }
 
 /// The address that a member reported in its handshake.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Told {
+struct ReportedAddress {
     raft: String,
     /// The connection's source IP with the reported port, in case the host name resolves differently here.
     seen: Option<String>,
@@ -61,7 +61,7 @@ impl Addresses {
     /// address.
     pub fn set(&self, members: BTreeMap<NodeId, Member>) {
         let mut inner = self.inner.write();
-        let Inner {
+        let AddressTable {
             members: before,
             reported,
         } = &mut *inner;
@@ -99,7 +99,7 @@ impl Addresses {
         let port = raft
             .rsplit_once(':')
             .and_then(|(_, port)| port.parse().ok());
-        let reported = Told {
+        let reported = ReportedAddress {
             raft: raft.to_owned(),
             seen: from.zip(port).map(|(from, port)| {
                 let seen = SocketAddr::new(from.ip().to_canonical(), port);

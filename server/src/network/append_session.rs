@@ -12,10 +12,10 @@ use openraft::base::BoxFuture;
 use openraft::raft::{AppendEntriesRequest, StreamAppendError};
 use tokio::sync::Semaphore;
 
-use super::confirmed::Confirmed;
+use super::confirmed::ConfirmedEntries;
 use super::movement::{LOOKS, Movement};
 use super::raft_client::{RpcError, broken, unreachable};
-use super::unanswered::Unanswered;
+use super::unanswered::PendingAppends;
 use super::wire::{AppendReply, Connection, decode, encode};
 use crate::clock;
 use crate::raft::{NodeId, TypeConfig, Vote};
@@ -31,7 +31,7 @@ async fn send_appends<S>(
     input: S,
     mut sink: SplitSink<Connection, bytes::Bytes>,
     window: Arc<Semaphore>,
-    unanswered: Arc<Unanswered>,
+    unanswered: Arc<PendingAppends>,
 ) where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 {
@@ -73,12 +73,12 @@ pub(super) struct AppendSession {
     /// `None` when everything was sent.
     sender: Option<BoxFuture<'static, ()>>,
     window: Arc<Semaphore>,
-    unanswered: Arc<Unanswered>,
+    unanswered: Arc<PendingAppends>,
     movement: Movement,
     /// Longest time without progress while a request is unanswered.
     stall: Duration,
     /// The member, the leader's vote, and the entries acknowledged under that vote.
-    member: (NodeId, Vote, Confirmed),
+    member: (NodeId, Vote, ConfirmedEntries),
 }
 
 impl AppendSession {
@@ -86,7 +86,7 @@ impl AppendSession {
         connection: Connection,
         input: S,
         stall: Duration,
-        member: (NodeId, Vote, Confirmed),
+        member: (NodeId, Vote, ConfirmedEntries),
     ) -> Self
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
@@ -94,7 +94,7 @@ impl AppendSession {
         let movement = Movement::of(connection.get_ref());
         let (sink, replies) = connection.split();
         let window = Arc::new(Semaphore::new(IN_FLIGHT));
-        let unanswered = Arc::new(Unanswered::default());
+        let unanswered = Arc::new(PendingAppends::default());
         let sender = send_appends(input, sink, window.clone(), unanswered.clone());
         Self {
             replies,

@@ -23,10 +23,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The newest unused callback connection from each member; clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Callbacks(Arc<Inner>);
+pub struct Callbacks(Arc<CallbackPool>);
 
 #[derive(Debug, Default)]
-struct Inner {
+struct CallbackPool {
     connections: Mutex<BTreeMap<NodeId, Connection>>,
     offered: Notify,
 }

@@ -40,19 +40,19 @@ const RECONNECT: Duration = Duration::from_millis(50);
 /// Bytes gathered into one write.
 const WRITE_BYTES: usize = 256 << 10;
 
-type Result2 = Result<PeerReply, ServiceError>;
-type Answer = oneshot::Sender<Result<Result2, CallError>>;
+type PeerResult = Result<PeerReply, ServiceError>;
+type ReplySender = oneshot::Sender<Result<PeerResult, CallError>>;
 
-struct Call {
+struct PeerCall {
     frame: CallFrame,
-    answer: Answer,
+    answer: ReplySender,
 }
 
 /// Requests in flight, by number. Dropping one reports it to its caller as lost.
 #[derive(Clone, Default)]
-struct Pending(Arc<Mutex<HashMap<u64, Answer>>>);
+struct PendingCalls(Arc<Mutex<HashMap<u64, ReplySender>>>);
 
-impl Pending {
+impl PendingCalls {
     fn is_empty(&self) -> bool {
         self.0.lock().is_empty()
     }
@@ -70,14 +70,14 @@ impl Pending {
 pub struct Peers {
     pub(super) dialler: Dialler,
     callbacks: Callbacks,
-    links: Arc<Mutex<BTreeMap<NodeId, Link>>>,
+    links: Arc<Mutex<BTreeMap<NodeId, CallLink>>>,
     numbers: Arc<AtomicU64>,
     /// The runtime that serves the connections; the caller's thread may be busy with other work.
     runtime: Handle,
 }
 
-struct Link {
-    queue: mpsc::Sender<Call>,
+struct CallLink {
+    queue: mpsc::Sender<PeerCall>,
     /// Stopped with the last handle.
     _task: AbortOnDropHandle<()>,
 }
@@ -113,12 +113,12 @@ impl Peers {
         self.callbacks.clone()
     }
 
-    fn queue(&self, to: NodeId) -> mpsc::Sender<Call> {
+    fn queue(&self, to: NodeId) -> mpsc::Sender<PeerCall> {
         let mut links = self.links.lock();
         let link = links.entry(to).or_insert_with(|| {
             let (queue, calls) = mpsc::channel(QUEUE);
             let task = run_link(self.dialler.clone(), self.callbacks.clone(), to, calls);
-            Link {
+            CallLink {
                 queue,
                 _task: AbortOnDropHandle::new(self.runtime.spawn(task)),
             }
@@ -131,10 +131,10 @@ impl Peers {
         to: NodeId,
         request: PeerRequest,
         timeout: Duration,
-    ) -> Result<Result2, CallError> {
+    ) -> Result<PeerResult, CallError> {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        let call = Call {
+        let call = PeerCall {
             frame: CallFrame { number, request },
             answer,
         };
@@ -159,7 +159,7 @@ impl PeerClient for Peers {
         to: NodeId,
         request: PeerRequest,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<Result2, CallError>> {
+    ) -> BoxFuture<'_, Result<PeerResult, CallError>> {
         Box::pin(self.ask(to, request, timeout))
     }
 
@@ -181,7 +181,7 @@ async fn run_link(
     dialler: Dialler,
     callbacks: Callbacks,
     to: NodeId,
-    mut calls: mpsc::Receiver<Call>,
+    mut calls: mpsc::Receiver<PeerCall>,
 ) {
     let stall = dialler.local().stall();
     while let Some(first) = calls.recv().await {
@@ -199,7 +199,7 @@ async fn run_link(
 }
 
 /// Refuses requests at once for a while: many callers must not dial a dead peer all the time.
-async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<Call>, reason: &str) {
+async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<PeerCall>, reason: &str) {
     let refuse_all = async {
         while let Some(call) = calls.recv().await {
             refuse(call, reason);
@@ -209,7 +209,7 @@ async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<Call>, reason: &
     drop(tokio::time::timeout(pause, refuse_all).await);
 }
 
-fn refuse(call: Call, reason: &str) {
+fn refuse(call: PeerCall, reason: &str) {
     // A caller that gave up needs no answer.
     drop(call.answer.send(Err(CallError::NotSent(reason.to_owned()))));
 }
@@ -218,14 +218,14 @@ fn refuse(call: Call, reason: &str) {
 /// requests then fail as lost; queued requests wait for the next connection.
 async fn session(
     connection: Connection,
-    first: Call,
-    calls: &mut mpsc::Receiver<Call>,
+    first: PeerCall,
+    calls: &mut mpsc::Receiver<PeerCall>,
     stall: Duration,
 ) {
     let parts = connection.into_parts();
     let mut movement = Movement::of(&parts.io);
     let (reader, mut writer) = parts.io.into_split();
-    let pending = Pending::default();
+    let pending = PendingCalls::default();
     let replies = read_replies(
         FramedRead::new(reader, codec().new_codec()),
         pending.clone(),
@@ -272,8 +272,8 @@ async fn session(
 }
 
 /// Appends a request's frame and remembers who waits for its answer.
-fn gather(call: Call, buffer: &mut BytesMut, pending: &Pending) {
-    let Call { frame, answer } = call;
+fn gather(call: PeerCall, buffer: &mut BytesMut, pending: &PendingCalls) {
+    let PeerCall { frame, answer } = call;
     match put_frame(buffer, &frame) {
         Ok(()) => drop(pending.0.lock().insert(frame.number, answer)),
         Err(error) => drop(answer.send(Err(CallError::NotSent(error.to_string())))),
@@ -300,7 +300,7 @@ fn put_frame<T: serde::Serialize>(buffer: &mut BytesMut, message: &T) -> io::Res
 
 async fn read_replies<R: tokio::io::AsyncRead + Unpin>(
     mut frames: FramedRead<R, tokio_util::codec::LengthDelimitedCodec>,
-    pending: Pending,
+    pending: PendingCalls,
 ) -> io::Error {
     loop {
         let reply = match frames.next().await {

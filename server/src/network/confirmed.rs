@@ -13,9 +13,9 @@ use crate::raft::{LogId, NodeId, Vote};
 
 /// The newest confirmed entry of each member, and the leadership to which it was confirmed.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Confirmed(Arc<Mutex<BTreeMap<NodeId, (Vote, LogId)>>>);
+pub(super) struct ConfirmedEntries(Arc<Mutex<BTreeMap<NodeId, (Vote, LogId)>>>);
 
-impl Confirmed {
+impl ConfirmedEntries {
     pub(super) fn note(&self, member: NodeId, vote: Vote, entry: Option<LogId>) {
         let Some(entry) = entry else { return };
         let mut known = self.0.lock();
@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn only_what_was_confirmed_to_this_leader_cannot_be_missing() {
-        let confirmed = Confirmed::default();
+        let confirmed = ConfirmedEntries::default();
         let (now, later) = (Vote::new_committed(3, 1), Vote::new_committed(4, 1));
         confirmed.check_missing(2, now, log_id(5)).unwrap();
         confirmed.note(2, now, Some(log_id(7)));

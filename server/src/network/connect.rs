@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::wire::{
-    Connection, Hello, HelloAck, Introduced, LocalNode, Purpose, framed, receive_introduced,
+    Connection, FirstFrame, Handshake, HelloAck, LocalNode, Purpose, framed, receive_introduced,
     send_introduced, within,
 };
 use super::{Addresses, names};
@@ -35,15 +35,15 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 /// slow resolver needs: dialling then goes on, and the next call gets the connection.
 #[derive(Debug, Clone)]
 pub(super) struct Dialler {
-    shared: Arc<Shared>,
+    shared: Arc<DialContext>,
     /// Keyed by member and purpose.
-    dials: Arc<Mutex<Dials>>,
+    dials: Arc<Mutex<DialTable>>,
 }
 
-type Dials = HashMap<(NodeId, Purpose), Dial>;
+type DialTable = HashMap<(NodeId, Purpose), Dial>;
 
 #[derive(Debug)]
-struct Shared {
+struct DialContext {
     local: LocalNode,
     addresses: Addresses,
     /// The last refusal by each member, so that retries do not log it again.
@@ -52,13 +52,13 @@ struct Shared {
 
 #[derive(Debug)]
 struct Dial {
-    outcome: Arc<Outcome>,
+    outcome: Arc<DialOutcome>,
     _task: AbortOnDropHandle<()>,
 }
 
 /// The result of dialling.
 #[derive(Debug, Default)]
-struct Outcome {
+struct DialOutcome {
     result: Mutex<Option<Result<Connection, (io::ErrorKind, String)>>>,
     there: Notify,
 }
@@ -66,7 +66,7 @@ struct Outcome {
 impl Dialler {
     pub(super) fn new(local: LocalNode, addresses: Addresses) -> Self {
         Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(DialContext {
                 local,
                 addresses,
                 refusals: Mutex::default(),
@@ -118,10 +118,10 @@ impl Dialler {
     }
 
     /// Starts dialling unless already in progress, and returns the shared result.
-    fn dial(&self, to: NodeId, added_as: Option<&Member>, purpose: Purpose) -> Arc<Outcome> {
+    fn dial(&self, to: NodeId, added_as: Option<&Member>, purpose: Purpose) -> Arc<DialOutcome> {
         let mut dials = self.dials.lock();
         let dial = dials.entry((to, purpose)).or_insert_with(|| {
-            let outcome = Arc::new(Outcome::default());
+            let outcome = Arc::new(DialOutcome::default());
             let work = run_dial(
                 self.shared.clone(),
                 (to, added_as.cloned(), purpose),
@@ -139,7 +139,7 @@ impl Dialler {
     /// Takes the connection. A failure stays cached during the retry pause.
     fn take(
         &self,
-        outcome: &Arc<Outcome>,
+        outcome: &Arc<DialOutcome>,
         of: (NodeId, Purpose),
     ) -> Option<io::Result<Connection>> {
         let mut result = outcome.result.lock();
@@ -158,7 +158,7 @@ impl Dialler {
 }
 
 /// Removes the dial that belongs to `outcome`, unless a newer one has replaced it.
-fn forget(dials: &Mutex<Dials>, of: (NodeId, Purpose), outcome: &Arc<Outcome>) {
+fn forget(dials: &Mutex<DialTable>, of: (NodeId, Purpose), outcome: &Arc<DialOutcome>) {
     let mut dials = dials.lock();
     let is_it = |dial: &Dial| Arc::ptr_eq(&dial.outcome, outcome);
     let ended = dials.get(&of).is_some_and(is_it).then(|| dials.remove(&of));
@@ -167,10 +167,10 @@ fn forget(dials: &Mutex<Dials>, of: (NodeId, Purpose), outcome: &Arc<Outcome>) {
 }
 
 async fn run_dial(
-    shared: Arc<Shared>,
+    shared: Arc<DialContext>,
     (to, added_as, purpose): (NodeId, Option<Member>, Purpose),
-    outcome: Arc<Outcome>,
-    dials: Weak<Mutex<Dials>>,
+    outcome: Arc<DialOutcome>,
+    dials: Weak<Mutex<DialTable>>,
 ) {
     let reach = shared.reach(to, added_as.as_ref(), purpose);
     let result = match tokio::time::timeout(DIAL, reach).await {
@@ -191,15 +191,15 @@ async fn run_dial(
     }
 }
 
-impl Shared {
+impl DialContext {
     /// Tries a member's addresses concurrently with staggered starts, until one succeeds or all have failed.
     async fn reach(
         &self,
         to: NodeId,
         added_as: Option<&Member>,
         purpose: Purpose,
-    ) -> Result<Connection, Failure> {
-        let hello = Hello::new(purpose, &self.local, to);
+    ) -> Result<Connection, DialFailure> {
+        let hello = Handshake::new(purpose, &self.local, to);
         // Short enough to notice a healed link quickly, long enough not to dial a slow link twice.
         let head_start = 3 * self.local.round_trip;
         let mut attempts = FuturesUnordered::new();
@@ -244,8 +244,8 @@ impl Shared {
         &self,
         stream: TcpStream,
         address: String,
-        hello: &Hello,
-    ) -> Result<Connection, Failure> {
+        hello: &Handshake,
+    ) -> Result<Connection, DialFailure> {
         let greeting = greet(stream, hello, &self.local);
         let (connection, answer) = within(3 * self.local.stall(), greeting).await?;
         let (reason, is_refusal) = match answer.message {
@@ -265,13 +265,13 @@ impl Shared {
         if is_refusal {
             names::forget(&address);
         }
-        Err(Failure {
+        Err(DialFailure {
             error: io::Error::new(io::ErrorKind::ConnectionRefused, reason),
             refused_at: is_refusal.then_some(address),
         })
     }
 
-    fn report(&self, to: NodeId, failure: &Failure) {
+    fn report(&self, to: NodeId, failure: &DialFailure) {
         let Some(address) = &failure.refused_at else {
             return;
         };
@@ -292,13 +292,13 @@ impl Shared {
 
 /// Why one address did not lead to the member.
 #[derive(Debug)]
-struct Failure {
+struct DialFailure {
     error: io::Error,
     /// The address that refused the handshake, for the log.
     refused_at: Option<String>,
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for DialFailure {
     fn from(error: io::Error) -> Self {
         Self {
             error,
@@ -310,17 +310,17 @@ impl From<io::Error> for Failure {
 /// Connects to an address and exchanges the first frames.
 pub(super) async fn dial(
     address: &str,
-    hello: &Hello,
+    hello: &Handshake,
     local: &LocalNode,
-) -> io::Result<(Connection, Introduced<HelloAck>)> {
+) -> io::Result<(Connection, FirstFrame<HelloAck>)> {
     greet(names::connect(address).await?, hello, local).await
 }
 
 async fn greet(
     stream: TcpStream,
-    hello: &Hello,
+    hello: &Handshake,
     local: &LocalNode,
-) -> io::Result<(Connection, Introduced<HelloAck>)> {
+) -> io::Result<(Connection, FirstFrame<HelloAck>)> {
     let mut connection = framed(stream)?;
     send_introduced(&mut connection, hello, local).await?;
     let answer = receive_introduced(&mut connection).await?;

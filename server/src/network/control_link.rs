@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::SinkExt;
 
-use super::wire::{Connection, ControlReply, ControlRequest, Heartbeat, encode, receive};
+use super::wire::{BeatRequest, Connection, ControlReply, ControlRequest, encode, receive};
 use crate::clock;
-use crate::node::{BeatSender, Vouch};
+use crate::node::{BeatSender, Freshness};
 use crate::raft::TypeConfig;
 
 /// Maximum outstanding replies. Further requests wait.
@@ -63,14 +63,14 @@ impl ControlLink {
     pub(super) async fn exchange(
         &mut self,
         request: Control,
-        vouch: &(dyn Fn() -> Option<Vouch> + Send + Sync),
+        vouch: &(dyn Fn() -> Option<Freshness> + Send + Sync),
     ) -> io::Result<ControlReply> {
         while self.unanswered >= UNDER_WAY {
             self.answer().await?;
         }
         let request = match request {
             Control::Other(request) => request,
-            Control::Heartbeat(rpc) => ControlRequest::Heartbeat(Heartbeat {
+            Control::Heartbeat(rpc) => ControlRequest::Heartbeat(BeatRequest {
                 rpc,
                 // While a reply is outstanding, the time of the peer's last reply is unknown.
                 beat: match self.unanswered {

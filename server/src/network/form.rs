@@ -8,26 +8,30 @@ use futures::future::BoxFuture;
 
 use super::connect::dial;
 use super::wire::{
-    Connection, FormFrame, FormReply, HANDSHAKE, Hello, HelloAck, LocalNode, Purpose, receive,
+    Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose, receive,
     send, within,
 };
-use crate::formation::{Question, Reply};
+use crate::formation::{FormRequest, Reply};
 
 /// Handles formation requests in every phase of the node.
-pub type AnswerForming = Arc<dyn Fn(Question) -> BoxFuture<'static, Reply> + Send + Sync>;
+pub type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
 
 /// Queries the identity and formation state of the node at an address.
 ///
 /// # Errors
 ///
 /// The node is unreachable, takes no part in formation, or uses another protocol version.
-pub async fn ask_forming(address: &str, question: &Question, limit: Duration) -> io::Result<Reply> {
+pub async fn ask_forming(
+    address: &str,
+    question: &FormRequest,
+    limit: Duration,
+) -> io::Result<Reply> {
     let local = LocalNode {
         name: question.member.name.clone(),
         ..LocalNode::default()
     };
     let ask = async {
-        let hello = Hello::new(Purpose::Form, &local, 0);
+        let hello = Handshake::new(Purpose::Form, &local, 0);
         let (mut connection, answer) = dial(address, &hello, &local).await?;
         let refusal = match answer.message {
             HelloAck::Welcome => None,
@@ -46,7 +50,7 @@ pub async fn ask_forming(address: &str, question: &Question, limit: Duration) ->
     within(limit, ask).await
 }
 
-pub(super) async fn answer(mut connection: Connection, answer: &AnswerForming) -> io::Result<()> {
+pub(super) async fn answer(mut connection: Connection, answer: &FormHandler) -> io::Result<()> {
     send(&mut connection, &HelloAck::Welcome).await?;
     let question: FormFrame = within(HANDSHAKE, receive(&mut connection)).await?;
     let reply: FormReply = answer(question).await;

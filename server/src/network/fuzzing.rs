@@ -7,7 +7,7 @@ use tokio_util::codec::Decoder as _;
 
 use super::wire::{
     AppendReply, AppendRequest, CallFrame, ControlReply, ControlRequest, FormFrame, FormReply,
-    Hello, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame,
+    Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame,
     SnapshotReply, codec, decode, encode,
 };
 
@@ -25,7 +25,7 @@ pub fn peer_frame(bytes: &[u8]) {
 }
 
 fn every_message(frame: &[u8]) {
-    same_again::<Hello>(frame);
+    same_again::<Handshake>(frame);
     same_again::<HelloAck>(frame);
     same_again::<ControlRequest>(frame);
     same_again::<ControlReply>(frame);
@@ -66,18 +66,18 @@ pub(crate) mod tests {
     use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
     use super::*;
-    use crate::formation::{DirectoryId, Group, Question};
+    use crate::formation::{DirectoryId, FormRequest, Group};
     use crate::network::LocalNode;
-    use crate::network::wire::{Heartbeat, Purpose};
+    use crate::network::wire::{BeatRequest, Purpose};
     use crate::node::{
-        Answer, AnswerMeta, BeatSender, JoinRequest, PeerReply, PeerRequest, Proposal, Timing,
-        Vouch,
+        Answer, AnswerMeta, BeatSender, Freshness, JoinRequest, PeerReply, PeerRequest, Proposal,
+        Timing,
     };
     use crate::raft::{
         ClusterId, Entry, LogId, Member, Membership, Payload, SnapshotMeta, TypeConfig, Vote,
     };
     use crate::state::{
-        Command, Condition, Key, LockName, Op, Outcome, Put, RequestId, SessionId, Stamps,
+        Command, Key, KeyCondition, LockName, Op, Outcome, Put, RequestId, SessionId, Stamps,
     };
 
     type Seed = (&'static str, Vec<u8>);
@@ -102,7 +102,7 @@ pub(crate) mod tests {
                 content_type: "text/plain".into(),
                 ttl_ms: Some(60_000),
             },
-            condition: Condition::default(),
+            condition: KeyCondition::default(),
             return_previous: true,
         }
     }
@@ -169,11 +169,11 @@ pub(crate) mod tests {
 
     /// The seeds of Raft's own messages.
     fn raft_seeds() -> Vec<Seed> {
-        let vouch = Vouch {
+        let vouch = Freshness {
             quorum_age: Duration::from_millis(40),
             covers: 6,
         };
-        let heartbeat = ControlRequest::Heartbeat(Heartbeat {
+        let heartbeat = ControlRequest::Heartbeat(BeatRequest {
             rpc: append(Vec::new()),
             beat: BeatSender::default().next(|| Some(vouch)),
         });
@@ -231,14 +231,14 @@ pub(crate) mod tests {
             raft: "localhost:11003".to_owned(),
             replace: false,
         };
-        let question = Question {
+        let question = FormRequest {
             from: DirectoryId([3; 16]),
             member: member(),
             group: Some(Group::List(vec!["localhost:11000".to_owned()])),
             pledge: Some((DirectoryId([3; 16]), 1)),
         };
         let mut stream = Vec::new();
-        let hello = encode(&Hello::new(Purpose::Forward, &local, 2)).unwrap();
+        let hello = encode(&Handshake::new(Purpose::Forward, &local, 2)).unwrap();
         for frame in [&hello, &encode(&call).unwrap()] {
             let length = u32::try_from(frame.len()).unwrap();
             stream.extend(length.to_be_bytes());
@@ -267,7 +267,7 @@ pub(crate) mod tests {
                 "reply" => is::<ReplyFrame>(&bytes),
                 "join" => is::<JoinFrame>(&bytes),
                 "question" => is::<FormFrame>(&bytes),
-                _ => is::<Hello>(&bytes[4..]),
+                _ => is::<Handshake>(&bytes[4..]),
             };
             assert!(understood, "{name}");
         }

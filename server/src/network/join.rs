@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::connect::dial;
 use super::wire::{
-    HANDSHAKE, Hello, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, LocalNode, Purpose,
+    HANDSHAKE, Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, LocalNode, Purpose,
     receive, send, within,
 };
-use crate::node::{JoinRequest, Joined, MakeInvitation, ServiceError};
+use crate::node::{JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
 use crate::raft::{Member, NodeId};
 
 /// The invited node writes and syncs its identity and starts Raft in this time.
@@ -28,7 +28,7 @@ pub(super) async fn invite(
         raft: raft_address.clone(),
         reason,
     };
-    let hello = Hello::new(Purpose::Invite, &local, 0);
+    let hello = Handshake::new(Purpose::Invite, &local, 0);
     let (mut connection, answer) = within(HANDSHAKE, dial(&raft_address, &hello, &local))
         .await
         .map_err(|error| not_waiting(format!("cannot connect: {error}")))?;
@@ -76,13 +76,13 @@ pub async fn ask_to_join(
     address: &str,
     request: &JoinRequest,
     limit: Duration,
-) -> Result<Joined, AskError> {
+) -> Result<JoinOutcome, AskError> {
     let local = LocalNode {
         name: request.name.clone(),
         ..LocalNode::default()
     };
     let ask = async {
-        let hello = Hello::new(Purpose::Join, &local, 0);
+        let hello = Handshake::new(Purpose::Join, &local, 0);
         let (mut connection, answer) = dial(address, &hello, &local).await?;
         match answer.message {
             HelloAck::Welcome => {}

@@ -16,7 +16,7 @@ pub(super) const LOOKS: u32 = 4;
 
 /// The kernel's send counters for one connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Sent {
+struct SocketCounts {
     /// Bytes acknowledged by the peer since the connection was opened.
     taken: u64,
     /// Bytes not yet acknowledged.
@@ -27,7 +27,7 @@ struct Sent {
 #[derive(Debug)]
 pub(super) struct Movement {
     ends: Option<(SocketAddr, SocketAddr)>,
-    last: Option<Sent>,
+    last: Option<SocketCounts>,
     moved: Instant,
 }
 
@@ -97,7 +97,7 @@ impl Movement {
 }
 
 /// Reads a socket's counters from the kernel; `None` if they are unavailable.
-fn ask(local: SocketAddr, remote: SocketAddr) -> Option<Sent> {
+fn ask(local: SocketAddr, remote: SocketAddr) -> Option<SocketCounts> {
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
     const REQUEST: u16 = 1;
     const TCP: u8 = 6;
@@ -150,7 +150,7 @@ fn ask(local: SocketAddr, remote: SocketAddr) -> Option<Sent> {
         if u16::from_ne_bytes(kind.try_into().ok()?) == INFO {
             let taken = attributes.get(4 + TAKEN..4 + TAKEN + 8)?;
             let taken = u64::from_ne_bytes(taken.try_into().ok()?);
-            return Some(Sent { taken, waiting });
+            return Some(SocketCounts { taken, waiting });
         }
         // Aligned to four bytes; an empty one would never end.
         attributes = attributes.get(length.max(4).next_multiple_of(4)..)?;

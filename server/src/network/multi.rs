@@ -19,8 +19,8 @@ use super::connect::Dialler;
 use super::wire::{Connection, LocalNode, Purpose, decode, encode};
 use crate::clock;
 use crate::multi::Multi;
-use crate::multi::exchange::{Frames, Next, Outbox, Report, Sent};
-use crate::multi::state::{Copy, State};
+use crate::multi::exchange::{Frames, NextBatch, Outbox, PeerReport, SyncMessage};
+use crate::multi::state::{MultiState, StateCopy};
 use crate::raft::NodeId;
 use crate::runtime::{self, Task};
 
@@ -99,12 +99,12 @@ async fn hear(
     loop {
         let frame = timeout(SILENT, reports.next()).await?;
         match decode(&frame.ok_or(io::ErrorKind::UnexpectedEof)??)? {
-            Report::Seen(seen) => {
+            PeerReport::Seen(seen) => {
                 multi.heard(to, &seen, is_first);
                 outbox.lock().heard(&seen);
                 is_first = false;
             }
-            Report::Copy => wants_copy.notify_one(),
+            PeerReport::Copy => wants_copy.notify_one(),
         }
     }
 }
@@ -128,12 +128,14 @@ async fn send(
             }
         };
         match next {
-            Next::Changes(changes) => sink.send(encode(&Sent::Changes(changes))?).await?,
-            Next::Behind(name) => {
-                tracing::debug!(?name, "a member lacks changes that are not kept any more");
-                sink.send(encode(&Sent::Behind(name))?).await?;
+            NextBatch::Changes(changes) => {
+                sink.send(encode(&SyncMessage::Changes(changes))?).await?
             }
-            Next::Nothing => {
+            NextBatch::Behind(name) => {
+                tracing::debug!(?name, "a member lacks changes that are not kept any more");
+                sink.send(encode(&SyncMessage::Behind(name))?).await?;
+            }
+            NextBatch::Nothing => {
                 if is_due {
                     looked = Some(now);
                 }
@@ -165,19 +167,19 @@ pub(super) async fn receive(connection: Connection, multi: &Multi) -> io::Result
 
 /// Reports this node's progress: in full first, then incrementally, at least once a second.
 async fn report(multi: &Multi, mut sink: Sink, wants_copy: &Notify) -> io::Result<()> {
-    let mut told = State::default();
+    let mut told = MultiState::default();
     let mut is_first = true;
     let mut at = clock::now();
     loop {
         let state = multi.view().map_err(io::Error::other)?.state;
         let news = state.news_since(&told);
         if is_first || !news.is_empty() || clock::since(at) >= REPORT_AGAIN {
-            sink.send(encode(&Report::Seen(news))?).await?;
+            sink.send(encode(&PeerReport::Seen(news))?).await?;
             (told, is_first, at) = (state, false, clock::now());
         }
         tokio::select! {
             () = sleep(REPORT) => {}
-            () = wants_copy.notified() => sink.send(encode(&Report::Copy)?).await?,
+            () = wants_copy.notified() => sink.send(encode(&PeerReport::Copy)?).await?,
         }
     }
 }
@@ -189,7 +191,7 @@ async fn take(
 ) -> io::Result<()> {
     let failed = CancellationToken::new();
     let mut copying = None;
-    let mut copy = Copy::default();
+    let mut copy = StateCopy::default();
     loop {
         let limit = copying.is_some().then_some(COPY_SILENT);
         let frame = tokio::select! {
@@ -197,23 +199,23 @@ async fn take(
             () = failed.cancelled() => return Err(io::ErrorKind::InvalidData.into()),
         };
         match decode(&frame.ok_or(io::ErrorKind::UnexpectedEof)??)? {
-            Sent::Changes(changes) => multi.take(changes, &failed).await,
-            Sent::Behind(name) => {
+            SyncMessage::Changes(changes) => multi.take(changes, &failed).await,
+            SyncMessage::Behind(name) => {
                 let state = multi.view().map_err(io::Error::other)?.state;
                 if copying.is_none() && state.last(name.run) < name.n {
                     copying = multi.begin_copy();
                     copying.iter().for_each(|_| wants_copy.notify_one());
                 }
             }
-            Sent::Start { seen, early } => {
-                copy = Copy {
+            SyncMessage::Start { seen, early } => {
+                copy = StateCopy {
                     seen,
                     early,
-                    ..Copy::default()
+                    ..StateCopy::default()
                 };
             }
-            Sent::Part { names, values } => copy.add(names, values),
-            Sent::End => {
+            SyncMessage::Part { names, values } => copy.add(names, values),
+            SyncMessage::End => {
                 tracing::debug!(
                     values = copy.values.len(),
                     "received a copy of the multi-master keys"

@@ -27,18 +27,18 @@ const ADDRESSES: usize = 16;
 /// Maximum cached names. The cache is cleared when full.
 const NAMES: usize = 1_024;
 
-type Found = Result<Vec<SocketAddr>, Arc<io::Error>>;
+type LookupResult = Result<Vec<SocketAddr>, Arc<io::Error>>;
 
 #[derive(Default)]
-struct Name {
+struct DnsEntry {
     /// The last one that worked comes first.
     addresses: Vec<SocketAddr>,
     answered: Option<Instant>,
-    lookup: Option<Shared<BoxFuture<'static, Found>>>,
+    lookup: Option<Shared<BoxFuture<'static, LookupResult>>>,
 }
 
 /// Process-wide cache of resolved names.
-static NAMES_KNOWN: LazyLock<Mutex<HashMap<String, Name>>> = LazyLock::new(Mutex::default);
+static NAMES_KNOWN: LazyLock<Mutex<HashMap<String, DnsEntry>>> = LazyLock::new(Mutex::default);
 
 /// Connects to `host:port`. Cancel safe; a look-up goes on.
 ///
@@ -95,7 +95,7 @@ pub(super) fn forget(address: &str) {
     });
 }
 
-fn with_name<T>(address: &str, change: impl FnOnce(&mut Name) -> T) -> T {
+fn with_name<T>(address: &str, change: impl FnOnce(&mut DnsEntry) -> T) -> T {
     let mut names = NAMES_KNOWN.lock();
     if names.len() >= NAMES && !names.contains_key(address) {
         names.clear();
@@ -120,7 +120,7 @@ async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Begins to ask the resolver, in a task that ends with its answer.
-fn ask_resolver(address: String) -> Shared<BoxFuture<'static, Found>> {
+fn ask_resolver(address: String) -> Shared<BoxFuture<'static, LookupResult>> {
     let host = address.clone();
     let asking = tokio::spawn(async move {
         let (host, port) = host.rsplit_once(':').unwrap_or((&host, ""));

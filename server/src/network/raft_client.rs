@@ -16,33 +16,33 @@ use openraft::raft::{
 };
 
 use super::append_session::AppendSession;
-use super::confirmed::Confirmed;
+use super::confirmed::ConfirmedEntries;
 use super::connect::Dialler;
 use super::control_link::{Control, ControlLink};
 use super::wire::{Connection, ControlReply, ControlRequest, LocalNode, Purpose};
 use super::{Addresses, snapshot_transfer};
-use crate::node::{FullDisks, Vouch};
+use crate::node::{Freshness, FullDisks};
 use crate::raft::{Member, NodeId, TypeConfig, Vote};
 use crate::storage::{Snapshot, SnapshotFile};
 
 /// Returns this leader's freshness guarantee, once it has committed in its own term.
-type Vouching = Arc<dyn Fn() -> Option<Vouch> + Send + Sync>;
+type FreshnessSource = Arc<dyn Fn() -> Option<Freshness> + Send + Sync>;
 /// Returns whether this leader must not send heartbeats now.
-type Silence = Arc<dyn Fn() -> bool + Send + Sync>;
+type SilenceCheck = Arc<dyn Fn() -> bool + Send + Sync>;
 /// Called when a member replies to the first heartbeat on a connection.
-type Returning = Arc<dyn Fn(NodeId) + Send + Sync>;
+type ReconnectHook = Arc<dyn Fn(NodeId) + Send + Sync>;
 
 /// Makes openraft's clients. Never connects by itself.
 #[derive(Clone)]
 pub struct NetworkFactory {
     dialler: Dialler,
-    vouch: Vouching,
-    returned: Returning,
-    is_silent: Silence,
+    vouch: FreshnessSource,
+    returned: ReconnectHook,
+    is_silent: SilenceCheck,
     /// A connection on which nothing has moved for this long is given up.
     stall: Duration,
     full_disks: FullDisks,
-    confirmed: Confirmed,
+    confirmed: ConfirmedEntries,
 }
 
 impl std::fmt::Debug for NetworkFactory {
@@ -59,7 +59,7 @@ impl NetworkFactory {
         local: LocalNode,
         addresses: Addresses,
         stall: Duration,
-        vouch: impl Fn() -> Option<Vouch> + Send + Sync + 'static,
+        vouch: impl Fn() -> Option<Freshness> + Send + Sync + 'static,
     ) -> Self {
         Self {
             dialler: Dialler::new(local, addresses),
@@ -68,7 +68,7 @@ impl NetworkFactory {
             is_silent: Arc::new(|| false),
             stall,
             full_disks: FullDisks::default(),
-            confirmed: Confirmed::default(),
+            confirmed: ConfirmedEntries::default(),
         }
     }
 
@@ -362,7 +362,9 @@ mod tests {
     use futures::stream;
     use tokio::net::TcpListener;
 
-    use super::super::wire::{AppendReply, AppendRequest, Hello, HelloAck, framed, receive, send};
+    use super::super::wire::{
+        AppendReply, AppendRequest, Handshake, HelloAck, framed, receive, send,
+    };
     use super::*;
     use crate::clock;
     use crate::raft::{ClusterId, Entry, LogId, Payload};
@@ -403,7 +405,7 @@ mod tests {
 
     async fn accept(listener: &TcpListener) -> Connection {
         let mut peer = framed(listener.accept().await.unwrap().0).unwrap();
-        receive::<Hello>(&mut peer).await.unwrap();
+        receive::<Handshake>(&mut peer).await.unwrap();
         send(&mut peer, &HelloAck::Welcome).await.unwrap();
         peer
     }

@@ -10,15 +10,15 @@ use openraft::raft::AppendEntriesResponse;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::server::Running;
+use super::server::PeerServices;
 use super::wire::{
-    AppendRequest, Connection, ControlReply, ControlRequest, Heartbeat, decode, encode, receive,
+    AppendRequest, BeatRequest, Connection, ControlReply, ControlRequest, decode, encode, receive,
     send,
 };
 use crate::clock;
 use crate::node::{BeatReceiver, Contact};
 use crate::raft::{NodeId, Payload};
-use crate::storage::{Admitted, DiskSpace, Raft, Writer, approximate_size, take_heartbeat};
+use crate::storage::{DiskSpace, Raft, Reservation, WriterRole, approximate_size, take_heartbeat};
 
 /// Feeds pipelined appends to Raft and answers them in order.
 pub(super) async fn append_session(
@@ -30,7 +30,7 @@ pub(super) async fn append_session(
     // Raft reads in a task of its own, which holds the connection until it has no more requests.
     let ended = CancellationToken::new();
     let _ended = ended.clone().drop_guard();
-    let under_way = Arc::new(UnderWay::default());
+    let under_way = Arc::new(Reservations::default());
     let (disk, requested) = (disk.clone(), under_way.clone());
     // The first frame that cannot be read ends the session, and so do entries without room on the
     // disk: openraft pauses before it sends them again, up to a second.
@@ -51,9 +51,9 @@ pub(super) async fn append_session(
 
 /// Disk space reserved for a session's unanswered requests, oldest first.
 #[derive(Default)]
-struct UnderWay(Mutex<VecDeque<Option<Admitted>>>);
+struct Reservations(Mutex<VecDeque<Option<Reservation>>>);
 
-impl UnderWay {
+impl Reservations {
     /// Reserves disk space for a request; false if there is none. Requests without commands are always admitted,
     /// because a new leader must commit its first entry before it can serve reads.
     fn admit(&self, disk: &DiskSpace, request: &AppendRequest) -> bool {
@@ -64,7 +64,7 @@ impl UnderWay {
         });
         let admitted = match count {
             0 => Some(None),
-            _ => disk.admit(count, bytes, Writer::Follower).map(Some),
+            _ => disk.admit(count, bytes, WriterRole::Follower).map(Some),
         };
         let is_admitted = admitted.is_some();
         self.0.lock().extend(admitted);
@@ -81,7 +81,7 @@ impl UnderWay {
 pub(super) async fn control_session(
     connection: Connection,
     from: NodeId,
-    running: &Running,
+    running: &PeerServices,
 ) -> io::Result<()> {
     let mut beats = None;
     let ended = answer_control(connection, &mut beats, running).await;
@@ -95,9 +95,9 @@ pub(super) async fn control_session(
 async fn answer_control(
     mut connection: Connection,
     beats: &mut Option<BeatReceiver>,
-    running: &Running,
+    running: &PeerServices,
 ) -> io::Result<()> {
-    let Running {
+    let PeerServices {
         raft,
         contact,
         disk,
@@ -129,7 +129,7 @@ async fn answer_control(
 
 async fn control(request: ControlRequest, raft: &Raft) -> ControlReply {
     let reply = match request {
-        ControlRequest::Heartbeat(Heartbeat { rpc, .. }) => {
+        ControlRequest::Heartbeat(BeatRequest { rpc, .. }) => {
             take_heartbeat(raft, rpc).await.map(ControlReply::Append)
         }
         ControlRequest::Vote(rpc) => raft.vote(rpc).await.map(ControlReply::Vote),
@@ -146,12 +146,12 @@ async fn control(request: ControlRequest, raft: &Raft) -> ControlReply {
 
 /// Answers a heartbeat and records the leader's freshness guarantee.
 async fn beat(
-    heartbeat: Heartbeat,
+    heartbeat: BeatRequest,
     beats: &BeatReceiver,
     raft: &Raft,
     contact: &Contact,
 ) -> ControlReply {
-    let Heartbeat { rpc, beat } = heartbeat;
+    let BeatRequest { rpc, beat } = heartbeat;
     let commit_index = rpc.leader_commit.map_or(0, |id| id.index());
     let arrived = clock::now();
     match take_heartbeat(raft, rpc).await {

@@ -14,18 +14,18 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::form::{self, AnswerForming};
+use super::form::{self, FormHandler};
 use super::sessions::Sessions;
-use super::snapshot_transfer::Incoming;
+use super::snapshot_transfer::SnapshotInbox;
 use super::wire::{
-    Connection, HANDSHAKE, Hello, HelloAck, Introduced, Introduction, Invite, InviteReply,
+    Connection, FirstFrame, HANDSHAKE, Handshake, HelloAck, Introduction, Invite, InviteReply,
     JoinFrame, JoinReply, LocalNode, PROTOCOL, Purpose, framed, receive, receive_introduced, send,
     send_introduced, within,
 };
 use super::{Addresses, Callbacks, calls, multi, raft_sessions, snapshot_transfer, stray_http};
 use crate::multi::Multi;
 use crate::node::Contact;
-use crate::node::{Invitation, PeerHandler, Stranger};
+use crate::node::{ForeignNode, Invitation, PeerHandler};
 use crate::raft::{Member, NodeId};
 use crate::storage::{DiskSpace, Raft, Snapshots};
 
@@ -37,11 +37,12 @@ const REFUSALS: usize = 256;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Takes an invitation: makes the identity durable and starts Raft; answers when it runs.
-pub type Adopt = Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+pub type InviteHandler =
+    Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// The components that a running node needs to serve its peers.
 #[derive(Clone)]
-pub struct Running {
+pub struct PeerServices {
     pub local: LocalNode,
     /// This node's name and addresses, if it was invited but not yet added when it started.
     pub invited: Option<Member>,
@@ -56,9 +57,9 @@ pub struct Running {
     pub multi: Multi,
 }
 
-impl std::fmt::Debug for Running {
+impl std::fmt::Debug for PeerServices {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Running")
+        f.debug_struct("PeerServices")
             .field("local", &self.local)
             .finish_non_exhaustive()
     }
@@ -66,16 +67,19 @@ impl std::fmt::Debug for Running {
 
 /// What the listener can do at the moment.
 #[derive(Clone)]
-enum Phase {
+enum ServerPhase {
     /// No identity yet, or Raft must stay silent; the text says which.
     Starting(&'static str),
     /// Empty, and waits for a leader's invitation.
-    Waiting { member: Member, adopt: Adopt },
+    Waiting {
+        member: Member,
+        adopt: InviteHandler,
+    },
     /// The token cancels this phase's Raft sessions.
-    Running(Box<Running>, CancellationToken),
+    Running(Box<PeerServices>, CancellationToken),
 }
 
-impl Phase {
+impl ServerPhase {
     /// Returns who this node is, for a refusal.
     fn name(&self) -> String {
         match self {
@@ -89,14 +93,14 @@ impl Phase {
 /// The listener; clones share it.
 #[derive(Clone)]
 pub struct PeerServer {
-    phase: Arc<ArcSwap<Phase>>,
-    forming: Arc<ArcSwapOption<AnswerForming>>,
+    phase: Arc<ArcSwap<ServerPhase>>,
+    forming: Arc<ArcSwapOption<FormHandler>>,
     /// Refusals already logged, so that retries do not log them again.
     refusals: Arc<Mutex<BTreeSet<(NodeId, String)>>>,
     /// Named to HTTP clients that dial this port.
     http_address: Arc<str>,
     sessions: Sessions,
-    incoming: Incoming,
+    incoming: SnapshotInbox,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -112,12 +116,14 @@ impl PeerServer {
     #[must_use]
     pub fn start(listeners: Vec<TcpListener>, http_address: &str) -> Self {
         let server = Self {
-            phase: Arc::new(ArcSwap::from_pointee(Phase::Starting("it is starting"))),
+            phase: Arc::new(ArcSwap::from_pointee(ServerPhase::Starting(
+                "it is starting",
+            ))),
             forming: Arc::default(),
             refusals: Arc::default(),
             http_address: http_address.into(),
             sessions: Sessions::default(),
-            incoming: Incoming::default(),
+            incoming: SnapshotInbox::default(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         };
@@ -131,17 +137,17 @@ impl PeerServer {
     }
 
     /// Serves cluster formation requests from now on, in every phase.
-    pub fn answer_forming(&self, answer: AnswerForming) {
+    pub fn answer_forming(&self, answer: FormHandler) {
         self.forming.store(Some(Arc::new(answer)));
     }
 
     /// Refuses all but formation requests, with `why` as the reason. Raft sessions end; calls in progress complete.
     pub fn wait(&self, why: &'static str) {
-        self.enter(Phase::Starting(why));
+        self.enter(ServerPhase::Starting(why));
     }
 
-    fn enter(&self, phase: Phase) {
-        if let Phase::Running(_, over) = &*self.phase.swap(Arc::new(phase)) {
+    fn enter(&self, phase: ServerPhase) {
+        if let ServerPhase::Running(_, over) = &*self.phase.swap(Arc::new(phase)) {
             over.cancel();
             // A partial snapshot belongs to the node's previous state.
             let incoming = self.incoming.clone();
@@ -150,13 +156,16 @@ impl PeerServer {
     }
 
     /// Lets a leader invite this node.
-    pub fn wait_for_invitation(&self, member: Member, adopt: Adopt) {
-        self.enter(Phase::Waiting { member, adopt });
+    pub fn wait_for_invitation(&self, member: Member, adopt: InviteHandler) {
+        self.enter(ServerPhase::Waiting { member, adopt });
     }
 
     /// Answers peers from now on.
-    pub fn run(&self, running: Running) {
-        self.enter(Phase::Running(Box::new(running), CancellationToken::new()));
+    pub fn run(&self, running: PeerServices) {
+        self.enter(ServerPhase::Running(
+            Box::new(running),
+            CancellationToken::new(),
+        ));
     }
 
     /// Closes the listeners and all connections, and waits for them.
@@ -203,7 +212,7 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
     }
     let mut connection = framed(stream)?;
     let first = within(HANDSHAKE, receive_introduced(&mut connection)).await?;
-    let hello: &Hello = &first.message;
+    let hello: &Handshake = &first.message;
     if !hello.has_magic() {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
@@ -226,11 +235,11 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
         return form::answer(connection, &answer).await;
     }
     match &*phase {
-        Phase::Starting(why) => {
+        ServerPhase::Starting(why) => {
             // Peers try again; this is no error.
             send(&mut connection, &HelloAck::NotYet((*why).to_owned())).await
         }
-        Phase::Waiting { member, adopt } => match hello.purpose {
+        ServerPhase::Waiting { member, adopt } => match hello.purpose {
             Purpose::Invite => invited(connection, member, adopt).await,
             _ => {
                 let reason = format!(
@@ -240,7 +249,9 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
                 send(&mut connection, &HelloAck::NotYet(reason)).await
             }
         },
-        Phase::Running(running, over) => run(&server, connection, from, first, running, over).await,
+        ServerPhase::Running(running, over) => {
+            run(&server, connection, from, first, running, over).await
+        }
     }
 }
 
@@ -250,7 +261,7 @@ impl PeerServer {
         &self,
         mut connection: Connection,
         from: SocketAddr,
-        hello: &Hello,
+        hello: &Handshake,
         reason: String,
     ) -> io::Result<()> {
         if self.is_news(hello.from, &reason) {
@@ -288,8 +299,8 @@ async fn run(
     server: &PeerServer,
     mut connection: Connection,
     from: SocketAddr,
-    first: Introduced<Hello>,
-    running: &Running,
+    first: FirstFrame<Handshake>,
+    running: &PeerServices,
     over: &CancellationToken,
 ) -> io::Result<()> {
     let hello = &first.message;
@@ -307,7 +318,7 @@ async fn run(
     }
     if let Some(reason) = mismatch(hello, &running.local) {
         if hello.cluster != running.local.cluster && hello.purpose != Purpose::Invite {
-            running.handler.refused(Stranger {
+            running.handler.refused(ForeignNode {
                 name: shown_name(&hello.from_name),
                 id: hello.from,
                 cluster: hello.cluster,
@@ -347,7 +358,7 @@ async fn run(
 }
 
 /// Records the address and `-round-trip` from a member's handshake.
-fn note_introduction(first: &Introduced<Hello>, from: SocketAddr, running: &Running) {
+fn note_introduction(first: &FirstFrame<Handshake>, from: SocketAddr, running: &PeerServices) {
     let addresses = &running.addresses;
     let (id, introduction) = (first.message.from, &first.introduction);
     let round_trip = introduction.as_ref().map(Introduction::round_trip);
@@ -362,8 +373,8 @@ async fn serve(
     server: &PeerServer,
     mut connection: Connection,
     from: SocketAddr,
-    first: &Introduced<Hello>,
-    (running, over): (&Running, &CancellationToken),
+    first: &FirstFrame<Handshake>,
+    (running, over): (&PeerServices, &CancellationToken),
 ) -> io::Result<()> {
     let hello = &first.message;
     match hello.purpose {
@@ -375,7 +386,7 @@ async fn serve(
             calls::serve_calls(connection, hello.from, running.handler.clone(), over).await
         }
         Purpose::Snapshot => {
-            let Running {
+            let PeerServices {
                 raft,
                 snapshots,
                 disk,
@@ -410,7 +421,7 @@ fn shown_name(name: &str) -> String {
 }
 
 /// Returns why a connection is not for this node; both sides are named.
-fn mismatch(hello: &Hello, local: &LocalNode) -> Option<String> {
+fn mismatch(hello: &Handshake, local: &LocalNode) -> Option<String> {
     let (me, cluster) = (&local.name, local.cluster);
     match hello.purpose {
         Purpose::Join | Purpose::Form => None,
@@ -439,7 +450,11 @@ fn mismatch(hello: &Hello, local: &LocalNode) -> Option<String> {
     }
 }
 
-async fn invited(mut connection: Connection, member: &Member, adopt: &Adopt) -> io::Result<()> {
+async fn invited(
+    mut connection: Connection,
+    member: &Member,
+    adopt: &InviteHandler,
+) -> io::Result<()> {
     send(&mut connection, &HelloAck::Waiting(member.clone())).await?;
     // The leader first commits an id for this node.
     let Invite(invitation) = within(Duration::from_secs(30), receive(&mut connection)).await?;

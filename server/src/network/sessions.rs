@@ -43,7 +43,7 @@ impl Sessions {
         })
     }
 
-    fn enter(&self, from: NodeId, purpose: Purpose) -> Place {
+    fn enter(&self, from: NodeId, purpose: Purpose) -> SessionSlot {
         let session = Arc::new(Session {
             from,
             purpose,
@@ -59,7 +59,7 @@ impl Sessions {
         }
         all.push(session.clone());
         drop(all);
-        Place {
+        SessionSlot {
             sessions: self.clone(),
             session,
         }
@@ -67,12 +67,12 @@ impl Sessions {
 }
 
 /// A session's connection slot, released on drop.
-struct Place {
+struct SessionSlot {
     sessions: Sessions,
     session: Arc<Session>,
 }
 
-impl Drop for Place {
+impl Drop for SessionSlot {
     fn drop(&mut self) {
         let mut all = self.sessions.0.lock();
         all.retain(|other| !Arc::ptr_eq(other, &self.session));

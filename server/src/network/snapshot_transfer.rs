@@ -77,24 +77,24 @@ async fn read_chunk(file: SnapshotFile, position: u64) -> io::Result<Bytes> {
 /// The partly received snapshot, kept across connections; clones share it. The newest transfer owns it, because an
 /// older one may hang on a broken connection.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Incoming(Arc<Mutex<Slot>>);
+pub(super) struct SnapshotInbox(Arc<Mutex<TransferSlot>>);
 
 #[derive(Debug, Default)]
-struct Slot {
+struct TransferSlot {
     /// Number of the newest transfer.
     transfer: u64,
-    partial: Option<Partial>,
+    partial: Option<PartialSnapshot>,
 }
 
 #[derive(Debug)]
-struct Partial {
+struct PartialSnapshot {
     meta: SnapshotMeta,
     announced: u64,
     received: u64,
     file: IncomingSnapshot,
 }
 
-impl Incoming {
+impl SnapshotInbox {
     /// Forgets what was received, and ends a transfer that is under way.
     pub(super) async fn clear(&self) {
         let mut slot = self.0.lock().await;
@@ -103,7 +103,7 @@ impl Incoming {
     }
 
     /// Returns the slot while a transfer owns it.
-    async fn of(&self, transfer: u64) -> io::Result<OwnedMutexGuard<Slot>> {
+    async fn of(&self, transfer: u64) -> io::Result<OwnedMutexGuard<TransferSlot>> {
         let slot = self.0.clone().lock_owned().await;
         match slot.transfer == transfer {
             true => Ok(slot),
@@ -123,11 +123,12 @@ impl Incoming {
     ) -> io::Result<(u64, u64)> {
         let mut slot = self.0.clone().lock_owned().await;
         slot.transfer += 1;
-        let is_same = |it: &Partial| resumes && it.meta == *meta && it.announced == announced;
+        let is_same =
+            |it: &PartialSnapshot| resumes && it.meta == *meta && it.announced == announced;
         if !slot.partial.as_ref().is_some_and(is_same) {
             // Free the old file's disk space first.
             slot.partial = None;
-            slot.partial = Some(Partial {
+            slot.partial = Some(PartialSnapshot {
                 meta: meta.clone(),
                 announced,
                 received: 0,
@@ -170,7 +171,7 @@ impl Incoming {
 pub(super) async fn receive_snapshot(
     mut connection: Connection,
     (raft, snapshots, disk): (&Raft, &Snapshots, &DiskSpace),
-    incoming: &Incoming,
+    incoming: &SnapshotInbox,
     resumes: bool,
 ) -> io::Result<()> {
     let SnapshotFrame::Begin { vote, meta, bytes } =
@@ -234,7 +235,7 @@ mod tests {
     #[tokio::test]
     async fn a_transfer_goes_on_where_the_one_before_it_stopped() {
         let Storage { snapshots, .. } = Storage::in_memory();
-        let incoming = Incoming::default();
+        let incoming = SnapshotInbox::default();
         let meta = SnapshotMeta::default();
         let begin = |announced, resumes| {
             let snapshots = snapshots.clone();

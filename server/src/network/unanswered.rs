@@ -17,18 +17,18 @@ use crate::raft::{LogId, TypeConfig};
 ///
 /// Such ambiguous replies are therefore dropped. The reply to the later request follows and supersedes them.
 #[derive(Default)]
-pub(super) struct Unanswered(Mutex<VecDeque<Given>>);
+pub(super) struct PendingAppends(Mutex<VecDeque<SentAppend>>);
 
-struct Given {
+struct SentAppend {
     at: Instant,
     prev: Option<LogId>,
     last: Option<LogId>,
 }
 
-impl Unanswered {
+impl PendingAppends {
     pub(super) fn add(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let last = request.entries.last().map(|entry| entry.log_id);
-        self.0.lock().push_back(Given {
+        self.0.lock().push_back(SentAppend {
             at: clock::now(),
             prev: request.prev_log_id,
             last: last.or(request.prev_log_id),

@@ -17,7 +17,9 @@ use tokio::net::TcpStream;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use crate::encoding;
-use crate::node::{Beat, Invitation, JoinRequest, Joined, PeerReply, PeerRequest, ServiceError};
+use crate::node::{
+    Beat, Invitation, JoinOutcome, JoinRequest, PeerReply, PeerRequest, ServiceError,
+};
 use crate::raft::{ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote};
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
@@ -83,7 +85,7 @@ pub(super) enum Purpose {
 /// First frame: both sides' identity. For `Invite` the receiver has none, for `Join` the sender, and
 /// for `Form` perhaps neither.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Hello {
+pub(super) struct Handshake {
     magic: [u8; 4],
     pub(super) protocol: u16,
     pub(super) purpose: Purpose,
@@ -93,7 +95,7 @@ pub(super) struct Hello {
     pub(super) to: NodeId,
 }
 
-impl Hello {
+impl Handshake {
     pub(super) fn new(purpose: Purpose, local: &LocalNode, to: NodeId) -> Self {
         Self {
             magic: MAGIC,
@@ -111,7 +113,7 @@ impl Hello {
     }
 }
 
-/// Extra fields appended to [`Hello`] and [`HelloAck::Welcome`]. Earlier versions neither send nor read them. New
+/// Extra fields appended to [`Handshake`] and [`HelloAck::Welcome`]. Earlier versions neither send nor read them. New
 /// fields go at the end and are absent in frames from earlier versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
@@ -133,7 +135,7 @@ impl Introduction {
     }
 }
 
-/// Answer to [`Hello`].
+/// Answer to [`Handshake`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum HelloAck {
     Welcome,
@@ -149,7 +151,7 @@ pub(super) enum HelloAck {
 
 /// A heartbeat with the facts that bound the age of the follower's state.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Heartbeat {
+pub(super) struct BeatRequest {
     pub(super) rpc: AppendEntriesRequest<TypeConfig>,
     pub(super) beat: Beat,
 }
@@ -157,7 +159,7 @@ pub(super) struct Heartbeat {
 /// Requests on a control connection.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ControlRequest {
-    Heartbeat(Heartbeat),
+    Heartbeat(BeatRequest),
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
     TransferLeader(TransferLeaderRequest<TypeConfig>),
@@ -227,10 +229,10 @@ pub(super) enum InviteReply {
 
 /// Second frame of a join connection, and its answer.
 pub(super) type JoinFrame = JoinRequest;
-pub(super) type JoinReply = Result<Joined, ServiceError>;
+pub(super) type JoinReply = Result<JoinOutcome, ServiceError>;
 
 /// Second frame of a form connection, and its answer.
-pub(super) type FormFrame = crate::formation::Question;
+pub(super) type FormFrame = crate::formation::FormRequest;
 pub(super) type FormReply = crate::formation::Reply;
 
 pub(super) type Connection = Framed<TcpStream, LengthDelimitedCodec>;
@@ -274,7 +276,7 @@ pub(super) fn decode<T: DeserializeOwned>(frame: &BytesMut) -> io::Result<T> {
 
 /// A first frame and the sender's introduction, if any.
 #[derive(Debug)]
-pub(super) struct Introduced<T> {
+pub(super) struct FirstFrame<T> {
     pub(super) message: T,
     pub(super) introduction: Option<Introduction>,
 }
@@ -296,14 +298,14 @@ pub(super) async fn send_introduced<T: Serialize>(
 /// Receives a first frame; the end of the connection is an error.
 pub(super) async fn receive_introduced<T: DeserializeOwned>(
     connection: &mut Connection,
-) -> io::Result<Introduced<T>> {
+) -> io::Result<FirstFrame<T>> {
     let frame = match connection.next().await {
         Some(frame) => frame?,
         None => return Err(io::ErrorKind::UnexpectedEof.into()),
     };
     let (message, rest) = postcard::take_from_bytes(&frame)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-    Ok(Introduced {
+    Ok(FirstFrame {
         message,
         introduction: postcard::from_bytes(rest).ok(),
     })
@@ -346,7 +348,7 @@ mod tests {
             name: "n1".to_owned(),
             ..LocalNode::default()
         };
-        let bytes = encode(&Hello::new(Purpose::Control, &local, 2)).unwrap();
+        let bytes = encode(&Handshake::new(Purpose::Control, &local, 2)).unwrap();
         let mut golden = b"CNCL\x03\x01".to_vec();
         golden.extend([9; 16]);
         golden.extend(b"\xac\x02\x02n1\x02");

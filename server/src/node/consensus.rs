@@ -22,7 +22,7 @@ use openraft::rt::WatchReceiver;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use parking_lot::Mutex;
 
-use super::contact::Vouch;
+use super::contact::Freshness;
 use super::disk::FullDisks;
 use super::proposals::Outcomes;
 use super::round_trips::RoundTrips;
@@ -30,7 +30,7 @@ use crate::mutants::{self, Mutant};
 use crate::raft::{Member, NodeId, RaftOptions, TypeConfig};
 use crate::runtime;
 use crate::state::{Command, Outcome};
-use crate::storage::{DiskSpace, Published, Raft, Writer};
+use crate::storage::{DiskSpace, PublishedState, Raft, WriterRole};
 
 pub(super) use changes::Swap;
 use facts::MembershipVersion;
@@ -81,7 +81,7 @@ pub enum ReadError {
 
 /// An applied proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Applied {
+pub(super) struct AppliedProposal {
     pub index: u64,
     pub term: u64,
     pub outcome: Outcome,
@@ -100,7 +100,7 @@ pub struct Consensus {
     refreshing: Arc<Mutex<()>>,
     /// Raft's metrics channel has closed, possibly because Raft panicked.
     ended: Arc<AtomicBool>,
-    published: Arc<Published>,
+    published: Arc<PublishedState>,
     disk: DiskSpace,
     full_disks: FullDisks,
 }
@@ -115,7 +115,12 @@ impl std::fmt::Debug for Consensus {
 
 impl Consensus {
     #[must_use]
-    pub fn new(raft: Raft, id: NodeId, options: &RaftOptions, published: Arc<Published>) -> Self {
+    pub fn new(
+        raft: Raft,
+        id: NodeId,
+        options: &RaftOptions,
+        published: Arc<PublishedState>,
+    ) -> Self {
         let facts = Arc::new(ArcSwap::from_pointee(Facts::unknown()));
         let this = Self {
             raft,
@@ -205,7 +210,7 @@ impl Consensus {
 
     /// Returns the published state.
     #[must_use]
-    pub fn published(&self) -> &Published {
+    pub fn published(&self) -> &PublishedState {
         &self.published
     }
 
@@ -325,11 +330,11 @@ impl Consensus {
 
     /// Returns the freshness guarantee that this node can give as leader.
     #[must_use]
-    pub fn vouch(&self) -> Option<Vouch> {
+    pub fn vouch(&self) -> Option<Freshness> {
         // Read the age first, so that the state includes every write acknowledged before the round.
         let (term, quorum_age) = self.quorum()?;
         let position = self.published.position();
-        (position.applied_term == term).then_some(Vouch {
+        (position.applied_term == term).then_some(Freshness {
             quorum_age,
             covers: position.applied_index,
         })
@@ -382,7 +387,7 @@ impl Consensus {
     pub(super) async fn submit(&self, commands: Vec<Command>) -> Outcomes {
         let count = commands.len();
         let bytes = commands.iter().map(|command| command.op.bytes()).sum();
-        let Some(admitted) = self.disk.admit(count, bytes, Writer::Leader) else {
+        let Some(admitted) = self.disk.admit(count, bytes, WriterRole::Leader) else {
             return Box::pin(stream::iter(vec![Err(ProposeError::DiskFull); count]));
         };
         let commands = commands.into_iter().map(Arc::new);
@@ -391,7 +396,7 @@ impl Consensus {
                 // The disk space stays reserved until all outcomes are known.
                 let _admitted = &admitted;
                 match outcome {
-                    Ok(Ok(written)) => Ok(Applied {
+                    Ok(Ok(written)) => Ok(AppliedProposal {
                         index: written.log_id.index(),
                         term: written.log_id.leader_id.term,
                         outcome: written.response,

@@ -25,7 +25,7 @@ const REMEMBERED: usize = 128;
 
 /// A leader's guarantee of how fresh its state is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Vouch {
+pub struct Freshness {
     /// Time since the start of the last round that a quorum answered.
     pub quorum_age: Duration,
     /// Everything acknowledged before that round began is at or below this log index.
@@ -38,7 +38,7 @@ pub struct Beat {
     /// Time between receiving the previous reply on this connection and sending this heartbeat.
     since_reply: Option<Duration>,
     /// `None` while the leader has committed nothing in its own term.
-    vouch: Option<Vouch>,
+    vouch: Option<Freshness>,
 }
 
 /// The leader's end of one connection for heartbeats.
@@ -50,7 +50,7 @@ pub struct BeatSender {
 
 impl BeatSender {
     /// Builds the data for the next heartbeat.
-    pub fn next(&self, vouch: impl FnOnce() -> Option<Vouch>) -> Beat {
+    pub fn next(&self, vouch: impl FnOnce() -> Option<Freshness>) -> Beat {
         // Read the clock first, so that the guarantee is not older than the reported send time.
         let since_reply = self.replied.map(clock::since);
         Beat {
@@ -89,26 +89,26 @@ impl BeatReceiver {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Heard {
+struct ReceivedBeat {
     /// Start of the quorum round on this node's clock, or a little earlier.
     round_began: Instant,
     covers: u64,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct ContactInner {
     last_contact: Option<Instant>,
     /// Commit index in the last heartbeat.
     commit_index: u64,
     /// Start of the newest round whose index is known to be applied.
     covered: Option<Instant>,
     /// Later rounds, oldest first.
-    ahead: VecDeque<Heard>,
+    ahead: VecDeque<ReceivedBeat>,
 }
 
 /// The heartbeats a node has received; clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Contact(Arc<Mutex<Inner>>);
+pub struct Contact(Arc<Mutex<ContactInner>>);
 
 impl Contact {
     /// Notes that a heartbeat arrived at `arrived`.
@@ -119,7 +119,7 @@ impl Contact {
     }
 
     /// Records the freshness guarantee of a heartbeat sent no earlier than `sent`.
-    fn note_freshness(&self, sent: Instant, vouch: Vouch) {
+    fn note_freshness(&self, sent: Instant, vouch: Freshness) {
         let mut inner = self.0.lock();
         let Some(round_began) = sent.checked_sub(vouch.quorum_age) else {
             return;
@@ -129,7 +129,7 @@ impl Contact {
         if inner.ahead.len() == REMEMBERED {
             inner.ahead.remove(1);
         }
-        inner.ahead.push_back(Heard {
+        inner.ahead.push_back(ReceivedBeat {
             round_began,
             covers: vouch.covers,
         });
@@ -137,7 +137,7 @@ impl Contact {
 
     /// Records this leader's last quorum round, whose age was read at `asked` or later. After a leader change, the
     /// round bounds this node's staleness until the first contact with the new leader.
-    pub(super) fn led(&self, asked: Instant, vouch: Vouch) {
+    pub(super) fn led(&self, asked: Instant, vouch: Freshness) {
         // The covered index came from this node's state, so it is already applied.
         let round_began = asked.checked_sub(vouch.quorum_age);
         let mut inner = self.0.lock();
@@ -178,8 +178,8 @@ impl Contact {
 mod tests {
     use super::*;
 
-    fn vouch(seconds: u64, covers: u64) -> Vouch {
-        Vouch {
+    fn vouch(seconds: u64, covers: u64) -> Freshness {
+        Freshness {
             quorum_age: Duration::from_secs(seconds),
             covers,
         }

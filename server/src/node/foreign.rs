@@ -18,7 +18,7 @@ const SHOWN_FOR: Duration = Duration::from_secs(60 * 60);
 
 /// A node of another cluster that has been refused here.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stranger {
+pub struct ForeignNode {
     pub name: String,
     pub id: NodeId,
     pub cluster: ClusterId,
@@ -27,10 +27,10 @@ pub struct Stranger {
 
 /// Recently refused foreign nodes, newest first.
 #[derive(Debug, Default)]
-pub(super) struct ForeignPeers(Mutex<VecDeque<(Stranger, Instant)>>);
+pub(super) struct ForeignPeers(Mutex<VecDeque<(ForeignNode, Instant)>>);
 
 impl ForeignPeers {
-    pub(super) fn note(&self, stranger: Stranger) {
+    pub(super) fn note(&self, stranger: ForeignNode) {
         let mut seen = self.0.lock();
         seen.retain(|(old, _)| (old.cluster, old.id) != (stranger.cluster, stranger.id));
         seen.truncate(MOST - 1);
@@ -59,7 +59,7 @@ mod tests {
     fn a_stranger_is_shown_once_and_not_more_than_a_few_are_kept() {
         let peers = ForeignPeers::default();
         for id in 0..40 {
-            peers.note(Stranger {
+            peers.note(ForeignNode {
                 name: format!("n{}", id % 20),
                 id: id % 20,
                 cluster: ClusterId([1; 16]),

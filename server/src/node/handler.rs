@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use futures::future::BoxFuture;
 
 use super::{
-    JoinRequest, Joined, Node, PeerHandler, PeerReply, PeerRequest, ServiceError, Stranger,
+    ForeignNode, JoinOutcome, JoinRequest, Node, PeerHandler, PeerReply, PeerRequest, ServiceError,
 };
 use crate::raft::NodeId;
 
@@ -22,7 +22,7 @@ impl PeerHandler for Node {
         &self,
         from: SocketAddr,
         request: JoinRequest,
-    ) -> BoxFuture<'_, Result<Joined, ServiceError>> {
+    ) -> BoxFuture<'_, Result<JoinOutcome, ServiceError>> {
         tracing::info!(%from, node = %request.name, "`{}` asks to join", request.name);
         Box::pin(self.add_member(request))
     }
@@ -35,7 +35,7 @@ impl PeerHandler for Node {
         !self.is_added() && !self.is_removed()
     }
 
-    fn refused(&self, stranger: Stranger) {
+    fn refused(&self, stranger: ForeignNode) {
         self.0.foreign_peers.note(stranger);
     }
 }

@@ -19,7 +19,7 @@ const HEARTBEAT_SHARED: Duration = Duration::from_millis(900);
 
 /// The cluster status at one moment.
 #[derive(Debug, Clone)]
-pub struct Heartbeat {
+pub struct ClusterSample {
     pub cluster: ClusterStatus,
     taken: Instant,
 }
@@ -27,7 +27,7 @@ pub struct Heartbeat {
 impl Node {
     /// Returns the cluster status. A separate task collects it: a watcher whose client does not read is not polled,
     /// and would block the other watchers.
-    pub(super) fn heartbeat(&self) -> BoxFuture<'static, Arc<Heartbeat>> {
+    pub(super) fn heartbeat(&self) -> BoxFuture<'static, Arc<ClusterSample>> {
         let (told, heartbeat) = oneshot::channel();
         let node = self.clone();
         runtime::detach(async move { drop(told.send(node.ask_members().await)) });
@@ -42,14 +42,14 @@ impl Node {
     }
 
     /// Asks the members, at most about once a second for all watchers.
-    async fn ask_members(&self) -> Arc<Heartbeat> {
+    async fn ask_members(&self) -> Arc<ClusterSample> {
         let mut last = self.0.heartbeat.lock().await;
         if let Some(last) = last.as_ref()
             && clock::since(last.taken) < HEARTBEAT_SHARED
         {
             return last.clone();
         }
-        let heartbeat = Arc::new(Heartbeat {
+        let heartbeat = Arc::new(ClusterSample {
             cluster: self.cluster().await,
             taken: clock::now(),
         });

@@ -9,7 +9,7 @@ use conclave_shared::MarkKind;
 use super::Node;
 use super::consensus::Facts;
 use super::log_reach::LogReach;
-use super::upkeep::SaidOfMembers;
+use super::upkeep::LoggedMembers;
 use crate::clock;
 use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
 use crate::runtime::{self, Task};
@@ -23,7 +23,7 @@ const PATIENCE: u64 = 4;
 
 /// The running tasks of a node; they stop with this value.
 #[derive(Debug)]
-pub struct Housekeeping {
+pub struct BackgroundTasks {
     _facts: Task,
     _duties: Task,
     _ticks: Task,
@@ -31,7 +31,7 @@ pub struct Housekeeping {
     _claims: [Task; 2],
 }
 
-impl Housekeeping {
+impl BackgroundTasks {
     /// Starts the tasks. `members_changed` is called with every new membership.
     #[must_use]
     pub fn start(
@@ -149,28 +149,28 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
 
 /// The last logged state, so that only changes are logged.
 #[derive(Debug, Default)]
-struct Said {
+struct LoggedStatus {
     quorum: bool,
     leader: bool,
     caught_up: bool,
-    members: SaidOfMembers,
+    members: LoggedMembers,
     /// Time of the last removal check, and how many checks in a row reported this node as removed.
     asked: Option<Instant>,
     denied: u8,
 }
 
 /// Log retention limits.
-struct Reach {
+struct LogRetention {
     near: LogReach,
     /// Applies while a member needs older entries. Still bounded, because the member may never catch up.
     far: LogReach,
 }
 
 async fn duties(node: Node) {
-    let mut logged = Said::default();
+    let mut logged = LoggedStatus::default();
     let mut addresses_agree = false;
     let snapshot = node.0.consensus.progress().snapshot;
-    let mut reach = Reach {
+    let mut reach = LogRetention {
         near: LogReach::since(snapshot),
         far: LogReach::since(snapshot),
     };
@@ -184,7 +184,7 @@ async fn duties(node: Node) {
                 node.keep_membership().await;
             }
         } else {
-            logged.members = SaidOfMembers::default();
+            logged.members = LoggedMembers::default();
             node.report_following(&facts, &mut logged);
             node.check_for_removal(&facts, &mut logged).await;
         }
@@ -198,7 +198,7 @@ async fn duties(node: Node) {
 }
 
 impl Node {
-    fn report_quorum(&self, logged: &mut Said) {
+    fn report_quorum(&self, logged: &mut LoggedStatus) {
         (logged.leader, logged.caught_up) = (true, true);
         let lease = self.0.options.raft.lease();
         match self.0.consensus.quorum_age() {
@@ -214,7 +214,7 @@ impl Node {
         }
     }
 
-    fn report_following(&self, facts: &Facts, logged: &mut Said) {
+    fn report_following(&self, facts: &Facts, logged: &mut LoggedStatus) {
         logged.quorum = false;
         let hears = facts.leader.is_some();
         if logged.leader && !hears {
@@ -242,7 +242,7 @@ impl Node {
     }
 
     /// A node without leader contact may have been removed without being notified.
-    async fn check_for_removal(&self, facts: &Facts, logged: &mut Said) {
+    async fn check_for_removal(&self, facts: &Facts, logged: &mut LoggedStatus) {
         if facts.leader.is_some() || self.is_removed() {
             logged.denied = 0;
             return;
@@ -264,7 +264,7 @@ impl Node {
     }
 
     /// Purges entries that the snapshot covers and that exceed the retention limit in bytes.
-    async fn bound_log(&self, reach: &mut Reach) {
+    async fn bound_log(&self, reach: &mut LogRetention) {
         let published = self.0.consensus.published();
         let (index, bytes) = (
             published.position().applied_index,

@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use conclave_shared::{ReadLevel, limits};
 
-use super::{Answer, AnswerMeta, View};
+use super::{Answer, AnswerMeta, StateView};
 
 /// Maximum views kept; the least recently used is evicted.
 pub const PINS: usize = 64;
@@ -63,7 +63,7 @@ pub struct Pins(Mutex<Vec<Pin>>);
 
 #[derive(Debug)]
 struct Pin {
-    view: Arc<View>,
+    view: Arc<StateView>,
     meta: AnswerMeta,
     pinned_at: Instant,
     used_at: Instant,
@@ -71,7 +71,7 @@ struct Pin {
 
 impl Pins {
     /// Keeps the view of a listing's first page, which was read after `now`.
-    pub fn keep(&self, answer: &Answer<Arc<View>>, now: Instant) {
+    pub fn keep(&self, answer: &Answer<Arc<StateView>>, now: Instant) {
         let revision = answer.value.state.revision();
         let mut pins = self.lock();
         if let Some(pin) = pins.iter_mut().find(|pin| pin.revision() == revision) {
@@ -92,7 +92,7 @@ impl Pins {
     }
 
     /// Returns the pinned view of a revision, marked `stale` and with its current age.
-    pub fn find(&self, revision: u64, now: Instant) -> Option<Answer<Arc<View>>> {
+    pub fn find(&self, revision: u64, now: Instant) -> Option<Answer<Arc<StateView>>> {
         let mut pins = self.lock();
         let pin = pins.iter_mut().find(|pin| pin.revision() == revision)?;
         pin.used_at = now;
@@ -144,7 +144,7 @@ mod tests {
     use crate::node::Timing;
     use crate::state::State;
 
-    fn answer(revision: u64) -> Answer<Arc<View>> {
+    fn answer(revision: u64) -> Answer<Arc<StateView>> {
         let meta = AnswerMeta {
             revision,
             level: ReadLevel::Consistent,
@@ -161,11 +161,11 @@ mod tests {
         };
         let state = State::restore(revision, 0, 0);
         Answer {
-            value: Arc::new(View {
+            value: Arc::new(StateView {
                 state,
                 applied_index: revision,
                 applied_term: 1,
-                ..View::default()
+                ..StateView::default()
             }),
             meta,
         }

@@ -17,9 +17,9 @@ use tokio::sync::{Notify, watch};
 
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
 use crate::clock;
-use crate::events::Taken;
+use crate::events::EventBatch;
 use crate::runtime;
-use crate::state::{Change, LockChange, LockChangeKind, LockName, Op, Outcome, SessionId};
+use crate::state::{Change, ClaimChange, LockChangeKind, LockName, Op, Outcome, SessionId};
 
 pub use hold::Hold;
 
@@ -35,7 +35,7 @@ const TAKE_BYTES: usize = 256 << 10;
 
 /// The local view of a claim that this node renews.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum ClaimState {
     Waiting,
     Holds {
         token: u64,
@@ -46,14 +46,14 @@ pub enum Standing {
 
 /// The claims that this node keeps alive.
 #[derive(Debug, Default)]
-pub(super) struct Keeper {
-    claims: Mutex<BTreeMap<SessionId, Kept>>,
+pub(super) struct ClaimRenewer {
+    claims: Mutex<BTreeMap<SessionId, RenewedClaim>>,
     numbers: AtomicU64,
     added: Notify,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct RenewedClaim {
     /// Distinguishes this entry from that of a later request for the same claim.
     number: u64,
     lock: LockName,
@@ -62,29 +62,29 @@ struct Kept {
     due: Instant,
     /// The claim certainly lives until a TTL after this moment.
     confirmed: Instant,
-    standing: watch::Sender<Standing>,
+    standing: watch::Sender<ClaimState>,
 }
 
 /// Keeps a claim alive until it is dropped. The claim itself is not ended by that.
 #[derive(Debug)]
-pub struct Keeping {
-    keeper: Arc<Keeper>,
+pub struct RenewalGuard {
+    keeper: Arc<ClaimRenewer>,
     session: SessionId,
     number: u64,
-    standing: watch::Receiver<Standing>,
+    standing: watch::Receiver<ClaimState>,
 }
 
-impl Drop for Keeping {
+impl Drop for RenewalGuard {
     fn drop(&mut self) {
         let mut claims = self.keeper.claims.lock();
-        let is_own = |kept: &Kept| kept.number == self.number;
+        let is_own = |kept: &RenewedClaim| kept.number == self.number;
         if claims.get(&self.session).is_some_and(is_own) {
             claims.remove(&self.session);
         }
     }
 }
 
-impl Keeping {
+impl RenewalGuard {
     /// Returns whether another request for the same claim keeps it now.
     fn is_superseded(&self) -> bool {
         self.standing.has_changed().is_err()
@@ -100,11 +100,11 @@ impl Keeping {
     }
 
     /// Waits until the claim is no longer in `known` standing, and returns the new one. Cancel safe.
-    pub async fn changed(&mut self, known: Standing) -> Standing {
+    pub async fn changed(&mut self, known: ClaimState) -> ClaimState {
         match self.standing.wait_for(|standing| *standing != known).await {
             Ok(standing) => *standing,
             // Another request for the same claim has replaced this one.
-            Err(_closed) => Standing::Lost,
+            Err(_closed) => ClaimState::Lost,
         }
     }
 }
@@ -158,10 +158,10 @@ impl Node {
             let mut is_last = false;
             if is_fresh {
                 let mut keeping =
-                    self.keep(lock.clone(), session, ttl, confirmed, Standing::Waiting);
+                    self.keep(lock.clone(), session, ttl, confirmed, ClaimState::Waiting);
                 // The local view may be stale. The renewal below returns the real state and restarts the TTL.
                 let (Ok(_) | Err(runtime::Elapsed)) =
-                    runtime::timeout(left, keeping.changed(Standing::Waiting)).await;
+                    runtime::timeout(left, keeping.changed(ClaimState::Waiting)).await;
                 is_last = keeping.is_superseded();
                 confirmed = keeping.confirmed().unwrap_or(confirmed);
             }
@@ -214,12 +214,12 @@ impl Node {
         session: SessionId,
         ttl: Duration,
         confirmed: Instant,
-        first: Standing,
-    ) -> Keeping {
+        first: ClaimState,
+    ) -> RenewalGuard {
         let (sender, standing) = watch::channel(first);
         let keeper = self.0.keeper.clone();
         let number = keeper.numbers.fetch_add(1, Ordering::Relaxed);
-        let kept = Kept {
+        let kept = RenewedClaim {
             number,
             lock,
             ttl,
@@ -231,7 +231,7 @@ impl Node {
         // Catch up on changes applied before the insert; `follow_claims` handles later ones.
         self.look_up(session);
         keeper.added.notify_one();
-        Keeping {
+        RenewalGuard {
             keeper,
             session,
             number,
@@ -249,11 +249,11 @@ impl Node {
             let lock = view.state.locks().get(&kept.lock);
             match lock {
                 Some(lock) if lock.holder.session == session => {
-                    Some(Standing::Holds { token: lock.token })
+                    Some(ClaimState::Holds { token: lock.token })
                 }
-                Some(lock) if lock.position(session).is_some() => Some(Standing::Waiting),
+                Some(lock) if lock.position(session).is_some() => Some(ClaimState::Waiting),
                 // The session id is the index of the log entry that created the claim.
-                _ => (view.applied_index >= session.0).then_some(Standing::Lost),
+                _ => (view.applied_index >= session.0).then_some(ClaimState::Lost),
             }
         });
         if let Some(found) = found {
@@ -262,10 +262,10 @@ impl Node {
     }
 }
 
-impl Kept {
-    fn note(&self, found: Standing) {
+impl RenewedClaim {
+    fn note(&self, found: ClaimState) {
         self.standing.send_if_modified(|standing| {
-            let is_news = *standing != found && *standing != Standing::Lost;
+            let is_news = *standing != found && *standing != ClaimState::Lost;
             if is_news {
                 *standing = found;
             }
@@ -280,7 +280,7 @@ pub(super) async fn follow_claims(node: Node) {
     let mut told = events.applied();
     loop {
         match events.take(told, TAKE, TAKE_BYTES).await {
-            Ok(Taken::Changes(entries)) => {
+            Ok(EventBatch::Changes(entries)) => {
                 let claims = node.0.keeper.claims.lock();
                 for entry in &entries {
                     told = entry.revision();
@@ -294,11 +294,11 @@ pub(super) async fn follow_claims(node: Node) {
                     }
                 }
             }
-            Ok(Taken::UpTo(applied)) => {
+            Ok(EventBatch::UpTo(applied)) => {
                 told = told.max(applied);
                 events.changed(told).await;
             }
-            Ok(Taken::Gone { .. }) | Err(_) => {
+            Ok(EventBatch::Gone { .. }) | Err(_) => {
                 told = events.applied();
                 let kept: Vec<_> = node.0.keeper.claims.lock().keys().copied().collect();
                 for session in kept {
@@ -311,14 +311,14 @@ pub(super) async fn follow_claims(node: Node) {
 }
 
 /// Ignores `Queued`: a claim is registered only after it was queued or granted, so that change is always outdated.
-fn standing_after(change: &LockChange) -> Option<Standing> {
+fn standing_after(change: &ClaimChange) -> Option<ClaimState> {
     match change.kind {
         LockChangeKind::Queued => None,
-        LockChangeKind::Granted => change.token.map(|token| Standing::Holds { token }),
+        LockChangeKind::Granted => change.token.map(|token| ClaimState::Holds { token }),
         LockChangeKind::Released
         | LockChangeKind::Expired
         | LockChangeKind::Broken
-        | LockChangeKind::Left => Some(Standing::Lost),
+        | LockChangeKind::Left => Some(ClaimState::Lost),
     }
 }
 
@@ -336,7 +336,7 @@ pub(super) async fn keep_claims(node: Node) {
     }
 }
 
-impl Keeper {
+impl ClaimRenewer {
     /// Returns the claims that are due, with the time until the next ones are or may be lost.
     fn take_due(&self) -> (Vec<(LockName, SessionId)>, Duration) {
         let now = clock::now();
@@ -345,9 +345,9 @@ impl Keeper {
             // Notify the client before the claim expires, allowing for a late next check.
             let lost_at = kept.confirmed + kept.ttl.saturating_sub(2 * TOGETHER);
             if lost_at <= now {
-                kept.note(Standing::Lost);
+                kept.note(ClaimState::Lost);
             }
-            if *kept.standing.borrow() == Standing::Lost {
+            if *kept.standing.borrow() == ClaimState::Lost {
                 continue;
             }
             if kept.due <= now + TOGETHER {
@@ -370,7 +370,7 @@ impl Keeper {
         for claim in batch {
             if let Some(kept) = claims.get_mut(&claim.1) {
                 if lost.contains(claim) {
-                    kept.note(Standing::Lost);
+                    kept.note(ClaimState::Lost);
                 } else {
                     kept.confirmed = kept.confirmed.max(at);
                 }
@@ -401,11 +401,11 @@ mod tests {
     use super::*;
 
     /// Enters a claim that lives for `left` and is due for renewal only after that.
-    fn claim(keeper: &Keeper, left: Duration) -> watch::Receiver<Standing> {
+    fn claim(keeper: &ClaimRenewer, left: Duration) -> watch::Receiver<ClaimState> {
         let now = clock::now();
         let ttl = Duration::from_secs(10);
-        let (standing, told) = watch::channel(Standing::Holds { token: 7 });
-        let kept = Kept {
+        let (standing, told) = watch::channel(ClaimState::Holds { token: 7 });
+        let kept = RenewedClaim {
             number: 0,
             lock: LockName::try_from("lock").unwrap(),
             ttl,
@@ -419,15 +419,15 @@ mod tests {
 
     #[test]
     fn a_claim_that_cannot_be_renewed_is_lost_before_its_time_is_over() {
-        let keeper = Keeper::default();
+        let keeper = ClaimRenewer::default();
         let told = claim(&keeper, Duration::from_millis(300));
         let (_, next) = keeper.take_due();
-        assert_eq!(*told.borrow(), Standing::Holds { token: 7 });
+        assert_eq!(*told.borrow(), ClaimState::Holds { token: 7 });
         assert!(next <= Duration::from_millis(200), "{next:?}");
 
         // The next look would be too late.
         let told = claim(&keeper, TOGETHER);
         keeper.take_due();
-        assert_eq!(*told.borrow(), Standing::Lost);
+        assert_eq!(*told.borrow(), ClaimState::Lost);
     }
 }

@@ -8,7 +8,7 @@ use conclave_shared::{ReadLevel, limits};
 use super::consensus::{Facts, Leader, ProposeError};
 use super::quorum::SILENT;
 use super::{
-    CallError, Invitation, JoinRequest, Joined, MakeInvitation, Node, PeerReply, PeerRequest,
+    CallError, Invitation, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply, PeerRequest,
     ServiceError,
 };
 use crate::clock;
@@ -29,7 +29,7 @@ impl Node {
     /// # Errors
     ///
     /// `NameInUse`, `NotWaiting`, `MembershipConflict`, `NoLeader`; the membership is unchanged.
-    pub async fn add_member(&self, request: JoinRequest) -> Result<Joined, ServiceError> {
+    pub async fn add_member(&self, request: JoinRequest) -> Result<JoinOutcome, ServiceError> {
         check_request(&request)?;
         let deadline = clock::now() + self.leader_wait();
         loop {
@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// Adds a member; this node must lead.
-    pub(super) async fn add_here(&self, request: JoinRequest) -> Result<Joined, ServiceError> {
+    pub(super) async fn add_here(&self, request: JoinRequest) -> Result<JoinOutcome, ServiceError> {
         check_request(&request)?;
         let _turn = self.turn().await?;
         let facts = self.leading()?;
@@ -104,7 +104,7 @@ impl Node {
         };
         let make = self.invitation_for(request.name.clone());
         let (member, id) = self.0.peers.invite(request.raft.clone(), make).await?;
-        let joined = Joined {
+        let joined = JoinOutcome {
             id,
             cluster_id: self.0.options.cluster.to_string(),
             leader: self.0.name.to_string(),

@@ -65,26 +65,26 @@ use crate::raft::{ClusterId, Member, RaftOptions};
 use crate::runtime;
 use crate::state::{Position, RequestId};
 
-pub use crate::state::View;
+pub use crate::state::StateView;
 pub use consensus::Consensus;
-pub use contact::{Beat, BeatReceiver, BeatSender, Contact, Vouch};
+pub use contact::{Beat, BeatReceiver, BeatSender, Contact, Freshness};
 pub use disk::FullDisks;
 pub use error::ServiceError;
-pub use foreign::Stranger;
-pub use housekeeping::Housekeeping;
+pub use foreign::ForeignNode;
+pub use housekeeping::BackgroundTasks;
 #[cfg(not(feature = "simulation"))]
-pub(crate) use older_copy::Missing;
+pub(crate) use older_copy::MissingEntries;
 pub use remote::{
     CallError, Invitation, MakeInvitation, PeerClient, PeerHandler, PeerReply, PeerRequest,
     Proposal,
 };
-pub use removal::{ChangeRequest, Target};
+pub use removal::{ChangeRequest, MemberRef};
 pub use request::{
-    Answer, AnswerMeta, JoinRequest, Joined, ReadOptions, Routing, Timing, WriteRequest,
+    Answer, AnswerMeta, JoinOutcome, JoinRequest, ReadOptions, Routing, Timing, WriteRequest,
 };
 pub use revision_lists::RevisionList;
 pub use round_trips::RoundTrips;
-pub use standing::Standing;
+pub use standing::IdStatus;
 
 use consensus::{Facts, Leader};
 use log_clock::LogClock;
@@ -115,9 +115,9 @@ pub struct NodeOptions {
 
 /// Handle to the service; cheap to clone.
 #[derive(Clone)]
-pub struct Node(Arc<Inner>);
+pub struct Node(Arc<NodeInner>);
 
-struct Inner {
+struct NodeInner {
     options: NodeOptions,
     name: Arc<str>,
     consensus: Consensus,
@@ -140,19 +140,19 @@ struct Inner {
     /// Term and moment of this node's last election.
     elected: parking_lot::Mutex<Option<(u64, Instant)>>,
     /// The leader's view of its members.
-    attention: parking_lot::Mutex<quorum::Attention>,
+    attention: parking_lot::Mutex<quorum::QuorumMonitor>,
     recent_log: parking_lot::Mutex<recent_log::RecentLog>,
     commits: stalled_commits::Commits,
     started: Instant,
     request_ids: RequestIds,
     /// The newest heartbeat of change streams; the lock is held while one is taken.
-    heartbeat: Mutex<Option<Arc<heartbeat::Heartbeat>>>,
-    keeper: Arc<locks::Keeper>,
+    heartbeat: Mutex<Option<Arc<heartbeat::ClusterSample>>>,
+    keeper: Arc<locks::ClaimRenewer>,
     /// Limits concurrent backups.
     backups: Arc<Semaphore>,
     /// This node's history; set once, before requests are served.
     #[cfg(not(feature = "simulation"))]
-    history: past::Kept,
+    history: past::HistoryAccess,
     /// Wakes streams when the leader changes or is lost.
     facts_changed: Notify,
 }
@@ -186,7 +186,7 @@ impl Node {
             Box::pin(async move { consensus.submit(commands).await })
         });
         let recent_log = recent_log::RecentLog::new(options.raft.heartbeat_wait);
-        Self(Arc::new(Inner {
+        Self(Arc::new(NodeInner {
             proposals,
             name: options.member.name.as_str().into(),
             lease_rounds: rounds(ReadLevel::Default),
@@ -211,7 +211,7 @@ impl Node {
             keeper: Arc::default(),
             backups: Arc::new(Semaphore::new(backup::AT_ONCE)),
             #[cfg(not(feature = "simulation"))]
-            history: past::Kept::new(),
+            history: past::HistoryAccess::new(),
             facts_changed: Notify::new(),
         }))
     }
@@ -275,7 +275,7 @@ impl Node {
 
     /// Reads this node's state with a bound on its age. A leader uses its latest quorum round; other nodes use the
     /// last recorded freshness guarantee.
-    fn dated<T>(&self, read: impl FnOnce(&View) -> T) -> Dated<T> {
+    fn dated<T>(&self, read: impl FnOnce(&StateView) -> T) -> DatedRead<T> {
         // Read the round before the state: a later round proves nothing about it. Read the clock before both, so
         // that any pause in between adds to the age.
         let asked = clock::now();
@@ -286,7 +286,7 @@ impl Node {
         let led = round
             .filter(|(term, _)| *term == position.applied_term)
             .map(|(_, age)| age + clock::since(asked));
-        Dated {
+        DatedRead {
             value,
             position,
             age: led.or_else(|| self.0.contact.age(position.applied_index)),
@@ -301,7 +301,7 @@ impl Node {
         }
     }
 
-    fn meta<T>(&self, facts: &Facts, level: ReadLevel, dated: &Dated<T>) -> AnswerMeta {
+    fn meta<T>(&self, facts: &Facts, level: ReadLevel, dated: &DatedRead<T>) -> AnswerMeta {
         AnswerMeta {
             revision: dated.position.revision,
             level,
@@ -320,7 +320,7 @@ impl Node {
 }
 
 /// A value read from the state, with its log position and maximum age.
-struct Dated<T> {
+struct DatedRead<T> {
     value: T,
     position: Position,
     age: Option<Duration>,

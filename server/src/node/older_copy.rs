@@ -16,7 +16,7 @@ const LOOK: Duration = Duration::from_secs(2);
 
 /// Entries that this node has confirmed to the leader, and that its log does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Missing {
+pub(crate) struct MissingEntries {
     /// Last log index that this node has confirmed.
     pub(crate) confirmed: u64,
     /// Last index of its log.
@@ -25,7 +25,7 @@ pub(crate) struct Missing {
 
 /// The leader's status, as far as it is about this node.
 #[derive(Debug, Clone, Copy)]
-struct Look {
+struct LeaderSample {
     leader: NodeId,
     term: u64,
     confirmed: u64,
@@ -33,8 +33,8 @@ struct Look {
 
 impl Node {
     /// Waits until entries are missing here that the leader counts as confirmed.
-    pub(crate) async fn older_copy(&self) -> Missing {
-        let mut before: Option<Look> = None;
+    pub(crate) async fn older_copy(&self) -> MissingEntries {
+        let mut before: Option<LeaderSample> = None;
         loop {
             runtime::sleep(LOOK).await;
             let now = self.look().await;
@@ -46,14 +46,14 @@ impl Node {
                 && before.confirmed > last
             {
                 let confirmed = now.confirmed;
-                return Missing { confirmed, last };
+                return MissingEntries { confirmed, last };
             }
             before = now;
         }
     }
 
     /// Asks the leader which entries this node has confirmed; `None` on the leader itself.
-    async fn look(&self) -> Option<Look> {
+    async fn look(&self) -> Option<LeaderSample> {
         let leader = self.facts().leader.as_ref()?.id;
         let id = self.0.consensus.id();
         if leader == id {
@@ -62,7 +62,7 @@ impl Node {
         let status = self.ask_peer(leader).await.ok()?;
         let mut followers = status.followers.iter();
         let own = followers.find(|follower| follower.id == id)?;
-        Some(Look {
+        Some(LeaderSample {
             leader,
             term: status.term,
             confirmed: own.match_index,

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::{Answer, Node, ReadOptions, ServiceError};
 use crate::history::{History, HistoryError, Versions};
 use crate::runtime;
-use crate::state::{Key, Record, View};
+use crate::state::{Key, Record, StateView};
 
 /// Longest wait for the history to catch up with the applied state.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -23,12 +23,12 @@ const PERMIT_WAIT: Duration = Duration::from_secs(2);
 
 /// The node's history, once attached, and the limit on concurrent reads.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct HistoryAccess {
     history: OnceLock<History>,
     permits: Arc<Semaphore>,
 }
 
-impl Kept {
+impl HistoryAccess {
     pub(super) fn new() -> Self {
         Self {
             history: OnceLock::new(),
@@ -52,7 +52,7 @@ impl Kept {
 
 /// A point in the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Past {
+pub enum HistoryPoint {
     /// After this revision.
     Revision(u64),
     /// After the newest revision whose wall time, milliseconds since 1970, is not later.
@@ -103,22 +103,22 @@ impl Node {
         &self,
         options: &ReadOptions,
         key: &Key,
-        past: Past,
+        past: HistoryPoint,
     ) -> Result<Answer<Option<Arc<Record>>>, ServiceError> {
         let mut options = options.clone();
-        if let Past::Revision(revision) = past {
+        if let HistoryPoint::Revision(revision) = past {
             options.min_revision = options.min_revision.max(Some(revision));
         }
         let answer = self.view(&options).await?;
         let wanted = match past {
-            Past::Revision(revision) => revision,
-            Past::WallTime(_) => 0,
+            HistoryPoint::Revision(revision) => revision,
+            HistoryPoint::WallTime(_) => 0,
         };
         let asked = key.clone();
         let look = move |history: &History, current: Option<&Arc<Record>>| {
             let revision = match past {
-                Past::Revision(revision) => revision,
-                Past::WallTime(wall_ms) => history.revision_at(wall_ms)?,
+                HistoryPoint::Revision(revision) => revision,
+                HistoryPoint::WallTime(wall_ms) => history.revision_at(wall_ms)?,
             };
             history.value_at(&asked, current, revision)
         };
@@ -133,7 +133,7 @@ impl Node {
     async fn look_back<T: Send + 'static>(
         &self,
         key: &Key,
-        view: &Arc<View>,
+        view: &Arc<StateView>,
         wanted: u64,
         look: impl FnOnce(&History, Option<&Arc<Record>>) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ServiceError> {
@@ -186,7 +186,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_so_many_look_back_at_a_time_and_the_next_waits_for_a_stated_time() {
-        let kept = Kept::new();
+        let kept = HistoryAccess::new();
         let mut permits = Vec::new();
         for _ in 0..AT_ONCE {
             permits.push(kept.permit().await.unwrap());

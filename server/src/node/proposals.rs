@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
-use super::consensus::{Applied, ProposeError};
+use super::consensus::{AppliedProposal, ProposeError};
 use crate::runtime::{self, Elapsed, Task};
 use crate::state::Command;
 
@@ -29,28 +29,28 @@ const SUBMITTED: u8 = 1;
 const WITHDRAWN: u8 = 2;
 
 /// Outcomes of one batch, in its order.
-pub(super) type Outcomes = BoxStream<'static, Result<Applied, ProposeError>>;
+pub(super) type Outcomes = BoxStream<'static, Result<AppliedProposal, ProposeError>>;
 
-struct Waiting {
+struct QueuedProposal {
     command: Command,
-    writer: Writer,
+    writer: Proposer,
     /// Resolves the race between submitting the proposal and withdrawing it on timeout.
     stage: Arc<AtomicU8>,
 }
 
 /// A command's share of the memory budget for proposals. It stays reserved even if the writer gives up.
-pub(super) type Room = Arc<OwnedSemaphorePermit>;
+pub(super) type MemoryPermit = Arc<OwnedSemaphorePermit>;
 
 /// The caller waiting for an outcome, and the memory reserved until then.
-struct Writer {
-    answer: oneshot::Sender<Result<Applied, ProposeError>>,
-    _room: Option<Room>,
+struct Proposer {
+    answer: oneshot::Sender<Result<AppliedProposal, ProposeError>>,
+    _room: Option<MemoryPermit>,
 }
 
 /// Gathers proposals; the task stops with this value.
 #[derive(Debug)]
 pub(super) struct Proposals {
-    queue: mpsc::Sender<Waiting>,
+    queue: mpsc::Sender<QueuedProposal>,
     _task: Task,
 }
 
@@ -72,14 +72,14 @@ impl Proposals {
     pub(super) async fn propose(
         &self,
         command: Command,
-        room: Option<Room>,
+        room: Option<MemoryPermit>,
         limit: Duration,
-    ) -> Result<Applied, ProposeError> {
+    ) -> Result<AppliedProposal, ProposeError> {
         let (answer, outcome) = oneshot::channel();
         let stage = Arc::new(AtomicU8::new(QUEUED));
-        let waiting = Waiting {
+        let waiting = QueuedProposal {
             command,
-            writer: Writer {
+            writer: Proposer {
                 answer,
                 _room: room,
             },
@@ -112,7 +112,7 @@ fn advance(stage: &AtomicU8, to: u8) -> bool {
 
 async fn gather(
     submit: impl Fn(Vec<Command>) -> BoxFuture<'static, Outcomes>,
-    mut waiting: mpsc::Receiver<Waiting>,
+    mut waiting: mpsc::Receiver<QueuedProposal>,
 ) {
     let mut gathered = Vec::new();
     while waiting.recv_many(&mut gathered, BATCH).await > 0 {
@@ -132,7 +132,7 @@ async fn gather(
     }
 }
 
-async fn settle(outcomes: Outcomes, writers: Vec<Writer>) {
+async fn settle(outcomes: Outcomes, writers: Vec<Proposer>) {
     // The stream ends early when Raft stops.
     let mut outcomes = outcomes.fuse();
     for writer in writers {
@@ -166,8 +166,8 @@ mod tests {
         }
     }
 
-    fn applied(index: u64) -> Applied {
-        Applied {
+    fn applied(index: u64) -> AppliedProposal {
+        AppliedProposal {
             index,
             term: 1,
             outcome: Outcome::Nothing,

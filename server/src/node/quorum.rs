@@ -7,7 +7,7 @@ use conclave_shared::api::cluster::QuorumStatus;
 
 use super::Node;
 use super::consensus::{Facts, Follower};
-use super::without_entries::WithoutEntries;
+use super::without_entries::StallDetector;
 use crate::clock;
 use crate::raft::NodeId;
 
@@ -23,17 +23,17 @@ const FIRST_ANSWERS: Duration = Duration::from_secs(1);
 
 /// The leader's observations of its members in the current term.
 #[derive(Debug, Default)]
-pub(super) struct Attention {
+pub(super) struct QuorumMonitor {
     term: u64,
     /// When each was first seen in the membership.
     members: BTreeMap<NodeId, Instant>,
     /// Start of the current uninterrupted period with a quorum.
     quorum: Option<Instant>,
     looked: Option<Instant>,
-    without_entries: WithoutEntries,
+    without_entries: StallDetector,
 }
 
-impl Attention {
+impl QuorumMonitor {
     /// Records the current members and quorum.
     fn look(&mut self, facts: &Facts, has_quorum: bool, now: Instant) {
         if self.term != facts.term {
@@ -246,7 +246,7 @@ mod tests {
         };
         let began = clock::now();
         let at = |seconds| began + Duration::from_secs(seconds);
-        let mut attention = Attention::default();
+        let mut attention = QuorumMonitor::default();
         for second in 0..10 {
             attention.look(&facts, true, at(second));
         }

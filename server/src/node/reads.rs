@@ -9,13 +9,13 @@ use conclave_shared::{ReadLevel, limits};
 
 use super::consensus::{Consensus, Facts, Leader, ReadError};
 use super::{
-    Answer, Dated, LEADER_PAUSE, Node, PeerClient, PeerReply, PeerRequest, ReadOptions, Routing,
-    ServiceError, redirect,
+    Answer, DatedRead, LEADER_PAUSE, Node, PeerClient, PeerReply, PeerRequest, ReadOptions,
+    Routing, ServiceError, redirect,
 };
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::runtime::{self, Elapsed};
-use crate::state::{Key, Record, View};
+use crate::state::{Key, Record, StateView};
 
 impl Node {
     /// Reads one key. A follower forwards `default` reads to the leader. With a full disk it also forwards
@@ -38,7 +38,7 @@ impl Node {
         options: &ReadOptions,
         key: &Key,
     ) -> Result<Answer<Option<Arc<Record>>>, ServiceError> {
-        let look = |view: &View| view.state.get(key).cloned();
+        let look = |view: &StateView| view.state.get(key).cloned();
         let level = self.effective_level(options).await?;
         let takes_entries = || self.0.consensus.disk().state() != DiskState::Full;
         let is_here = match level {
@@ -77,7 +77,10 @@ impl Node {
     /// # Errors
     ///
     /// As [`Self::get`]. Cancel safe.
-    pub async fn view(&self, options: &ReadOptions) -> Result<Answer<Arc<View>>, ServiceError> {
+    pub async fn view(
+        &self,
+        options: &ReadOptions,
+    ) -> Result<Answer<Arc<StateView>>, ServiceError> {
         self.bounded(options, self.take_view(options)).await
     }
 
@@ -98,7 +101,10 @@ impl Node {
         }
     }
 
-    async fn take_view(&self, options: &ReadOptions) -> Result<Answer<Arc<View>>, ServiceError> {
+    async fn take_view(
+        &self,
+        options: &ReadOptions,
+    ) -> Result<Answer<Arc<StateView>>, ServiceError> {
         let level = self.effective_level(options).await?;
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
@@ -128,7 +134,7 @@ impl Node {
         if !self.is_leader(&facts) {
             return Err(self.no_leader("the contacted node is not the leader"));
         }
-        let look = |view: &View| view.state.get(key).cloned();
+        let look = |view: &StateView| view.state.get(key).cloned();
         self.read_under_lease(&options, &facts, look).await
     }
 
@@ -148,7 +154,7 @@ impl Node {
         if !self.is_leader(&self.facts()) {
             return Err(self.no_leader("the contacted node is not the leader"));
         }
-        let look = |view: &View| view.state.get(key).cloned();
+        let look = |view: &StateView| view.state.get(key).cloned();
         self.read_here(&options, level, look).await
     }
 
@@ -178,7 +184,7 @@ impl Node {
         &self,
         options: &ReadOptions,
         level: ReadLevel,
-        read: impl FnOnce(&View) -> T + Send,
+        read: impl FnOnce(&StateView) -> T + Send,
     ) -> Result<Answer<T>, ServiceError> {
         let began = clock::now();
         if level != ReadLevel::Stale {
@@ -209,7 +215,7 @@ impl Node {
         &self,
         options: &ReadOptions,
         facts: &Facts,
-        read: impl Fn(&View) -> T + Send + Sync,
+        read: impl Fn(&StateView) -> T + Send + Sync,
     ) -> Result<Answer<T>, ServiceError> {
         if let Some(wanted) = options.min_revision {
             self.reach(wanted, options.wait).await?;
@@ -238,7 +244,7 @@ impl Node {
             && self.0.consensus.quorum_age().is_some_and(|age| age < half)
     }
 
-    fn answer<T>(&self, level: ReadLevel, dated: Dated<T>) -> Answer<T> {
+    fn answer<T>(&self, level: ReadLevel, dated: DatedRead<T>) -> Answer<T> {
         Answer {
             meta: self.meta(&self.facts(), level, &dated),
             value: dated.value,
@@ -259,7 +265,7 @@ impl Node {
         match rounds.next().await {
             Ok(Ok(index)) => Ok(index),
             Ok(Err(reason)) => Err(self.no_leader(&reason)),
-            Err(super::rounds::Refused) => Err(ServiceError::Overloaded),
+            Err(super::rounds::RoundRefusal) => Err(ServiceError::Overloaded),
         }
     }
 

@@ -16,7 +16,7 @@ const ON_ITS_WAY: Duration = Duration::from_secs(1);
 
 /// A log index that this node had applied at some moment.
 #[derive(Debug, Clone, Copy)]
-struct Mark {
+struct LogMark {
     index: u64,
     /// Bytes of the log that were applied up to this index, or a little less.
     bytes: u64,
@@ -27,7 +27,7 @@ struct Mark {
 #[derive(Debug)]
 pub(super) struct RecentLog {
     /// The oldest first; at most [`CAUGHT_UP_ENTRIES`] and those of [`ON_ITS_WAY`].
-    marks: VecDeque<Mark>,
+    marks: VecDeque<LogMark>,
     /// Bytes applied since startup, as of the last sample.
     bytes: u64,
     on_its_way: Duration,
@@ -55,7 +55,7 @@ impl RecentLog {
         {
             return;
         }
-        self.marks.push_back(Mark {
+        self.marks.push_back(LogMark {
             index,
             bytes: before,
             at: now,
@@ -84,12 +84,12 @@ impl RecentLog {
     }
 
     /// Returns whether little was applied after a mark, up to the index `newest`.
-    fn is_little(&self, since: &Mark, newest: u64) -> bool {
+    fn is_little(&self, since: &LogMark, newest: u64) -> bool {
         since.index == newest
             || newest - since.index < CAUGHT_UP_ENTRIES && self.bytes - since.bytes < LITTLE_BYTES
     }
 
-    fn is_on_its_way(&self, mark: &Mark, now: Instant) -> bool {
+    fn is_on_its_way(&self, mark: &LogMark, now: Instant) -> bool {
         now.saturating_duration_since(mark.at) < self.on_its_way
     }
 }

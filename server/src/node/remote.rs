@@ -12,7 +12,7 @@ use conclave_shared::ReadLevel;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, ChangeRequest, JoinRequest, Joined, ServiceError, Standing, Stranger};
+use super::{Answer, ChangeRequest, ForeignNode, IdStatus, JoinOutcome, JoinRequest, ServiceError};
 use crate::raft::{ClusterId, Member, NodeId};
 use crate::state::{Guard, Key, Op, Outcome, Record, RequestId};
 
@@ -76,12 +76,12 @@ pub enum PeerReply {
     ReadIndex(u64),
     /// `NodeStatus` as JSON, so that nodes of different versions understand each other's.
     Status(Vec<u8>),
-    Joined(Joined),
+    Joined(JoinOutcome),
     Transferred(String),
     Updated,
     /// `MemberPlan` as JSON.
     Changed(Vec<u8>),
-    Standing(Standing),
+    Standing(IdStatus),
 }
 
 /// Why a peer has not answered.
@@ -145,7 +145,7 @@ pub trait PeerHandler: Send + Sync {
         &self,
         from: SocketAddr,
         request: JoinRequest,
-    ) -> BoxFuture<'_, Result<Joined, ServiceError>>;
+    ) -> BoxFuture<'_, Result<JoinOutcome, ServiceError>>;
 
     /// Called when the heartbeat connection from `leader` closes. May wait out the lease and start an election.
     fn heartbeats_ended(&self, leader: NodeId) -> BoxFuture<'_, ()>;
@@ -154,5 +154,5 @@ pub trait PeerHandler: Send + Sync {
     fn waits_to_be_added(&self) -> bool;
 
     /// Records a refused connection from a node of another cluster.
-    fn refused(&self, stranger: Stranger);
+    fn refused(&self, stranger: ForeignNode);
 }

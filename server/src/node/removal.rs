@@ -23,7 +23,7 @@ const SEARCH: Duration = Duration::from_secs(8);
 
 /// Which member is meant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Target {
+pub enum MemberRef {
     /// During a replacement two members share a name. Promotion selects the newer one; removal selects the older
     /// one until the newer one is a voter.
     Name(String),
@@ -34,7 +34,7 @@ pub enum Target {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeRequest {
     pub action: MemberAction,
-    pub target: Target,
+    pub target: MemberRef,
     /// Applies the change even if the cluster would lose its quorum.
     pub force: bool,
     /// Returns the plan without applying it.
@@ -42,7 +42,7 @@ pub struct ChangeRequest {
 }
 
 /// A change and why it is refused.
-struct Planned {
+struct PlannedChange {
     plan: MemberPlan,
     refusal: Option<ServiceError>,
     swap: Swap,
@@ -63,7 +63,7 @@ impl Node {
             && let Some(id) = self.meant_by(&request).await
         {
             // A retry must not hit a new member that has taken the name meanwhile.
-            request.target = Target::Id(id);
+            request.target = MemberRef::Id(id);
         }
         let end = clock::now() + SEARCH;
         let mut deadline = clock::now() + self.leader_wait();
@@ -102,7 +102,7 @@ impl Node {
     /// Resolves the target to an id. A name needs a `consistent` read, because the local membership may be
     /// outdated, even on a leader. Returns `None` without a quorum; the leader then resolves the name.
     async fn meant_by(&self, request: &ChangeRequest) -> Option<NodeId> {
-        if matches!(request.target, Target::Name(_)) {
+        if matches!(request.target, MemberRef::Name(_)) {
             let fresh = ReadOptions::level(ReadLevel::Consistent);
             self.view(&fresh).await.ok()?;
             self.0.consensus.refresh_facts();
@@ -118,7 +118,7 @@ impl Node {
     pub async fn leave(&self) -> Result<MemberPlan, ServiceError> {
         self.change_member(ChangeRequest {
             action: MemberAction::Remove,
-            target: Target::Id(self.0.consensus.id()),
+            target: MemberRef::Id(self.0.consensus.id()),
             force: false,
             dry_run: false,
         })
@@ -133,7 +133,7 @@ impl Node {
         let _turn = self.turn().await?;
         let facts = self.leading()?;
         let planned = self.plan(&facts, request);
-        let Planned {
+        let PlannedChange {
             mut plan,
             refusal,
             swap,
@@ -172,7 +172,7 @@ impl Node {
         Ok(plan)
     }
 
-    fn plan(&self, facts: &Facts, request: &ChangeRequest) -> Result<Planned, ServiceError> {
+    fn plan(&self, facts: &Facts, request: &ChangeRequest) -> Result<PlannedChange, ServiceError> {
         let id = find(facts, request)?;
         let is_voter = facts.voters.contains(&id);
         let mut swap = Swap::default();
@@ -211,7 +211,7 @@ impl Node {
             before,
             after,
         };
-        Ok(Planned {
+        Ok(PlannedChange {
             plan,
             refusal,
             swap,
@@ -278,9 +278,9 @@ fn cannot_be_voter(facts: &Facts, id: NodeId) -> Option<ServiceError> {
 
 fn find(facts: &Facts, request: &ChangeRequest) -> Result<NodeId, ServiceError> {
     match &request.target {
-        Target::Id(id) if facts.members.contains_key(id) => Ok(*id),
-        Target::Id(id) => Err(ServiceError::MemberNotFound(format!("id {id}"))),
-        Target::Name(name) => {
+        MemberRef::Id(id) if facts.members.contains_key(id) => Ok(*id),
+        MemberRef::Id(id) => Err(ServiceError::MemberNotFound(format!("id {id}"))),
+        MemberRef::Name(name) => {
             let named: Vec<_> = facts.members_named(name).map(|(id, _)| id).collect();
             let voter = named.iter().rfind(|id| facts.voters.contains(id));
             let meant = match request.action {
@@ -345,7 +345,7 @@ mod tests {
     fn who_is_removed_by_name_while_another_takes_it_over() {
         let request = ChangeRequest {
             action: MemberAction::Remove,
-            target: Target::Name("n3".to_owned()),
+            target: MemberRef::Name("n3".to_owned()),
             force: false,
             dry_run: false,
         };

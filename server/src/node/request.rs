@@ -132,7 +132,7 @@ pub struct JoinRequest {
 
 /// The result of a join: the node is a learner and will be promoted when it has caught up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Joined {
+pub struct JoinOutcome {
     pub id: u64,
     pub cluster_id: String,
     pub leader: String,

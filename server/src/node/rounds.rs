@@ -10,18 +10,18 @@ use crate::runtime::{self, Task};
 /// Reads that may wait for the next round; further ones are refused at once.
 const WAITING: usize = 8_192;
 
-type Waiter<T> = oneshot::Sender<T>;
+type RoundWaiter<T> = oneshot::Sender<T>;
 
 /// Shares rounds of one kind. The rounds stop with this value.
 #[derive(Debug)]
 pub(super) struct Rounds<T> {
-    waiters: mpsc::Sender<Waiter<T>>,
+    waiters: mpsc::Sender<RoundWaiter<T>>,
     _task: Task,
 }
 
 /// There is no room to wait, or the node is stopping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Refused;
+pub(super) struct RoundRefusal;
 
 impl<T: Clone + Send + 'static> Rounds<T> {
     /// Shares the rounds that `round` makes.
@@ -29,7 +29,7 @@ impl<T: Clone + Send + 'static> Rounds<T> {
     where
         F: Future<Output = T> + Send,
     {
-        let (waiters, mut arrivals) = mpsc::channel::<Waiter<T>>(WAITING);
+        let (waiters, mut arrivals) = mpsc::channel::<RoundWaiter<T>>(WAITING);
         let task = async move {
             let mut gathered = Vec::new();
             while let Some(first) = arrivals.recv().await {
@@ -51,14 +51,14 @@ impl<T: Clone + Send + 'static> Rounds<T> {
     }
 
     /// Waits for the result of a round that starts after this call.
-    pub(super) async fn next(&self) -> Result<T, Refused> {
+    pub(super) async fn next(&self) -> Result<T, RoundRefusal> {
         let (waiter, result) = oneshot::channel();
         self.waiters
             .try_send(waiter)
-            .map_err(|_full_or_closed| Refused)?;
+            .map_err(|_full_or_closed| RoundRefusal)?;
         result
             .await
-            .map_err(|oneshot::error::RecvError { .. }| Refused)
+            .map_err(|oneshot::error::RecvError { .. }| RoundRefusal)
     }
 }
 

@@ -38,7 +38,7 @@ struct LeadersLog {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Silence {
+struct SilentPeriod {
     began: Instant,
     ended: Option<Instant>,
 }
@@ -59,7 +59,7 @@ struct CommitWatch {
     waits_since: Option<Instant>,
     looked: Option<Instant>,
     /// The newest silence.
-    silence: Option<Silence>,
+    silence: Option<SilentPeriod>,
     is_reported: bool,
 }
 
@@ -100,7 +100,7 @@ impl CommitWatch {
     }
 
     fn fall_silent(&mut self, now: Instant) {
-        self.silence = Some(Silence {
+        self.silence = Some(SilentPeriod {
             began: now,
             ended: None,
         });
@@ -108,7 +108,7 @@ impl CommitWatch {
 
     /// Returns whether the silence has lasted for `most`, or has no reason any more.
     fn must_speak(&self, most: Duration, now: Instant) -> bool {
-        let lasted = |silence: Silence| now.saturating_duration_since(silence.began) >= most;
+        let lasted = |silence: SilentPeriod| now.saturating_duration_since(silence.began) >= most;
         self.is_silent() && (self.waits_since.is_none() || self.silence.is_some_and(lasted))
     }
 

@@ -20,7 +20,7 @@ const CONFIRMATIONS: u8 = 2;
 
 /// The membership state of a node id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum IdStatus {
     Member,
     /// It was removed, or never added, and never will be.
     Removed,
@@ -50,9 +50,9 @@ impl Node {
             _ => None,
         });
         let standings: Vec<_> = standings.collect();
-        if standings.contains(&Standing::Member) {
+        if standings.contains(&IdStatus::Member) {
             *confirmations = 0;
-        } else if standings.contains(&Standing::Removed) {
+        } else if standings.contains(&IdStatus::Removed) {
             *confirmations += 1;
         }
         if *confirmations >= CONFIRMATIONS {
@@ -97,7 +97,7 @@ impl Node {
         &self,
         from: NodeId,
         id: NodeId,
-    ) -> Result<Standing, ServiceError> {
+    ) -> Result<IdStatus, ServiceError> {
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
             None => Ok(self.local_member_state(id).await),
@@ -109,26 +109,26 @@ impl Node {
                     .call(leader.id, PeerRequest::Standing { id }, ANSWER_WAIT);
                 match asked.await {
                     Ok(Ok(PeerReply::Standing(standing))) => Ok(standing),
-                    _ => Ok(Standing::Unsure),
+                    _ => Ok(IdStatus::Unsure),
                 }
             }
-            Some(_) => Ok(Standing::Unsure),
+            Some(_) => Ok(IdStatus::Unsure),
         }
     }
 
-    async fn local_member_state(&self, id: NodeId) -> Standing {
+    async fn local_member_state(&self, id: NodeId) -> IdStatus {
         // A member that is being added has its id before it is in the membership.
         let Ok(_turn) = self.0.membership.try_lock() else {
-            return Standing::Unsure;
+            return IdStatus::Unsure;
         };
         if !self.is_leader(&self.facts()) || self.next_round(ReadLevel::Consistent).await.is_err() {
-            return Standing::Unsure;
+            return IdStatus::Unsure;
         }
         match self.0.consensus.facts().members.contains_key(&id) {
-            true => Standing::Member,
+            true => IdStatus::Member,
             // An entry that is not committed may be taken back by the next leader.
-            false if !self.0.consensus.is_membership_committed() => Standing::Unsure,
-            false => Standing::Removed,
+            false if !self.0.consensus.is_membership_committed() => IdStatus::Unsure,
+            false => IdStatus::Removed,
         }
     }
 }

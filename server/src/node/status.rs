@@ -11,13 +11,13 @@ use super::quorum::{SILENT, quorum};
 use super::{Node, PeerReply, PeerRequest};
 use crate::clock;
 use crate::raft::{Member, NodeId};
-use crate::state::View;
+use crate::state::StateView;
 
 /// Longest wait for one member's status.
 const MEMBER_WAIT: Duration = Duration::from_millis(800);
 
 /// What the status shows of the state.
-struct Figures {
+struct StateStats {
     applied_index: u64,
     revision: u64,
     oldest_outcome: Option<u64>,
@@ -27,8 +27,8 @@ struct Figures {
     bytes: u64,
 }
 
-impl Figures {
-    fn of(view: &View) -> Self {
+impl StateStats {
+    fn of(view: &StateView) -> Self {
         Self {
             applied_index: view.applied_index,
             revision: view.state.revision(),
@@ -48,7 +48,7 @@ impl Node {
         let inner = &*self.0;
         let facts = self.facts();
         let progress = inner.consensus.progress();
-        let view = inner.consensus.published().read(Figures::of);
+        let view = inner.consensus.published().read(StateStats::of);
         let leads = self.is_leader(&facts);
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         NodeStatus {

@@ -53,13 +53,13 @@ impl Node {
 
 /// A voter's position in the campaign order.
 #[derive(Debug, PartialEq, Eq)]
-struct Place {
+struct SuccessorRank {
     before: u32,
     of: u32,
 }
 
 /// Returns a node's position; `None` for a non-voter and for the leader.
-fn position(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<Place> {
+fn position(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<SuccessorRank> {
     let others: Vec<_> = voters.iter().filter(|id| **id != leader).collect();
     if !others.contains(&&me) {
         return None;
@@ -67,7 +67,7 @@ fn position(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<Place> {
     let before = others.iter().filter(|id| ***id < me).count();
     // A membership has few voters: it fits.
     let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
-    Some(Place {
+    Some(SuccessorRank {
         before: count(before),
         of: count(others.len()),
     })

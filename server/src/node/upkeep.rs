@@ -22,14 +22,14 @@ const EVEN_FOR: Duration = Duration::from_secs(30);
 
 /// The last logged member states, so that only changes are logged.
 #[derive(Debug, Default)]
-pub(super) struct SaidOfMembers {
+pub(super) struct LoggedMembers {
     dead: BTreeSet<NodeId>,
     /// The even number of voters, when it began, and whether the warning was logged.
     even: Option<(usize, Instant, bool)>,
 }
 
 impl Node {
-    pub(super) fn report_members(&self, facts: &Facts, logged: &mut SaidOfMembers) {
+    pub(super) fn report_members(&self, facts: &Facts, logged: &mut LoggedMembers) {
         for (id, member) in &facts.members {
             let (name, silence) = (&member.name, self.silence(*id));
             if silence > SILENT && logged.dead.insert(*id) {
@@ -57,7 +57,7 @@ impl Node {
         self.advise(facts, logged);
     }
 
-    fn advise(&self, facts: &Facts, logged: &mut SaidOfMembers) {
+    fn advise(&self, facts: &Facts, logged: &mut LoggedMembers) {
         let voters = facts.voters.len();
         match &mut logged.even {
             _ if facts.joint || voters % 2 == 1 => logged.even = None,

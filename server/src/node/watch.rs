@@ -13,15 +13,15 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use smol_str::SmolStr;
 
-use super::heartbeat::Heartbeat;
+use super::heartbeat::ClusterSample;
 use super::slots::Slots;
 use super::{Node, ServiceError};
 use crate::clock;
-use crate::events::{Events, Filter, Kind, Selection, Taken};
-use crate::metrics::Watcher;
+use crate::events::{ChangeKind, EventBatch, Events, Filter, Selection};
+use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
-use crate::state::{Key, Lock, LockName, Record, View};
+use crate::state::{Key, Lock, LockName, Record, StateView};
 
 /// Maximum concurrent streams per node.
 const WATCHERS: u64 = 2_048;
@@ -61,7 +61,7 @@ pub struct WatchRequest {
 #[derive(Debug)]
 pub enum WatchEvent {
     /// The first event, with the initial resume point.
-    Hello(Hello),
+    Hello(WatchStart),
     /// Changes in revision order; there is at least one.
     Changes(Arc<Selection>),
     /// Everything up to this revision has been sent.
@@ -75,7 +75,7 @@ pub enum WatchEvent {
     /// The leader has changed or was lost.
     Leader { leader: Option<SmolStr>, term: u64 },
     /// This node as it is now, and the cluster as it was when all members were last asked.
-    Heartbeat(Box<NodeStatus>, Arc<Heartbeat>),
+    Heartbeat(Box<NodeStatus>, Arc<ClusterSample>),
     /// The last event: the changes after `resume` were compacted before the client read them, or `resume` is ahead
     /// of the cluster.
     Lagged { resume: u64, oldest: u64 },
@@ -83,7 +83,7 @@ pub enum WatchEvent {
 
 /// The starting point of a stream.
 #[derive(Debug, Clone)]
-pub struct Hello {
+pub struct WatchStart {
     pub node: Arc<str>,
     pub leader: Option<SmolStr>,
     pub term: u64,
@@ -109,7 +109,7 @@ pub struct Watch {
     node: Node,
     events: Events,
     request: WatchRequest,
-    stage: Stage,
+    stage: WatchStage,
     /// Every change up to this revision was sent or filtered out.
     told: u64,
     /// When the client last got an id.
@@ -118,27 +118,27 @@ pub struct Watch {
     gathers_until: Option<Instant>,
     heartbeat_due: Instant,
     /// The cluster status query in progress. An unreachable member makes it slow, so changes do not wait for it.
-    asking: Option<BoxFuture<'static, Arc<Heartbeat>>>,
+    asking: Option<BoxFuture<'static, Arc<ClusterSample>>>,
     /// The result of that query, to be sent next.
-    asked: Option<Arc<Heartbeat>>,
+    asked: Option<Arc<ClusterSample>>,
     /// Whether the resume point is ahead of the cluster. `None` until a quorum can decide.
     is_foreign: Option<bool>,
     leader: (Option<SmolStr>, u64),
-    _counted: Watcher,
+    _counted: WatcherGauge,
 }
 
-enum Stage {
-    Hello(Hello),
+enum WatchStage {
+    Hello(WatchStart),
     /// The gap must be reported first.
     Reset,
-    State(Box<Telling>),
+    State(Box<StateCursor>),
     Follow,
     Ended,
 }
 
 /// An immutable view of the state, sent in parts.
-struct Telling {
-    view: Arc<View>,
+struct StateCursor {
+    view: Arc<StateView>,
     began: Instant,
     /// Where the next part starts; `None` when all were sent.
     keys_from: Option<String>,
@@ -179,7 +179,7 @@ impl Node {
         if mutants::is(Mutant::ResumeOffByOne) && request.since.is_some() {
             told += 1;
         }
-        let hello = Hello {
+        let hello = WatchStart {
             node: self.0.name.clone(),
             leader: leader.clone(),
             term: facts.term,
@@ -206,7 +206,7 @@ impl Node {
         Ok(Watch {
             node: self.clone(),
             events,
-            stage: Stage::Hello(hello),
+            stage: WatchStage::Hello(hello),
             is_foreign,
             told,
             id_given: now,
@@ -241,23 +241,23 @@ impl Watch {
     ///
     /// The history on disk cannot be read.
     pub async fn next(&mut self) -> Result<Option<WatchEvent>, ServiceError> {
-        match std::mem::replace(&mut self.stage, Stage::Follow) {
-            Stage::Hello(hello) => {
+        match std::mem::replace(&mut self.stage, WatchStage::Follow) {
+            WatchStage::Hello(hello) => {
                 if self.is_foreign == Some(true) || self.told.saturating_add(1) < hello.oldest {
-                    self.stage = Stage::Reset;
+                    self.stage = WatchStage::Reset;
                 }
                 Ok(Some(WatchEvent::Hello(hello)))
             }
-            Stage::Reset => Ok(Some(self.reset())),
-            Stage::State(telling) => Ok(Some(self.tell_state(telling))),
+            WatchStage::Reset => Ok(Some(self.reset())),
+            WatchStage::State(telling) => Ok(Some(self.tell_state(telling))),
             // A removed node receives no more changes. Only streams with heartbeats stay open.
-            Stage::Follow if self.node.is_removed() && self.request.heartbeat.is_none() => {
-                self.stage = Stage::Ended;
+            WatchStage::Follow if self.node.is_removed() && self.request.heartbeat.is_none() => {
+                self.stage = WatchStage::Ended;
                 Ok(None)
             }
-            Stage::Follow => self.follow().await.map(Some),
-            Stage::Ended => {
-                self.stage = Stage::Ended;
+            WatchStage::Follow => self.follow().await.map(Some),
+            WatchStage::Ended => {
+                self.stage = WatchStage::Ended;
                 Ok(None)
             }
         }
@@ -265,9 +265,9 @@ impl Watch {
 
     fn reset(&mut self) -> WatchEvent {
         let published = self.node.0.consensus.published();
-        let view = Arc::new(published.read(View::clone));
+        let view = Arc::new(published.read(StateView::clone));
         let revision = view.applied_index;
-        self.stage = Stage::State(Box::new(Telling {
+        self.stage = WatchStage::State(Box::new(StateCursor {
             view,
             began: clock::now(),
             keys_from: Some(String::new()),
@@ -280,7 +280,7 @@ impl Watch {
     }
 
     /// Returns the next part of the state, or `Synced` after the last.
-    fn tell_state(&mut self, mut telling: Box<Telling>) -> WatchEvent {
+    fn tell_state(&mut self, mut telling: Box<StateCursor>) -> WatchEvent {
         if clock::since(telling.began) > STATE_LIMIT {
             return self.lag(self.events.oldest());
         }
@@ -291,7 +291,11 @@ impl Watch {
             log_time_ms: state.log_time_ms(),
             ..StatePart::default()
         };
-        if let Some(from) = telling.keys_from.take().filter(|_| filter.has(Kind::Put)) {
+        if let Some(from) = telling
+            .keys_from
+            .take()
+            .filter(|_| filter.has(ChangeKind::Put))
+        {
             let (mut walked, mut bytes) = (0, 0);
             for (key, record) in state.from(&from) {
                 if walked == 16 * STATE || part.keys.len() == STATE || bytes > TAKE_BYTES {
@@ -304,7 +308,11 @@ impl Watch {
                     part.keys.push((key.clone(), record.clone()));
                 }
             }
-        } else if let Some(from) = telling.locks_from.take().filter(|_| filter.has(Kind::Lock)) {
+        } else if let Some(from) = telling
+            .locks_from
+            .take()
+            .filter(|_| filter.has(ChangeKind::Lock))
+        {
             for (name, lock) in state.locks().from(&from) {
                 if part.locks.len() == STATE {
                     telling.locks_from = Some(name.to_string());
@@ -320,13 +328,13 @@ impl Watch {
             self.id_given = clock::now();
             return WatchEvent::Synced(self.told);
         }
-        self.stage = Stage::State(telling);
+        self.stage = WatchStage::State(telling);
         WatchEvent::State(part)
     }
 
     /// Ends the stream because its resume point is compacted or ahead of the cluster.
     fn lag(&mut self, oldest: u64) -> WatchEvent {
-        self.stage = Stage::Ended;
+        self.stage = WatchStage::Ended;
         WatchEvent::Lagged {
             resume: self.told,
             oldest,
@@ -351,7 +359,7 @@ impl Watch {
                 .await
                 .map_err(|error| ServiceError::Internal(error.to_string()))?
             {
-                Taken::Changes(selection) => {
+                EventBatch::Changes(selection) => {
                     self.told = selection.upto();
                     if selection.is_all() {
                         self.gathers_until = slots.map(|slots| slots.end(clock::now()));
@@ -362,7 +370,7 @@ impl Watch {
                     }
                     runtime::yield_now().await;
                 }
-                Taken::UpTo(applied) => {
+                EventBatch::UpTo(applied) => {
                     if self.is_foreign.is_none() {
                         self.is_foreign = self.node.is_ahead_of_all(Some(self.told)).await;
                     }
@@ -374,10 +382,10 @@ impl Watch {
                     self.told = self.told.max(applied);
                     self.wait().await;
                 }
-                Taken::Gone { .. } if mutants::is(Mutant::SilentLag) => {
+                EventBatch::Gone { .. } if mutants::is(Mutant::SilentLag) => {
                     self.told = self.events.applied();
                 }
-                Taken::Gone { oldest } => return Ok(self.lag(oldest)),
+                EventBatch::Gone { oldest } => return Ok(self.lag(oldest)),
             }
         }
     }

@@ -11,16 +11,16 @@ const LONGEST: Duration = Duration::from_secs(10);
 
 /// Each follower's match index, and how long it has been stuck.
 #[derive(Debug, Default)]
-pub(super) struct WithoutEntries(BTreeMap<NodeId, Place>);
+pub(super) struct StallDetector(BTreeMap<NodeId, MatchProgress>);
 
 #[derive(Debug)]
-struct Place {
+struct MatchProgress {
     match_index: u64,
     since: Instant,
     is_reported: bool,
 }
 
-impl WithoutEntries {
+impl StallDetector {
     /// Samples a follower. `last` is the leader's last index; `answers` is true if the follower responds to
     /// heartbeats. Returns true when a stall is first detected.
     pub(super) fn look(
@@ -31,13 +31,13 @@ impl WithoutEntries {
         now: Instant,
     ) -> bool {
         let match_index = follower.match_index;
-        let progress = self.0.entry(follower.id).or_insert(Place {
+        let progress = self.0.entry(follower.id).or_insert(MatchProgress {
             match_index,
             since: now,
             is_reported: false,
         });
         if !answers || match_index >= last || match_index != progress.match_index {
-            *progress = Place {
+            *progress = MatchProgress {
                 match_index,
                 since: now,
                 is_reported: false,
@@ -67,7 +67,7 @@ mod tests {
             match_index,
             last_ack: None,
         };
-        let mut without = WithoutEntries::default();
+        let mut without = StallDetector::default();
         assert!(!without.look(&follower(5), true, 5, at(0)));
         assert!(!without.look(&follower(5), true, 5, at(20)), "has it all");
         assert!(!without.look(&follower(5), true, 6, at(29)));

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use conclave_shared::ReadLevel;
 
 use super::consensus::{Leader, ProposeError};
-use super::proposals::Room;
+use super::proposals::MemoryPermit;
 use super::{
     Answer, CallError, Node, PeerReply, PeerRequest, Proposal, ReadOptions, Routing, ServiceError,
     WRITE_KIB, WRITE_WAIT, WriteRequest, redirect,
 };
-use crate::metrics::Proposed;
+use crate::metrics::ProposalResult;
 use crate::mutants::{self, Mutant};
 use crate::state::{Command, Op, Outcome, Rejection};
 use crate::{clock, runtime};
@@ -106,7 +106,7 @@ impl Node {
     pub(super) async fn propose(
         &self,
         proposal: Proposal,
-        room: Option<Room>,
+        room: Option<MemoryPermit>,
     ) -> Result<Answer<Outcome>, ServiceError> {
         let facts = self.facts();
         if !self.is_leader(&facts) {
@@ -204,7 +204,7 @@ impl Node {
     }
 
     /// Reserves memory for a proposal, or fails with `Overloaded`.
-    pub(super) fn room(&self, op: &Op) -> Result<Room, ServiceError> {
+    pub(super) fn room(&self, op: &Op) -> Result<MemoryPermit, ServiceError> {
         let kib = (op.bytes() >> 10) + 1;
         let kib = u32::try_from(kib.min(WRITE_KIB)).unwrap_or(u32::MAX);
         let room = self.0.write_kib.clone().try_acquire_many_owned(kib);
@@ -213,16 +213,16 @@ impl Node {
     }
 }
 
-fn outcome_label<T>(result: &Result<T, ProposeError>) -> Proposed {
+fn outcome_label<T>(result: &Result<T, ProposeError>) -> ProposalResult {
     match result {
-        Ok(_) => Proposed::Committed,
+        Ok(_) => ProposalResult::Committed,
         Err(
             ProposeError::NotLeader
             | ProposeError::Busy
             | ProposeError::DiskFull
             | ProposeError::Refused(_),
-        ) => Proposed::Refused,
-        Err(ProposeError::Unknown(_)) => Proposed::Unknown,
+        ) => ProposalResult::Refused,
+        Err(ProposeError::Unknown(_)) => ProposalResult::Unknown,
     }
 }
 

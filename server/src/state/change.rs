@@ -27,7 +27,7 @@ pub enum Change {
         key: Key,
         previous: Arc<Record>,
     },
-    Lock(LockChange),
+    Lock(ClaimChange),
     /// Members were added or removed, or changed their name, address or voter status.
     Members {
         before: Vec<MemberAddress>,
@@ -37,7 +37,7 @@ pub enum Change {
 
 /// A change to one claim on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockChange {
+pub struct ClaimChange {
     pub lock: LockName,
     pub kind: LockChangeKind,
     pub session: SessionId,
@@ -67,7 +67,7 @@ pub enum LockChangeKind {
     Left,
 }
 
-impl LockChange {
+impl ClaimChange {
     pub(super) fn new(
         lock: &LockName,
         kind: LockChangeKind,

@@ -13,7 +13,7 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::{Transaction, texts};
+use super::{TxnCommand, texts};
 
 /// A key: UTF-8, 1 to 1,024 bytes, no leading `/`.
 ///
@@ -205,7 +205,7 @@ pub type ContentType = Arc<str>;
 
 /// What must hold for a write of one key to be applied; an empty condition always holds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Condition {
+pub struct KeyCondition {
     /// The key exists (true) or does not (false).
     pub exists: Option<bool>,
     /// The key's last write has this revision.
@@ -214,7 +214,7 @@ pub struct Condition {
     pub value: Option<Bytes>,
 }
 
-impl Condition {
+impl KeyCondition {
     /// Returns true when no condition is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -245,7 +245,7 @@ pub enum Op {
     /// Writes one key if `condition` holds; a rejected condition answers with the current record.
     Put {
         put: Put,
-        condition: Condition,
+        condition: KeyCondition,
         return_previous: bool,
     },
     /// Writes several keys at one revision. Of a key named twice only the last value is written.
@@ -253,7 +253,7 @@ pub enum Op {
     /// Removes one key if `condition` holds.
     Delete {
         key: Key,
-        condition: Condition,
+        condition: KeyCondition,
         return_previous: bool,
     },
     /// Removes every key that starts with `prefix`, or none if they are more than the limit.
@@ -263,7 +263,7 @@ pub enum Op {
     /// Settles a request id: answers its outcome, or withdraws it so that it can never be applied.
     SettleRequest { id: RequestId },
     /// Runs one of two lists of operations atomically, depending on the conditions.
-    Transaction(Transaction),
+    Transaction(TxnCommand),
     /// Claims a lock, or renews the existing claim of `session`.
     AcquireLock {
         lock: LockName,

@@ -8,7 +8,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Condition, ContentType, Key, Put, texts};
+use super::{ContentType, Key, KeyCondition, Put, texts};
 
 /// A key's value with the stamps of its writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,12 +60,12 @@ impl Record {
 
 /// A record with its cached digest, so that removal need not hash the record again.
 #[derive(Debug, Clone)]
-struct Slot {
+struct HashedRecord {
     record: Arc<Record>,
     digest: u64,
 }
 
-impl Slot {
+impl HashedRecord {
     fn new(key: &Key, record: Arc<Record>) -> Self {
         let digest = hash(key, &record);
         Self { record, digest }
@@ -75,7 +75,7 @@ impl Slot {
 /// All keys at one revision.
 #[derive(Debug, Clone, Default)]
 pub(super) struct KeySpace {
-    keys: OrdMap<Key, Slot>,
+    keys: OrdMap<Key, HashedRecord>,
     /// Keys that expire, by the log time at which they do.
     deadlines: OrdSet<(u64, Key)>,
     bytes: u64,
@@ -83,7 +83,7 @@ pub(super) struct KeySpace {
 }
 
 /// The revision, time and origin that a write stores in its records.
-pub(super) struct Pen<'a> {
+pub(super) struct WriteStamp<'a> {
     pub(super) index: u64,
     pub(super) now_ms: u64,
     pub(super) origin: &'a Arc<str>,
@@ -93,7 +93,7 @@ impl KeySpace {
     /// Writes a key; returns the new and the previous record.
     pub(super) fn put(
         &mut self,
-        context: &Pen<'_>,
+        context: &WriteStamp<'_>,
         put: &Put,
     ) -> (Arc<Record>, Option<Arc<Record>>) {
         // Most writes overwrite a key, so that case takes a single tree lookup.
@@ -103,7 +103,7 @@ impl KeySpace {
             return (record, None);
         };
         let record = Arc::new(next_record(context, put, Some(&slot.record)));
-        let new = Slot::new(&put.key, record.clone());
+        let new = HashedRecord::new(&put.key, record.clone());
         let previous = std::mem::replace(slot, new.clone());
         // Remove first: both records may have the same deadline entry, which must survive.
         self.forget(&put.key, &previous);
@@ -112,7 +112,7 @@ impl KeySpace {
     }
 
     pub(super) fn insert(&mut self, key: &Key, record: Arc<Record>) {
-        let slot = Slot::new(key, record);
+        let slot = HashedRecord::new(key, record);
         self.count(key, &slot);
         self.keys.insert(key.clone(), slot);
     }
@@ -129,7 +129,7 @@ impl KeySpace {
         (*at <= now_ms).then(|| key.clone())
     }
 
-    fn count(&mut self, key: &Key, slot: &Slot) {
+    fn count(&mut self, key: &Key, slot: &HashedRecord) {
         self.bytes += size(key, &slot.record);
         self.hash = self.hash.wrapping_add(slot.digest);
         if let Some(at) = slot.record.deadline_ms {
@@ -137,7 +137,7 @@ impl KeySpace {
         }
     }
 
-    fn forget(&mut self, key: &Key, slot: &Slot) {
+    fn forget(&mut self, key: &Key, slot: &HashedRecord) {
         self.bytes -= size(key, &slot.record);
         self.hash = self.hash.wrapping_sub(slot.digest);
         if let Some(at) = slot.record.deadline_ms {
@@ -176,7 +176,7 @@ impl KeySpace {
 }
 
 /// Returns whether a condition holds for a record, or for none.
-pub(super) fn holds(condition: &Condition, current: Option<&Record>) -> bool {
+pub(super) fn holds(condition: &KeyCondition, current: Option<&Record>) -> bool {
     condition
         .exists
         .is_none_or(|wanted| wanted == current.is_some())
@@ -189,7 +189,7 @@ pub(super) fn holds(condition: &Condition, current: Option<&Record>) -> bool {
             .is_none_or(|wanted| current.is_some_and(|record| record.value == *wanted))
 }
 
-fn next_record(context: &Pen<'_>, put: &Put, current: Option<&Arc<Record>>) -> Record {
+fn next_record(context: &WriteStamp<'_>, put: &Put, current: Option<&Arc<Record>>) -> Record {
     Record {
         value: put.value.clone(),
         content_type: put.content_type.clone(),

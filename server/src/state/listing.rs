@@ -29,7 +29,7 @@ pub struct Listing<'a> {
 
 /// A key, or the keys that share a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Entry {
+pub enum ListEntry {
     Key(Key, Arc<Record>),
     Folder {
         /// The listing's prefix, the folder's name and the delimiter.
@@ -43,7 +43,7 @@ pub enum Entry {
 /// Entries in byte order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Page {
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ListEntry>,
     /// Start of the following page; `None` at the end.
     pub next: Option<String>,
 }
@@ -70,7 +70,8 @@ pub fn page(state: &State, listing: &Listing<'_>) -> Page {
             }
             bytes += size;
             let Some(folder) = folder else {
-                page.entries.push(Entry::Key(key.clone(), record.clone()));
+                page.entries
+                    .push(ListEntry::Key(key.clone(), record.clone()));
                 continue;
             };
             page.entries.push(count_folder(state, folder, &mut budget));
@@ -118,11 +119,11 @@ fn folder_of<'k>(key: &'k str, listing: &Listing<'_>) -> Option<&'k str> {
     key.get(..end)
 }
 
-fn count_folder(state: &State, folder: &str, budget: &mut u64) -> Entry {
+fn count_folder(state: &State, folder: &str, budget: &mut u64) -> ListEntry {
     let most = limits::FOLDER_COUNT.min(*budget).max(1);
     let walked = state.with_prefix(folder).take(most as usize + 1).count() as u64;
     *budget = budget.saturating_sub(walked);
-    Entry::Folder {
+    ListEntry::Folder {
         prefix: folder.to_owned(),
         count: walked.min(most),
         capped: walked > most,
@@ -163,9 +164,9 @@ mod tests {
     }
 
     fn shown(page: &Page) -> Vec<String> {
-        let show = |entry: &Entry| match entry {
-            Entry::Key(key, _) => key.to_string(),
-            Entry::Folder {
+        let show = |entry: &ListEntry| match entry {
+            ListEntry::Key(key, _) => key.to_string(),
+            ListEntry::Folder {
                 prefix,
                 count,
                 capped,

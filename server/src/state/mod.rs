@@ -17,24 +17,25 @@ mod texts;
 mod transaction;
 mod view;
 
-pub use change::{Change, ChangeSet, LockChange, LockChangeKind};
+pub use change::{Change, ChangeSet, ClaimChange, LockChangeKind};
 pub use command::{
-    Command, Condition, ContentType, Guard, Key, LockName, Op, Put, Release, RequestId, SessionId,
+    Command, ContentType, Guard, Key, KeyCondition, LockName, Op, Put, Release, RequestId,
+    SessionId,
 };
 pub use keyspace::{Record, Stamps};
-pub use locks::{Claim, HeldBy, Lock, Locks};
+pub use locks::{Claim, HolderInfo, Lock, Locks};
 pub use machine::State;
 pub use outcome::{Outcome, Rejection};
-pub use requests::{Requests, Settled, SettledRequest};
+pub use requests::{Requests, SettledRequest, StoredOutcome};
 #[cfg(not(feature = "simulation"))]
 pub(crate) use texts::decode as decode_shared;
 pub use texts::shared;
-pub use transaction::{Transaction, TxnCondition, TxnOp, TxnResult};
-pub use view::{Position, View};
+pub use transaction::{TxnCommand, TxnCondition, TxnOp, TxnResult};
+pub use view::{Position, StateView};
 
 /// The result of applying a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Applied {
+pub struct ApplyResult {
     pub outcome: Outcome,
     /// What it changed, in the order of its operations; each key at most once.
     pub changes: Vec<Change>,
@@ -44,9 +45,14 @@ pub struct Applied {
 ///
 /// Deterministic, and called exactly once per index for a recovered state: after a crash it is
 /// called again only for indexes above the snapshot that the state came from.
-pub fn apply(state: &mut State, requests: &mut Requests, index: u64, command: &Command) -> Applied {
+pub fn apply(
+    state: &mut State,
+    requests: &mut Requests,
+    index: u64,
+    command: &Command,
+) -> ApplyResult {
     state.advance(command);
-    let unchanged = |outcome| Applied {
+    let unchanged = |outcome| ApplyResult {
         outcome,
         changes: Vec::new(),
     };
@@ -60,5 +66,5 @@ pub fn apply(state: &mut State, requests: &mut Requests, index: u64, command: &C
     let mut changes = Vec::with_capacity(1);
     let outcome = state.execute(index, command, &mut changes);
     requests.keep(index, state.log_time_ms(), command, &outcome);
-    Applied { outcome, changes }
+    ApplyResult { outcome, changes }
 }

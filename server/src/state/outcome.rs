@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{HeldBy, LockName, Record, SessionId, SettledRequest, Stamps, TxnResult};
+use super::{HolderInfo, LockName, Record, SessionId, SettledRequest, Stamps, TxnResult};
 
 /// What a command did. Every replica computes the same one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ pub enum Outcome {
         /// Queue position, from 1.
         position: u64,
         /// Who holds it; `None` in a replayed outcome.
-        holder: Option<HeldBy>,
+        holder: Option<HolderInfo>,
     },
     /// A claim has ended.
     LockReleased { revision: u64 },
@@ -101,7 +101,7 @@ pub enum Rejection {
     /// The lock is held by another, and the caller does not wait. `holder` is `None` in a replayed
     /// outcome.
     LockHeld {
-        holder: Option<HeldBy>,
+        holder: Option<HolderInfo>,
         /// The queue position that the caller would have.
         position: u64,
     },

@@ -29,7 +29,7 @@ const ENTRY_BYTES: u64 = 96;
 
 /// The first outcome of a request: status and revision, never a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Settled {
+pub enum StoredOutcome {
     Put(Stamps),
     PutMany {
         revision: u64,
@@ -87,7 +87,7 @@ pub enum Settled {
     },
 }
 
-impl Settled {
+impl StoredOutcome {
     /// Returns what is kept of an outcome; `None` for one that belongs to no id.
     fn of(outcome: &Outcome) -> Option<Self> {
         Some(match outcome {
@@ -230,7 +230,7 @@ pub struct SettledRequest {
     log_time_ms: u64,
     /// Digest of the request, to distinguish a retry from a different request with the same id.
     fingerprint: u64,
-    pub settled: Settled,
+    pub settled: StoredOutcome,
 }
 
 impl SettledRequest {
@@ -261,7 +261,9 @@ impl Requests {
             return None;
         }
         match self.get(&command.request_id) {
-            Some(known) if known.settled == Settled::Withdrawn => Some(known.settled.replay()),
+            Some(known) if known.settled == StoredOutcome::Withdrawn => {
+                Some(known.settled.replay())
+            }
             Some(known)
                 if known.fingerprint == fingerprint(&command.op, command.guard.as_ref()) =>
             {
@@ -287,7 +289,7 @@ impl Requests {
         if is_repeatable {
             return;
         }
-        if let Some(settled) = Settled::of(new) {
+        if let Some(settled) = StoredOutcome::of(new) {
             self.push(SettledRequest {
                 id: command.request_id.clone(),
                 index,
@@ -309,7 +311,7 @@ impl Requests {
             index,
             log_time_ms,
             fingerprint: 0,
-            settled: Settled::Withdrawn,
+            settled: StoredOutcome::Withdrawn,
         };
         self.push(mark.clone());
         self.forget(log_time_ms);
@@ -449,15 +451,15 @@ fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{Condition, Key, Put, State, apply};
+    use crate::state::{Key, KeyCondition, Put, State, apply};
 
-    struct Machine {
+    struct RequestMachine {
         state: State,
         requests: Requests,
         index: u64,
     }
 
-    impl Machine {
+    impl RequestMachine {
         fn new() -> Self {
             Self {
                 state: State::default(),
@@ -482,11 +484,11 @@ mod tests {
         }
 
         fn put(&mut self, id: &str, value: &str) -> Outcome {
-            self.apply(id, self.index, 0, put(value, Condition::default()))
+            self.apply(id, self.index, 0, put(value, KeyCondition::default()))
         }
     }
 
-    fn put(value: &str, condition: Condition) -> Op {
+    fn put(value: &str, condition: KeyCondition) -> Op {
         Op::Put {
             put: Put {
                 key: Key::try_from("k").unwrap(),
@@ -507,7 +509,7 @@ mod tests {
 
     #[test]
     fn a_repeated_id_gets_the_first_outcome_and_changes_nothing() {
-        let mut machine = Machine::new();
+        let mut machine = RequestMachine::new();
         let first = machine.put("r", "1");
         machine.put("other", "2");
         let again = machine.put("r", "1");
@@ -518,10 +520,10 @@ mod tests {
 
     #[test]
     fn a_refusal_is_an_outcome_that_is_repeated_too() {
-        let mut machine = Machine::new();
-        let absent = Condition {
+        let mut machine = RequestMachine::new();
+        let absent = KeyCondition {
             exists: Some(true),
-            ..Condition::default()
+            ..KeyCondition::default()
         };
         machine.apply("r", 0, 0, put("1", absent.clone()));
         machine.put("other", "2");
@@ -532,7 +534,7 @@ mod tests {
 
     #[test]
     fn another_request_under_a_used_id_is_refused() {
-        let mut machine = Machine::new();
+        let mut machine = RequestMachine::new();
         machine.put("r", "1");
         let other = machine.put("r", "2");
         assert_eq!(other, Outcome::Rejected(Rejection::KeyReused));
@@ -541,11 +543,11 @@ mod tests {
 
     #[test]
     fn a_withdrawn_id_can_never_be_applied() {
-        let mut machine = Machine::new();
+        let mut machine = RequestMachine::new();
         let Outcome::Settlement(mark) = machine.apply("x", 0, 0, withdraw("r")) else {
             panic!("no settlement");
         };
-        assert_eq!(mark.settled, Settled::Withdrawn);
+        assert_eq!(mark.settled, StoredOutcome::Withdrawn);
         let late = machine.put("r", "1");
         assert_eq!(late, Outcome::Rejected(Rejection::Withdrawn));
         assert!(machine.state.is_empty());
@@ -556,17 +558,17 @@ mod tests {
 
     #[test]
     fn an_applied_id_cannot_be_withdrawn() {
-        let mut machine = Machine::new();
+        let mut machine = RequestMachine::new();
         machine.put("r", "1");
         let Outcome::Settlement(known) = machine.apply("x", 0, 0, withdraw("r")) else {
             panic!("no settlement");
         };
-        assert!(matches!(known.settled, Settled::Put(stamps) if stamps.mod_revision == 1));
+        assert!(matches!(known.settled, StoredOutcome::Put(stamps) if stamps.mod_revision == 1));
     }
 
     #[test]
     fn the_last_100_000_ids_stay_and_older_ones_go_by_age() {
-        let mut machine = Machine::new();
+        let mut machine = RequestMachine::new();
         for number in 0..KEPT as u64 {
             machine.apply(
                 &format!("r{number}"),
@@ -610,7 +612,7 @@ mod tests {
 
     #[test]
     fn a_command_older_than_what_was_forgotten_is_refused() {
-        let mut machine = Machine::new();
+        let mut machine = RequestMachine::new();
         for number in 0..=KEPT {
             machine.apply(
                 "r",
@@ -621,7 +623,7 @@ mod tests {
         }
         let forgotten = machine.requests.forgotten();
         assert!(forgotten > 0);
-        let op = || put("1", Condition::default());
+        let op = || put("1", KeyCondition::default());
         let late = machine.apply("late", forgotten - 1, 0, op());
         let refused = Rejection::Forgotten { wanted: forgotten };
         assert_eq!(late, Outcome::Rejected(refused));
@@ -634,7 +636,7 @@ mod tests {
 
     #[test]
     fn the_hash_depends_on_what_is_kept() {
-        let (mut one, mut other) = (Machine::new(), Machine::new());
+        let (mut one, mut other) = (RequestMachine::new(), RequestMachine::new());
         for machine in [&mut one, &mut other] {
             machine.put("a", "1");
             machine.put("b", "2");

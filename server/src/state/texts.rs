@@ -38,12 +38,12 @@ pub fn shared(text: &str) -> Arc<str> {
 
 /// Decodes a text as [`shared`] does, for `#[serde(deserialize_with)]`.
 pub(crate) fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
-    from.deserialize_str(Shared)
+    from.deserialize_str(TextVisitor)
 }
 
-struct Shared;
+struct TextVisitor;
 
-impl Visitor<'_> for Shared {
+impl Visitor<'_> for TextVisitor {
     type Value = Arc<str>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

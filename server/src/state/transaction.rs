@@ -5,11 +5,11 @@ use std::sync::Arc;
 use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 
-use super::{Condition, Key, LockName, Put, Record, Stamps};
+use super::{Key, KeyCondition, LockName, Put, Record, Stamps};
 
 /// Does `then` when all conditions hold, else `or_else`; atomically, at one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Transaction {
+pub struct TxnCommand {
     pub conditions: Vec<TxnCondition>,
     pub then: Vec<TxnOp>,
     /// `None`: a failed condition refuses the transaction.
@@ -21,7 +21,7 @@ pub struct Transaction {
 pub enum TxnCondition {
     Key {
         key: Key,
-        condition: Condition,
+        condition: KeyCondition,
     },
     /// The lock is held under this token.
     Lock {
@@ -64,7 +64,7 @@ pub enum TxnResult {
     },
 }
 
-impl Transaction {
+impl TxnCommand {
     /// Returns an upper bound on the number of key operations.
     #[must_use]
     pub fn work(&self) -> usize {

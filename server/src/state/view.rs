@@ -5,7 +5,7 @@ use super::State;
 /// One revision of the key space, with the log index it was taken at. A clone freezes it in constant
 /// time, and makes the next writes copy what they change.
 #[derive(Debug, Clone, Default)]
-pub struct View {
+pub struct StateView {
     pub state: State,
     /// Last applied log index; at least `state.revision()`.
     pub applied_index: u64,
@@ -26,7 +26,7 @@ pub struct Position {
     pub log_time_ms: u64,
 }
 
-impl View {
+impl StateView {
     /// Returns where in the log it is.
     #[must_use]
     pub const fn position(&self) -> Position {

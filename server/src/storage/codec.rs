@@ -55,9 +55,9 @@ pub(super) fn invalid(message: String) -> io::Error {
 /// tail and cuts it off. The length's own checksum keeps a damaged length from looking like that:
 /// without it one flipped bit silently drops synced entries.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Field<T>(pub T);
+pub(super) struct WalField<T>(pub T);
 
-impl<T: Serialize> codeq::Encode for Field<T> {
+impl<T: Serialize> codeq::Encode for WalField<T> {
     fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
         let body = encode(&self.0)?;
         let length = u32::try_from(body.len())
@@ -70,7 +70,7 @@ impl<T: Serialize> codeq::Encode for Field<T> {
     }
 }
 
-impl<T: DeserializeOwned> codeq::Decode for Field<T> {
+impl<T: DeserializeOwned> codeq::Decode for WalField<T> {
     fn decode<R: Read>(mut r: R) -> io::Result<Self> {
         let (mut length, mut checksum) = ([0; 4], [0; 4]);
         r.read_exact(&mut length)?;
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
     use crate::raft::Payload;
     use crate::state::{
-        Command, Condition, Key, LockName, Op, Put, Release, RequestId, SessionId, Transaction,
+        Command, Key, KeyCondition, LockName, Op, Put, Release, RequestId, SessionId, TxnCommand,
         TxnCondition, TxnOp,
     };
 
@@ -139,9 +139,9 @@ mod tests {
             (
                 Op::Put {
                     put: put("k"),
-                    condition: Condition {
+                    condition: KeyCondition {
                         mod_revision: Some(7),
-                        ..Condition::default()
+                        ..KeyCondition::default()
                     },
                     return_previous: true,
                 },
@@ -156,7 +156,7 @@ mod tests {
             (
                 Op::Delete {
                     key,
-                    condition: Condition::default(),
+                    condition: KeyCondition::default(),
                     return_previous: false,
                 },
                 "030101ac02 02696408 026e31010163 00 02 016b 00 00 00 00",
@@ -185,7 +185,7 @@ mod tests {
     fn the_log_format_of_locks_and_transactions_has_these_bytes() {
         let golden = [
             (
-                Op::Transaction(Transaction {
+                Op::Transaction(TxnCommand {
                     conditions: vec![TxnCondition::Lock {
                         lock: lock(),
                         token: 7,
@@ -248,12 +248,12 @@ mod tests {
     #[test]
     fn a_damaged_length_is_an_error_and_no_torn_tail() {
         let mut bytes = Vec::new();
-        Field(String::from("abc")).encode(&mut bytes).unwrap();
-        assert_eq!(Field::<String>::decode(&bytes[..]).unwrap().0, "abc");
+        WalField(String::from("abc")).encode(&mut bytes).unwrap();
+        assert_eq!(WalField::<String>::decode(&bytes[..]).unwrap().0, "abc");
         for bit in 0..32 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            let error = Field::<String>::decode(&damaged[..]).unwrap_err();
+            let error = WalField::<String>::decode(&damaged[..]).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::InvalidData, "bit {bit}");
         }
     }

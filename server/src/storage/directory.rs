@@ -8,7 +8,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::moving::MOVING_FILE;
-use crate::formation::{DirectoryId, Founder, Founding, Pledge, Seeking};
+use crate::formation::{DirectoryId, Founder, Founding, Pledge, SeekerState};
 use crate::raft::{ClusterId, Member, NodeId};
 
 /// The directory's format, equal to the record format. A directory of any other format is refused unchanged.
@@ -137,7 +137,7 @@ impl FoundingEntry {
     }
 }
 
-/// [`Seeking`] as it is on disk.
+/// [`SeekerState`] as it is on disk.
 #[derive(Debug, Serialize, Deserialize)]
 struct SeekingFile {
     format: u32,
@@ -396,7 +396,7 @@ impl DataDirectory {
     /// # Errors
     ///
     /// It is damaged or of another format.
-    pub fn seeking(&self) -> Result<Option<Seeking>, DirectoryError> {
+    pub fn seeking(&self) -> Result<Option<SeekerState>, DirectoryError> {
         let path = self.path.clone();
         let text = match fs::read_to_string(path.join(SEEKING_FILE)) {
             Ok(text) => text,
@@ -413,7 +413,7 @@ impl DataDirectory {
             let found = file.format;
             return Err(DirectoryError::OtherFormat { path, found });
         }
-        Ok(Some(Seeking {
+        Ok(Some(SeekerState {
             directory: file.directory_id.parse().map_err(&damaged)?,
             pledge: Pledge {
                 leader: file.pledged_to.parse().map_err(&damaged)?,
@@ -430,7 +430,7 @@ impl DataDirectory {
 /// # Errors
 ///
 /// The disk fails; then the new state must not be sent to other nodes.
-pub fn write_seeking(directory: &Path, seeking: &Seeking) -> io::Result<()> {
+pub fn write_seeking(directory: &Path, seeking: &SeekerState) -> io::Result<()> {
     let file = SeekingFile {
         format: FORMAT,
         directory_id: seeking.directory.to_string(),
@@ -526,7 +526,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let data = DataDirectory::open(directory.path()).unwrap();
         assert_eq!(data.seeking().unwrap(), None);
-        let mut seeking = Seeking::begin(&Member::default());
+        let mut seeking = SeekerState::begin(&Member::default());
         seeking.pledge.leader = DirectoryId([3; 16]);
         write_seeking(data.path(), &seeking).unwrap();
         assert_eq!(data.seeking().unwrap(), Some(seeking));

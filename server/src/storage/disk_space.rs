@@ -36,7 +36,7 @@ const ENTRY_BYTES: u64 = 64;
 
 /// The role in which a node writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Writer {
+pub enum WriterRole {
     /// A leader, for clients or for itself.
     Leader,
     /// A follower, appending replicated entries.
@@ -45,21 +45,21 @@ pub enum Writer {
 
 /// Handle to the free-space state of one file system; clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct DiskSpace(Option<Arc<Inner>>);
+pub struct DiskSpace(Option<Arc<SpaceInner>>);
 
-struct Inner {
+struct SpaceInner {
     directory: PathBuf,
     reserve: u64,
     /// Admitted and maybe not on the disk yet, bytes.
     admitted: AtomicU64,
     /// In-flight bytes accepted since the disk became full.
     under_way: AtomicU64,
-    seen: Mutex<Seen>,
+    seen: Mutex<SpaceSample>,
 }
 
-impl fmt::Debug for Inner {
+impl fmt::Debug for SpaceInner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Inner")
+        f.debug_struct("DiskSpace")
             .field("directory", &self.directory)
             .field("reserve", &self.reserve)
             .finish_non_exhaustive()
@@ -68,16 +68,16 @@ impl fmt::Debug for Inner {
 
 /// The result of the last check.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct SpaceSample {
     free: u64,
     state: DiskState,
 }
 
 /// Bytes that count as taken until this is dropped.
 #[derive(Debug)]
-pub struct Admitted(Option<(Arc<Inner>, u64)>);
+pub struct Reservation(Option<(Arc<SpaceInner>, u64)>);
 
-impl Drop for Admitted {
+impl Drop for Reservation {
     fn drop(&mut self) {
         if let Some((inner, bytes)) = &self.0 {
             inner.admitted.fetch_sub(*bytes, Ordering::AcqRel);
@@ -98,12 +98,12 @@ impl DiskSpace {
         let reserve = reserve.unwrap_or_else(|| (total / PART).clamp(LEAST, MOST));
         let free = found.f_bavail.saturating_mul(found.f_frsize);
         let state = next(DiskState::Ok, free, reserve);
-        Ok(Self(Some(Arc::new(Inner {
+        Ok(Self(Some(Arc::new(SpaceInner {
             directory: directory.to_owned(),
             reserve,
             admitted: AtomicU64::new(0),
             under_way: AtomicU64::new(0),
-            seen: Mutex::new(Seen { free, state }),
+            seen: Mutex::new(SpaceSample { free, state }),
         }))))
     }
 
@@ -134,7 +134,7 @@ impl DiskSpace {
     #[must_use]
     pub fn status(&self) -> Option<DiskStatus> {
         let inner = self.0.as_ref()?;
-        let Seen { free, state } = inner.now();
+        let SpaceSample { free, state } = inner.now();
         Some(DiskStatus {
             state,
             free_bytes: free,
@@ -145,20 +145,20 @@ impl DiskSpace {
     /// Admits entries whose payloads have `bytes`, or refuses them; they count as taken until the
     /// result is dropped.
     #[must_use]
-    pub fn admit(&self, entries: usize, bytes: usize, writer: Writer) -> Option<Admitted> {
+    pub fn admit(&self, entries: usize, bytes: usize, writer: WriterRole) -> Option<Reservation> {
         let Some(inner) = &self.0 else {
-            return Some(Admitted(None));
+            return Some(Reservation(None));
         };
         let bytes = bytes as u64 + entries as u64 * ENTRY_BYTES;
         let state = inner.now().state;
         let admitted = inner.admitted.fetch_add(bytes, Ordering::AcqRel) + bytes;
-        let admission = Admitted(Some((inner.clone(), bytes)));
+        let admission = Reservation(Some((inner.clone(), bytes)));
         let leaves = |limit: u64| inner.seen.lock().free >= limit.saturating_add(admitted);
         let is_admitted = match (writer, state) {
-            (Writer::Leader, DiskState::Ok) => leaves(inner.reserve),
-            (Writer::Leader, _) => false,
-            (Writer::Follower, DiskState::Ok | DiskState::Low) => leaves(inner.reserve / 2),
-            (Writer::Follower, DiskState::Full) => inner.takes_under_way(bytes),
+            (WriterRole::Leader, DiskState::Ok) => leaves(inner.reserve),
+            (WriterRole::Leader, _) => false,
+            (WriterRole::Follower, DiskState::Ok | DiskState::Low) => leaves(inner.reserve / 2),
+            (WriterRole::Follower, DiskState::Full) => inner.takes_under_way(bytes),
         };
         is_admitted.then_some(admission)
     }
@@ -174,8 +174,8 @@ impl DiskSpace {
     }
 }
 
-impl Inner {
-    fn look(&self) -> Seen {
+impl SpaceInner {
+    fn look(&self) -> SpaceSample {
         let found = statvfs(&self.directory);
         let mut seen = self.seen.lock();
         match found {
@@ -197,7 +197,7 @@ impl Inner {
         taken.saturating_add(bytes) <= UNDER_WAY_BYTES
     }
 
-    fn now(&self) -> Seen {
+    fn now(&self) -> SpaceSample {
         let seen = *self.seen.lock();
         match self.is_near(seen) {
             true => self.look(),
@@ -205,7 +205,7 @@ impl Inner {
         }
     }
 
-    const fn is_near(&self, seen: Seen) -> bool {
+    const fn is_near(&self, seen: SpaceSample) -> bool {
         seen.free < self.reserve.saturating_mul(NEAR)
     }
 }
@@ -237,12 +237,12 @@ mod tests {
 
     /// A file system with that much free, which nobody looks at any more.
     fn with(free: u64) -> DiskSpace {
-        DiskSpace(Some(Arc::new(Inner {
+        DiskSpace(Some(Arc::new(SpaceInner {
             directory: PathBuf::from("/nowhere/at/all"),
             reserve: RESERVE,
             admitted: AtomicU64::new(0),
             under_way: AtomicU64::new(0),
-            seen: Mutex::new(Seen {
+            seen: Mutex::new(SpaceSample {
                 free,
                 state: next(DiskState::Ok, free, RESERVE),
             }),
@@ -284,7 +284,10 @@ mod tests {
             (599, false, false),
             (500, false, false),
         ] {
-            let admitted = (admits(free, Writer::Leader), admits(free, Writer::Follower));
+            let admitted = (
+                admits(free, WriterRole::Leader),
+                admits(free, WriterRole::Follower),
+            );
             assert_eq!(admitted, (leader, follower), "with {free} free");
         }
     }
@@ -292,24 +295,24 @@ mod tests {
     #[test]
     fn what_is_under_way_counts_as_taken_and_what_is_refused_does_not() {
         let space = with(1_300);
-        let first = space.admit(1, 136, Writer::Leader);
+        let first = space.admit(1, 136, WriterRole::Leader);
         assert!(first.is_some());
-        assert!(space.admit(1, 136, Writer::Leader).is_none());
-        let second = space.admit(1, 36, Writer::Leader);
+        assert!(space.admit(1, 136, WriterRole::Leader).is_none());
+        let second = space.admit(1, 36, WriterRole::Leader);
         assert!(second.is_some(), "the refused one has left");
         assert!(space.fits(500) && !space.fits(501));
         drop((first, second));
-        assert!(space.admit(1, 236, Writer::Leader).is_some());
+        assert!(space.admit(1, 236, WriterRole::Leader).is_some());
     }
 
     #[test]
     fn a_full_follower_takes_what_was_under_way_and_no_more() {
         let space = with(0);
         let half = UNDER_WAY_BYTES as usize / 2;
-        assert!(space.admit(0, half, Writer::Leader).is_none());
-        assert!(space.admit(0, half, Writer::Follower).is_some());
-        assert!(space.admit(0, half, Writer::Follower).is_some());
-        assert!(space.admit(0, 1, Writer::Follower).is_none());
+        assert!(space.admit(0, half, WriterRole::Leader).is_none());
+        assert!(space.admit(0, half, WriterRole::Follower).is_some());
+        assert!(space.admit(0, half, WriterRole::Follower).is_some());
+        assert!(space.admit(0, 1, WriterRole::Follower).is_none());
     }
 
     #[test]
@@ -325,6 +328,6 @@ mod tests {
         assert!(!all.fits(0));
         let none = DiskSpace::default();
         assert!(none.status().is_none() && none.fits(u64::MAX));
-        assert!(none.admit(1, usize::MAX, Writer::Leader).is_some());
+        assert!(none.admit(1, usize::MAX, WriterRole::Leader).is_some());
     }
 }

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use super::snapshot_file::Contents;
 use super::wal::{Wal, WalTypes};
 use super::{SnapshotFile, Snapshots, codec};
-use crate::events::{Entry, Tail};
+use crate::events::{RingEntry, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{LogId, Payload, Vote};
 
@@ -115,7 +115,7 @@ fn loads(bytes: &[u8]) -> bool {
         floor,
         tail,
     } = contents;
-    let entries = tail.into_iter().map(|set| Arc::new(Entry::new(set)));
+    let entries = tail.into_iter().map(|set| Arc::new(RingEntry::new(set)));
     let tail = Tail {
         floor,
         entries: entries.collect(),
@@ -164,7 +164,7 @@ pub(crate) mod tests {
     use crate::events::Events;
     use crate::raft::{Entry as LogEntry, Member};
     use crate::state::{
-        Command, Condition, Guard, Key, LockName, Op, Put, RequestId, Transaction, TxnCondition,
+        Command, Guard, Key, KeyCondition, LockName, Op, Put, RequestId, TxnCommand, TxnCondition,
         TxnOp,
     };
     use crate::storage::tests::{append, entries, id};
@@ -214,10 +214,10 @@ pub(crate) mod tests {
     }
 
     fn transaction() -> Op {
-        Op::Transaction(Transaction {
+        Op::Transaction(TxnCommand {
             conditions: vec![TxnCondition::Key {
                 key: key("a/1"),
-                condition: Condition::default(),
+                condition: KeyCondition::default(),
             }],
             then: vec![
                 TxnOp::Get { key: key("a/1") },
@@ -249,9 +249,9 @@ pub(crate) mod tests {
         let ops = [
             Op::Put {
                 put: put("a/1", None),
-                condition: Condition {
+                condition: KeyCondition {
                     exists: Some(false),
-                    ..Condition::default()
+                    ..KeyCondition::default()
                 },
                 return_previous: true,
             },
@@ -259,7 +259,7 @@ pub(crate) mod tests {
             transaction(),
             Op::Delete {
                 key: key("a/2"),
-                condition: Condition::default(),
+                condition: KeyCondition::default(),
                 return_previous: false,
             },
             acquire(false),

@@ -34,9 +34,9 @@ pub(super) enum Notify {
 
 /// Answers exactly once. raft-log drops queued callbacks when its thread dies, and Raft would wait
 /// for ever: an unanswered waiter reports the failure when it is dropped.
-pub(super) struct Waiter(pub(super) Option<Notify>);
+pub(super) struct SyncWaiter(pub(super) Option<Notify>);
 
-impl Waiter {
+impl SyncWaiter {
     fn answer(&mut self, result: io::Result<()>) {
         match self.0.take() {
             Some(Notify::Append { done, .. }) => done.io_completed(result),
@@ -48,7 +48,7 @@ impl Waiter {
     }
 }
 
-impl Drop for Waiter {
+impl Drop for SyncWaiter {
     fn drop(&mut self) {
         self.answer(Err(stopped()));
     }
@@ -64,7 +64,7 @@ pub(super) struct Syncs {
 
 #[derive(Default)]
 struct SyncState {
-    waiting: Vec<Waiter>,
+    waiting: Vec<SyncWaiter>,
     is_under_way: bool,
     /// After a failed sync, no further sync starts.
     has_failed: bool,
@@ -84,7 +84,7 @@ impl Syncs {
     pub(super) fn wait(
         self: &Arc<Self>,
         log: &mut RaftLog<WalTypes>,
-        waiter: Waiter,
+        waiter: SyncWaiter,
     ) -> io::Result<()> {
         let group = {
             let mut state = self.state.lock();
@@ -101,9 +101,9 @@ impl Syncs {
     }
 
     /// Moves all waiters into a group and marks its sync as running.
-    fn group(self: &Arc<Self>, state: &mut SyncState) -> Group {
+    fn group(self: &Arc<Self>, state: &mut SyncState) -> CommitGroup {
         state.is_under_way = true;
-        Group {
+        CommitGroup {
             waiters: std::mem::take(&mut state.waiting),
             syncs: Some(self.clone()),
             began: clock::now(),
@@ -140,13 +140,13 @@ impl Syncs {
 }
 
 /// One group commit. raft-log's thread tells it the result, or drops it when it dies.
-pub(super) struct Group {
-    waiters: Vec<Waiter>,
+pub(super) struct CommitGroup {
+    waiters: Vec<SyncWaiter>,
     syncs: Option<Arc<Syncs>>,
     began: Instant,
 }
 
-impl raft_log::Callback for Group {
+impl raft_log::Callback for CommitGroup {
     fn send(mut self, result: io::Result<()>) {
         if let Some(syncs) = self.syncs.take() {
             syncs.metrics.synced(clock::since(self.began));
@@ -162,7 +162,7 @@ impl raft_log::Callback for Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for CommitGroup {
     fn drop(&mut self) {
         if let Some(syncs) = self.syncs.take() {
             syncs.fail(&stopped());

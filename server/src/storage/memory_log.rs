@@ -9,7 +9,7 @@ use super::log_store::{LogBounds, approximate_size};
 use crate::raft::{Entry, LogId, Vote};
 
 #[derive(Debug, Default)]
-struct Inner {
+struct MemoryLogInner {
     vote: Option<Vote>,
     bounds: LogBounds,
     /// Entries `bounds.first()..`, contiguous.
@@ -18,7 +18,7 @@ struct Inner {
 
 /// Handle to a log in memory; clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct MemoryLog(Arc<Mutex<Inner>>);
+pub struct MemoryLog(Arc<Mutex<MemoryLogInner>>);
 
 impl MemoryLog {
     pub(super) fn vote(&self) -> Option<Vote> {

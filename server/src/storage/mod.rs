@@ -46,14 +46,14 @@ use crate::raft::{Entry, NodeId, Payload, TypeConfig};
 pub use directory::{
     DataDirectory, DirectoryError, Formation, IDENTITY_FILE, Identity, write_seeking,
 };
-pub use disk_space::{Admitted, DiskSpace, Writer};
+pub use disk_space::{DiskSpace, Reservation, WriterRole};
 pub use heartbeat::take_heartbeat;
 pub use log_store::{LogStore, approximate_size};
 #[cfg(not(feature = "simulation"))]
 pub(crate) use offline::copy_with_holes;
 #[cfg(not(feature = "simulation"))]
-pub use offline::{Figures, LogEnd, Place, Whole, last_known_members};
-pub use published::Published;
+pub use offline::{FullState, LogEnd, LogPosition, StateSummary, last_known_members};
+pub use published::PublishedState;
 pub use snapshot_file::SnapshotFile;
 pub use snapshots::{IncomingSnapshot, Snapshots};
 pub use state_machine::StateMachine;
@@ -106,7 +106,7 @@ impl Storage {
 /// The disk fails.
 pub async fn may_be_bound(
     log: &mut impl RaftLogReader<TypeConfig>,
-    published: &Published,
+    published: &PublishedState,
     id: NodeId,
 ) -> io::Result<bool> {
     if log.read_vote().await?.is_none() {

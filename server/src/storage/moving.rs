@@ -16,7 +16,7 @@ pub(super) const MOVING_FILE: &str = "moving.json";
 const OWN: [&str; 4] = ["history", "snapshots", "raft", IDENTITY_FILE];
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Mark {
+struct MoveMarker {
     /// Name of the folder that has the old identity's files.
     left: PathBuf,
 }
@@ -34,7 +34,7 @@ impl DataDirectory {
         let left = free.next().ok_or(io::ErrorKind::AlreadyExists)?;
         let folder = self.path().join(&left);
         fs::create_dir(&folder)?;
-        write_durably(self.path(), MOVING_FILE, &Mark { left })?;
+        write_durably(self.path(), MOVING_FILE, &MoveMarker { left })?;
         for name in OWN {
             rename_if_there(&self.path().join(name), &folder.join(name))?;
         }
@@ -64,7 +64,7 @@ impl DataDirectory {
     pub fn bring_back(&self, folder: &Path) -> io::Result<()> {
         let name = folder.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         let left = PathBuf::from(name);
-        write_durably(self.path(), MOVING_FILE, &Mark { left })?;
+        write_durably(self.path(), MOVING_FILE, &MoveMarker { left })?;
         for name in OWN {
             let (here, there) = (self.path().join(name), folder.join(name));
             // A missing file was never moved, or is already restored.
@@ -88,7 +88,7 @@ impl DataDirectory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
             read => read?,
         };
-        let Mark { left } = serde_json::from_slice(&mark)?;
+        let MoveMarker { left } = serde_json::from_slice(&mark)?;
         let folder = self.path().join(left);
         match folder.exists() {
             true => self.bring_back(&folder)?,

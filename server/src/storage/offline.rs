@@ -20,14 +20,14 @@ use super::{
     DataDirectory, Formation, Identity, LogStore, Snapshots, StateMachine, Storage, codec,
     torn_tail,
 };
-use crate::events::{Entry as EventEntry, Events, Tail};
+use crate::events::{Events, RingEntry as EventEntry, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{ClusterId, LogId, Member, Membership, NodeId, SnapshotMeta, Vote};
 use crate::state::{Requests, State};
 
 /// The whole replicated state, and its log position.
 #[derive(Debug)]
-pub struct Whole {
+pub struct FullState {
     meta: SnapshotMeta,
     state: State,
     requests: Requests,
@@ -36,24 +36,24 @@ pub struct Whole {
 
 /// A summary of a state, for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Figures {
+pub struct StateSummary {
     pub revision: u64,
     pub keys: u64,
     pub locks: u64,
     /// The last applied entry.
-    pub last: Place,
+    pub last: LogPosition,
     /// Members by id, and whether each has a vote.
     pub members: BTreeMap<NodeId, (Member, bool)>,
 }
 
 /// Index and term of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct LogPosition {
     pub index: u64,
     pub term: u64,
 }
 
-impl Place {
+impl LogPosition {
     fn of(id: Option<LogId>) -> Self {
         Self {
             index: id.map_or(0, |id| id.index()),
@@ -73,15 +73,15 @@ pub struct LogEnd {
     pub voted: u64,
 }
 
-fn figures(meta: &SnapshotMeta, revision: u64, keys: u64, locks: u64) -> Figures {
+fn figures(meta: &SnapshotMeta, revision: u64, keys: u64, locks: u64) -> StateSummary {
     let voters: BTreeSet<NodeId> = meta.last_membership.voter_ids().collect();
     let member = |(id, member): (&NodeId, &Member)| (*id, (member.clone(), voters.contains(id)));
     let membership = meta.last_membership.membership();
-    Figures {
+    StateSummary {
         revision,
         keys,
         locks,
-        last: Place::of(meta.last_log_id),
+        last: LogPosition::of(meta.last_log_id),
         members: membership.nodes().map(member).collect(),
     }
 }
@@ -110,7 +110,7 @@ impl SnapshotFile {
     /// # Errors
     ///
     /// The file is damaged, was cut off or is no snapshot, or the disk fails.
-    pub fn figures(&self) -> io::Result<Figures> {
+    pub fn figures(&self) -> io::Result<StateSummary> {
         let header = snapshot_file::verify(&self.file)?;
         Ok(figures(
             &header.meta,
@@ -121,7 +121,7 @@ impl SnapshotFile {
     }
 }
 
-impl Whole {
+impl FullState {
     /// Reads and verifies a snapshot. Blocks.
     ///
     /// # Errors
@@ -165,7 +165,7 @@ impl Whole {
             && let Some((_, file)) = Snapshots::read_only(&snapshots).current()?
         {
             let (meta, contents) = file.read()?;
-            snapshot = Place::of(meta.last_log_id).index;
+            snapshot = LogPosition::of(meta.last_log_id).index;
             machine.load(meta, contents);
         }
         let files = directory.path().join("raft");
@@ -197,7 +197,7 @@ impl Whole {
 
     /// Returns a summary of the state.
     #[must_use]
-    pub fn figures(&self) -> Figures {
+    pub fn figures(&self) -> StateSummary {
         let (keys, locks) = (self.state.len() as u64, self.state.locks().len() as u64);
         figures(&self.meta, self.state.revision(), keys, locks)
     }
@@ -225,7 +225,7 @@ impl Whole {
     /// The directory cannot be made or holds something, or the disk fails.
     pub async fn found(self, path: &Path, member: &Member, term: u64) -> io::Result<Identity> {
         let directory = DataDirectory::open(path).map_err(io::Error::other)?;
-        let last = Place::of(self.meta.last_log_id);
+        let last = LogPosition::of(self.meta.last_log_id);
         let term = last.term.max(term) + 1;
         let id: NodeId = last.index + 1;
         let entry = LogId::new_term_index(term, id);
@@ -273,7 +273,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
     copy_log(files, scratch)?;
     let mut log = LogStore::Durable(Wal::open(scratch, Metrics::default())?);
     let state = log.get_log_state().await?;
-    let next = Place::of(state.last_log_id).index + u64::from(state.last_log_id.is_some());
+    let next = LogPosition::of(state.last_log_id).index + u64::from(state.last_log_id.is_some());
     let first = state.last_purged_log_id.map_or(0, |id| id.index() + 1);
     let (applied, _) = machine.applied_state().await?;
     let mut at = applied.map_or(0, |id| id.index() + 1);
@@ -296,7 +296,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
     }
     Ok(LogEnd {
         snapshot: 0,
-        committed: Place::of(log.read_committed().await?).index,
+        committed: LogPosition::of(log.read_committed().await?).index,
         voted: log.read_vote().await?.map_or(0, |vote| vote.leader_id.term),
     })
 }

@@ -10,23 +10,23 @@ use tokio::sync::Notify;
 use crate::events::{Events, TAIL_BYTES};
 use crate::raft::{Membership, NodeId};
 use crate::state::{
-    self, ChangeSet, Command, Position, RequestId, Requests, SettledRequest, State, View,
+    self, ChangeSet, Command, Position, RequestId, Requests, SettledRequest, State, StateView,
 };
 
 /// Estimated maximum overhead of a snapshot record, bytes.
 const RECORD_BYTES: u64 = 256;
 
 #[derive(Debug, Default)]
-pub(super) struct Live {
-    pub(super) view: View,
+pub(super) struct PublishedData {
+    pub(super) view: StateView,
     pub(super) requests: Requests,
 }
 
 /// What the state machine shows to readers.
 #[derive(Debug)]
-pub struct Published {
+pub struct PublishedState {
     /// Only the state machine writes it, one batch at a time.
-    pub(super) live: RwLock<Live>,
+    pub(super) live: RwLock<PublishedData>,
     /// Wakes those who wait for an index after each batch.
     pub(super) applied: Notify,
     /// The changes, for whoever watches.
@@ -40,7 +40,7 @@ pub struct Published {
     snapshot_bytes: AtomicU64,
 }
 
-impl Published {
+impl PublishedState {
     pub(super) fn new(events: Events) -> Self {
         Self {
             live: RwLock::default(),
@@ -54,14 +54,14 @@ impl Published {
     }
 
     /// Reads the newest revision in place. `read` must be short: the next batch waits for it.
-    pub fn read<T>(&self, read: impl FnOnce(&View) -> T) -> T {
+    pub fn read<T>(&self, read: impl FnOnce(&StateView) -> T) -> T {
         read(&self.live.read().view)
     }
 
     /// Returns where in the log the newest revision is.
     #[must_use]
     pub fn position(&self) -> Position {
-        self.read(View::position)
+        self.read(StateView::position)
     }
 
     /// Returns the changes as they are applied.

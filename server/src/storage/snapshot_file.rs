@@ -31,14 +31,14 @@ pub struct SnapshotFile {
     pub(super) file: Arc<File>,
     pub bytes: u64,
     /// Deletes the temporary file when the last clone is dropped, unless it was renamed.
-    pub(super) _unfinished: Option<Arc<Unfinished>>,
+    pub(super) _unfinished: Option<Arc<PartialFile>>,
 }
 
 /// Deletes a `.tmp` file on drop, unless it was renamed. Never deletes a complete snapshot.
 #[derive(Debug)]
-pub(super) struct Unfinished(pub(super) PathBuf);
+pub(super) struct PartialFile(pub(super) PathBuf);
 
-impl Drop for Unfinished {
+impl Drop for PartialFile {
     fn drop(&mut self) {
         if self
             .0
@@ -98,12 +98,12 @@ impl SnapshotFile {
 }
 
 /// Reads a shared file from its beginning without moving anybody else's position.
-struct FromStart<'a> {
+struct OffsetReader<'a> {
     file: &'a File,
     position: u64,
 }
 
-impl Read for FromStart<'_> {
+impl Read for OffsetReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_at(buffer, self.position)?;
         self.position += read as u64;
@@ -113,7 +113,7 @@ impl Read for FromStart<'_> {
 
 /// The first record.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Header {
+pub(super) struct SnapshotHeader {
     pub(super) meta: SnapshotMeta,
     pub(super) revision: u64,
     log_time_ms: u64,
@@ -192,7 +192,7 @@ pub(super) fn write(
     tail: &Tail,
 ) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(BUFFER_BYTES, file);
-    let header = Header {
+    let header = SnapshotHeader {
         meta: meta.clone(),
         revision: state.revision(),
         log_time_ms: state.log_time_ms(),
@@ -232,15 +232,15 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
 
 /// Reads only the log position and membership.
 pub(super) fn read_meta(file: &File) -> io::Result<SnapshotMeta> {
-    let mut input = BufReader::new(FromStart { file, position: 0 });
-    Ok(take::<Header>(&mut input, &mut Vec::new())?.meta)
+    let mut input = BufReader::new(OffsetReader { file, position: 0 });
+    Ok(take::<SnapshotHeader>(&mut input, &mut Vec::new())?.meta)
 }
 
 /// Checks every record's checksum and their number, without building the state.
-pub(super) fn verify(file: &File) -> io::Result<Header> {
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, FromStart { file, position: 0 });
+pub(super) fn verify(file: &File) -> io::Result<SnapshotHeader> {
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, OffsetReader { file, position: 0 });
     let mut buffer = Vec::new();
-    let header: Header = take(&mut input, &mut buffer)?;
+    let header: SnapshotHeader = take(&mut input, &mut buffer)?;
     for records in [header.keys, header.requests, header.locks, header.changes] {
         for _ in 0..records {
             take_record(&mut input, &mut buffer)?;
@@ -261,9 +261,9 @@ fn nothing_follows(input: &mut impl Read) -> io::Result<()> {
 
 /// Reads and verifies a whole snapshot.
 pub(super) fn read(file: &File) -> io::Result<(SnapshotMeta, Contents)> {
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, FromStart { file, position: 0 });
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, OffsetReader { file, position: 0 });
     let mut buffer = Vec::new();
-    let header: Header = take(&mut input, &mut buffer)?;
+    let header: SnapshotHeader = take(&mut input, &mut buffer)?;
     let mut state = State::restore(header.revision, header.log_time_ms, header.wall_time_ms);
     for _ in 0..header.keys {
         let (key, record): (Key, Record) = take(&mut input, &mut buffer)?;

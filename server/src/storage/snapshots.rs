@@ -10,14 +10,14 @@ use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-use super::snapshot_file::{self, Contents, SnapshotFile, Unfinished, sync};
+use super::snapshot_file::{self, Contents, PartialFile, SnapshotFile, sync};
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
 use crate::raft::SnapshotMeta;
 use crate::state::{Requests, State};
 
 #[derive(Debug)]
-enum Place {
+enum SnapshotStore {
     Directory(PathBuf),
     /// The complete snapshot of `-inmem`.
     Memory(Mutex<Option<SnapshotFile>>),
@@ -26,7 +26,7 @@ enum Place {
 /// Handle to a node's snapshots; clones share it.
 #[derive(Debug, Clone)]
 pub struct Snapshots {
-    place: Arc<Place>,
+    place: Arc<SnapshotStore>,
     /// Gives unfinished files distinct names.
     unfinished: Arc<AtomicU64>,
 }
@@ -36,7 +36,7 @@ pub struct Snapshots {
 pub struct IncomingSnapshot {
     file: File,
     /// `None` in memory.
-    unfinished: Option<Unfinished>,
+    unfinished: Option<PartialFile>,
     bytes: u64,
 }
 
@@ -90,20 +90,20 @@ impl Snapshots {
                 fs::remove_file(path)?;
             }
         }
-        Ok(Self::at(Place::Directory(directory.to_owned())))
+        Ok(Self::at(SnapshotStore::Directory(directory.to_owned())))
     }
 
     /// Opens a directory for reading, without changing it.
     #[cfg(not(feature = "simulation"))]
     pub(super) fn read_only(directory: &Path) -> Self {
-        Self::at(Place::Directory(directory.to_owned()))
+        Self::at(SnapshotStore::Directory(directory.to_owned()))
     }
 
     pub(super) fn in_memory() -> Self {
-        Self::at(Place::Memory(Mutex::default()))
+        Self::at(SnapshotStore::Memory(Mutex::default()))
     }
 
-    fn at(place: Place) -> Self {
+    fn at(place: SnapshotStore) -> Self {
         Self {
             place: Arc::new(place),
             unfinished: Arc::default(),
@@ -139,7 +139,7 @@ impl Snapshots {
 
     fn begin_as(&self, name: &str) -> io::Result<IncomingSnapshot> {
         let (file, unfinished) = match &*self.place {
-            Place::Directory(directory) => {
+            SnapshotStore::Directory(directory) => {
                 let path = directory.join(name);
                 let file = File::options()
                     .create(true)
@@ -147,9 +147,9 @@ impl Snapshots {
                     .read(true)
                     .write(true)
                     .open(&path)?;
-                (file, Some(Unfinished(path)))
+                (file, Some(PartialFile(path)))
             }
-            Place::Memory(_) => (memory_file()?, None),
+            SnapshotStore::Memory(_) => (memory_file()?, None),
         };
         Ok(IncomingSnapshot {
             file,
@@ -187,8 +187,8 @@ impl Snapshots {
     /// Returns the current snapshot, unverified but for its header.
     pub(super) fn current(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
         let file = match &*self.place {
-            Place::Memory(current) => current.lock().clone(),
-            Place::Directory(directory) => loop {
+            SnapshotStore::Memory(current) => current.lock().clone(),
+            SnapshotStore::Directory(directory) => loop {
                 let Some(path) = newest(directory)? else {
                     break None;
                 };
@@ -216,7 +216,7 @@ impl Snapshots {
     /// Renames a synced file to its final name, and deletes older ones.
     fn publish(&self, meta: &SnapshotMeta, file: SnapshotFile) -> io::Result<SnapshotFile> {
         let (directory, from) = match (&*self.place, file.path.as_deref()) {
-            (Place::Memory(current), _) => {
+            (SnapshotStore::Memory(current), _) => {
                 let mut current = current.lock();
                 let kept = current
                     .as_ref()
@@ -230,12 +230,12 @@ impl Snapshots {
                 }
                 return Ok(file);
             }
-            (Place::Directory(_), None) => {
+            (SnapshotStore::Directory(_), None) => {
                 return Err(io::Error::other(
                     "a snapshot in memory cannot be made durable",
                 ));
             }
-            (Place::Directory(directory), Some(from)) => (directory, from),
+            (SnapshotStore::Directory(directory), Some(from)) => (directory, from),
         };
         let to = directory.join(name_of(meta));
         if from != to {

@@ -13,7 +13,7 @@ use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 
-use super::published::{Live, Published};
+use super::published::{PublishedData, PublishedState};
 use super::snapshot_file::{Contents, SnapshotFile};
 use super::{DiskSpace, IncomingSnapshot, Snapshot, Snapshots, approximate_size};
 use crate::clock;
@@ -35,7 +35,7 @@ const ENTRY_BYTES: usize = 96;
 pub struct StateMachine {
     applied: Option<LogId>,
     membership: Membership,
-    published: Arc<Published>,
+    published: Arc<PublishedState>,
     snapshots: Snapshots,
     disk: DiskSpace,
     metrics: Metrics,
@@ -51,7 +51,7 @@ impl StateMachine {
         Self {
             applied: None,
             membership: Membership::default(),
-            published: Arc::new(Published::new(events)),
+            published: Arc::new(PublishedState::new(events)),
             snapshots,
             disk: DiskSpace::default(),
             metrics: Metrics::default(),
@@ -82,7 +82,7 @@ impl StateMachine {
 
     /// Returns what readers see.
     #[must_use]
-    pub fn published(&self) -> Arc<Published> {
+    pub fn published(&self) -> Arc<PublishedState> {
         self.published.clone()
     }
 
@@ -152,7 +152,12 @@ impl StateMachine {
         }
     }
 
-    fn apply_entry(&mut self, entry: Entry, live: &mut Live, sets: &mut Vec<ChangeSet>) -> Outcome {
+    fn apply_entry(
+        &mut self,
+        entry: Entry,
+        live: &mut PublishedData,
+        sets: &mut Vec<ChangeSet>,
+    ) -> Outcome {
         let index = entry.log_id.index();
         let state = &mut live.view.state;
         let outcome = match entry.payload {
@@ -188,7 +193,7 @@ impl StateMachine {
     }
 
     /// Updates the view's metadata to the last applied entry.
-    fn stamp(&self, live: &mut Live) {
+    fn stamp(&self, live: &mut PublishedData) {
         let applied_index = self.applied.map_or(0, |id| id.index());
         #[cfg(feature = "simulation")]
         let applied_index = applied_index + self.ahead;
@@ -331,7 +336,7 @@ pub struct SnapshotBuilder {
     meta: SnapshotMeta,
     frozen: (State, Requests),
     tail: Tail,
-    published: Arc<Published>,
+    published: Arc<PublishedState>,
     snapshots: Snapshots,
 }
 

@@ -14,18 +14,18 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{RaftLogReader, RaftSnapshotBuilder, StorageError};
 
 use super::{
-    DataDirectory, DirectoryError, Formation, Identity, LogEnd, LogStore, Place, Snapshots,
-    StateMachine, Storage, Wal, Whole,
+    DataDirectory, DirectoryError, Formation, FullState, Identity, LogEnd, LogPosition, LogStore,
+    Snapshots, StateMachine, Storage, Wal,
 };
 use crate::events::Events;
 use crate::metrics::Metrics;
 use crate::raft::{ClusterId, Entry, LogId, Member, Payload, TypeConfig, Vote};
-use crate::state::{Command, Condition, Key, Op, Put, RequestId, View};
+use crate::state::{Command, Key, KeyCondition, Op, Put, RequestId, StateView};
 
-struct Durable;
+struct DiskBuilder;
 struct InMemory;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for Durable {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for DiskBuilder {
     async fn build(
         &self,
     ) -> Result<(tempfile::TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
@@ -55,7 +55,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, ()> for InMemory {
 
 #[tokio::test]
 async fn the_durable_store_passes_the_conformance_suite() {
-    Suite::test_all(Durable).await.unwrap();
+    Suite::test_all(DiskBuilder).await.unwrap();
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ fn put(index: u64, bytes: usize) -> Payload {
         guard: None,
         op: Op::Put {
             put,
-            condition: Condition::default(),
+            condition: KeyCondition::default(),
             return_previous: false,
         },
     };
@@ -393,8 +393,8 @@ async fn a_snapshot_restores_the_same_state_and_replaces_the_older_one() {
         .await
         .unwrap();
     let (one, two) = (
-        machine.published().read(View::clone),
-        other.published().read(View::clone),
+        machine.published().read(StateView::clone),
+        other.published().read(StateView::clone),
     );
     // The settled requests are part of the hash.
     assert_eq!((one.hash(), one.state.len()), (two.hash(), 11));
@@ -476,10 +476,10 @@ async fn dead_node(written: Vec<Entry>) -> (tempfile::TempDir, PathBuf) {
     (folder, file)
 }
 
-async fn read_dead(folder: &Path) -> io::Result<(Whole, LogEnd)> {
+async fn read_dead(folder: &Path) -> io::Result<(FullState, LogEnd)> {
     let scratch = tempfile::tempdir().unwrap();
     let directory = DataDirectory::open_stopped(folder).unwrap();
-    Whole::of_directory(&directory, scratch.path()).await
+    FullState::of_directory(&directory, scratch.path()).await
 }
 
 /// Entries that nobody committed are taken along, up to the hole that a power cut left.
@@ -490,7 +490,7 @@ async fn a_stopped_directory_is_read_whole_and_left_as_it_is() {
     let (whole, end) = read_dead(folder.path()).await.unwrap();
     assert_eq!(
         (whole.figures().last, end.committed),
-        (Place { index: 59, term: 3 }, 0)
+        (LogPosition { index: 59, term: 3 }, 0)
     );
 
     let out = OpenOptions::new().write(true).open(&file).unwrap();

@@ -20,9 +20,9 @@ use raft_log::{Config, RaftLog, Types};
 use rustix::fs::{FallocateFlags, fallocate};
 use tokio::sync::{Semaphore, oneshot};
 
-use super::codec::Field;
+use super::codec::WalField;
 use super::disk_space::UNDER_WAY_BYTES;
-use super::group_commit::{Group, Notify, Syncs, Waiter, flusher, stopped};
+use super::group_commit::{CommitGroup, Notify, SyncWaiter, Syncs, flusher, stopped};
 use super::log_store::{LogBounds, approximate_size};
 use super::torn_tail;
 use crate::metrics::Metrics;
@@ -55,17 +55,17 @@ const READ_SLICE: u64 = 256;
 pub(super) struct WalTypes;
 
 impl Types for WalTypes {
-    type LogId = Field<LogId>;
-    type LogPayload = Field<Payload>;
-    type Vote = Field<Vote>;
+    type LogId = WalField<LogId>;
+    type LogPayload = WalField<Payload>;
+    type Vote = WalField<Vote>;
     type UserData = ();
-    type Callback = Group;
+    type Callback = CommitGroup;
 
-    fn log_index(id: &Field<LogId>) -> u64 {
+    fn log_index(id: &WalField<LogId>) -> u64 {
         id.0.index()
     }
 
-    fn payload_size(payload: &Field<Payload>) -> u64 {
+    fn payload_size(payload: &WalField<Payload>) -> u64 {
         approximate_size(&payload.0) as u64
     }
 }
@@ -134,7 +134,7 @@ impl Wal {
         // A killed process leaves records in the page cache that were never synced. The replay
         // accepted them, and Raft counts all it finds at start as durable.
         let (done, synced) = mpsc::channel();
-        syncs.wait(&mut log.write(), Waiter(Some(Notify::Opening(done))))?;
+        syncs.wait(&mut log.write(), SyncWaiter(Some(Notify::Opening(done))))?;
         synced.recv().map_err(|mpsc::RecvError| stopped())??;
         Ok(Self {
             directory: Arc::new(directory.to_owned()),
@@ -161,7 +161,7 @@ impl Wal {
         notify: Notify,
         write: impl FnOnce(&mut RaftLog<WalTypes>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let waiter = Waiter(Some(notify));
+        let waiter = SyncWaiter(Some(notify));
         self.change(|log| {
             write(log)?;
             self.syncs.wait(log, waiter)
@@ -238,7 +238,7 @@ impl Wal {
                     continue 'again; // the slices may not fit together
                 }
                 for item in log.read(at, high.min(at + READ_SLICE)) {
-                    let (Field(id), Field(payload)) = item?;
+                    let (WalField(id), WalField(payload)) = item?;
                     bytes += approximate_size(&payload);
                     entries.push(Entry::new(id, payload));
                     if bytes >= max_bytes {
@@ -252,7 +252,7 @@ impl Wal {
     }
 
     pub(super) async fn save_vote(&self, vote: Vote) -> io::Result<()> {
-        let saved = self.durably(|log| log.save_vote(Field(vote)).map(drop));
+        let saved = self.durably(|log| log.save_vote(WalField(vote)).map(drop));
         match mutants::is(Mutant::VoteUnsynced) {
             true => saved.now_or_never().unwrap_or(Ok(())),
             false => saved.await,
@@ -274,7 +274,7 @@ impl Wal {
 
     /// Buffers the commit index as a hint. It is synced with the next group; nothing waits for it.
     pub(super) fn save_committed(&self, committed: LogId) -> io::Result<()> {
-        let id = Field(committed);
+        let id = WalField(committed);
         self.change(|log| {
             let state = log.log_state();
             // raft-log refuses an index that goes back or lies beyond the log.
@@ -296,7 +296,7 @@ impl Wal {
             .sum();
         let records: Vec<_> = entries
             .into_iter()
-            .map(|e| (Field(e.log_id), Field(e.payload)))
+            .map(|e| (WalField(e.log_id), WalField(e.payload)))
             .collect();
         let permits = u32::try_from(bytes.min(UNSYNCED_BYTES)).map_err(io::Error::other)?;
         let permit = self
@@ -338,7 +338,7 @@ impl Wal {
         let (nobody, _) = oneshot::channel();
         self.submit(Notify::State(nobody), |log| {
             self.rewrites.fetch_add(1, Ordering::Release);
-            log.purge(Field(upto)).map(drop)
+            log.purge(WalField(upto)).map(drop)
         })
     }
 }

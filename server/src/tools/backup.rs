@@ -8,18 +8,18 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 
 use super::output::{NewDirectory, NewFile};
-use super::{Failure, Report, Status, client, summary};
+use super::{Report, Status, ToolError, client, summary};
 use crate::clock;
-use crate::config::{Backup, HostPort, Origin};
+use crate::config::{BackupFlags, BackupOrigin, HostPort};
 use crate::multi::{self, state_file};
-use crate::storage::{DataDirectory, SnapshotFile, Whole};
+use crate::storage::{DataDirectory, FullState, SnapshotFile};
 
 /// The node builds a snapshot before it answers.
 const BUILD: Duration = Duration::from_secs(90);
 /// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(2);
 
-pub(super) async fn run(options: &Backup, say: fn(&str)) -> Result<Report, Failure> {
+pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
     if options.out == Path::new("-") {
         return to_stdout(options, say).await;
     }
@@ -33,7 +33,7 @@ pub(super) async fn run(options: &Backup, say: fn(&str)) -> Result<Report, Failu
         Ok(0) => {}
         Ok(keys) => {
             let digest = digest(&mut new_multi.file);
-            let digest = digest.map_err(|error| Failure::reading(&multi_out, &error))?;
+            let digest = digest.map_err(|error| ToolError::reading(&multi_out, &error))?;
             new_multi.publish()?;
             let name = multi_out.display();
             text += &format!("\nsaved `{name}`: multi-master keys {keys}\n  sha256 {digest}");
@@ -43,7 +43,7 @@ pub(super) async fn run(options: &Backup, say: fn(&str)) -> Result<Report, Failu
             new.publish()?;
             say(&text);
             let text = format!("the multi-master keys were not saved: {failure}");
-            return Err(Failure::new(failure.status, text));
+            return Err(ToolError::new(failure.status, text));
         }
     }
     new.publish()?;
@@ -55,10 +55,10 @@ pub(super) fn multi_file(backup: &Path) -> PathBuf {
     backup.with_added_extension("multi")
 }
 
-async fn to_stdout(options: &Backup, say: fn(&str)) -> Result<Report, Failure> {
+async fn to_stdout(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
     let mut new = NewFile::temporary()?;
     let summary = save_snapshot(options, &mut new, say).await?;
-    copy_out(&mut new.file).map_err(|error| Failure::writing(&options.out, &error))?;
+    copy_out(&mut new.file).map_err(|error| ToolError::writing(&options.out, &error))?;
     Ok(Report {
         is_aside: true,
         ..Report::new(format!(
@@ -70,31 +70,35 @@ async fn to_stdout(options: &Backup, say: fn(&str)) -> Result<Report, Failure> {
 
 /// Saves and verifies the replicated state. Returns a summary of it.
 async fn save_snapshot(
-    options: &Backup,
+    options: &BackupFlags,
     new: &mut NewFile,
     say: fn(&str),
-) -> Result<String, Failure> {
+) -> Result<String, ToolError> {
     match options.source() {
-        Origin::Node(node) => {
+        BackupOrigin::Node(node) => {
             let path = format!("/api/cluster/snapshot?level={}", options.level);
             download(node, request(node, &path).await?, new, say).await?;
         }
-        Origin::Directory(directory) => save(directory, new).await?,
+        BackupOrigin::Directory(directory) => save(directory, new).await?,
     }
-    let file = SnapshotFile::open(new.path()).map_err(|e| Failure::reading(new.path(), &e))?;
+    let file = SnapshotFile::open(new.path()).map_err(|e| ToolError::reading(new.path(), &e))?;
     let figures = file.figures().map_err(|error| {
         let text = format!("the snapshot is incomplete and was discarded: {error}");
-        Failure::new(Status::Data, text)
+        ToolError::new(Status::Data, text)
     })?;
-    let digest = digest(&mut new.file).map_err(|error| Failure::reading(new.path(), &error))?;
+    let digest = digest(&mut new.file).map_err(|error| ToolError::reading(new.path(), &error))?;
     let (bytes, summary) = (file.bytes, summary(&figures));
     Ok(format!("{bytes} bytes\n  {summary}\n  sha256 {digest}"))
 }
 
 /// Saves and verifies the multi-master keys. Returns their number.
-async fn save_multi(options: &Backup, new: &mut NewFile, say: fn(&str)) -> Result<u64, Failure> {
+async fn save_multi(
+    options: &BackupFlags,
+    new: &mut NewFile,
+    say: fn(&str),
+) -> Result<u64, ToolError> {
     match options.source() {
-        Origin::Node(node) => {
+        BackupOrigin::Node(node) => {
             let answer = request(node, "/api/multi/snapshot").await?;
             // Version 0.1.0 has neither the route nor such keys.
             if answer.status == 404 {
@@ -102,36 +106,36 @@ async fn save_multi(options: &Backup, new: &mut NewFile, say: fn(&str)) -> Resul
             }
             download(node, answer, new, say).await?;
         }
-        Origin::Directory(directory) => {
+        BackupOrigin::Directory(directory) => {
             let _locked = DataDirectory::open_stopped(directory)?;
             let scratch = NewDirectory::at(&new.path().with_added_extension("log"))?;
             let state = multi::copy_folder(&directory.join(multi::FOLDER), &scratch.path());
-            let state = state.map_err(|error| Failure::reading(directory, &error))?;
+            let state = state.map_err(|error| ToolError::reading(directory, &error))?;
             let written = state_file::write(&new.file, &state);
-            written.map_err(|error| Failure::writing(new.path(), &error))?;
+            written.map_err(|error| ToolError::writing(new.path(), &error))?;
         }
     }
-    state_file::verify(new.path()).map_err(|error| Failure::reading(new.path(), &error))
+    state_file::verify(new.path()).map_err(|error| ToolError::reading(new.path(), &error))
 }
 
-fn no_backup(node: &HostPort, reason: &str) -> Failure {
-    Failure::new(
+fn no_backup(node: &HostPort, reason: &str) -> ToolError {
+    ToolError::new(
         Status::Unavailable,
         format!("cannot back up {node}: {reason}"),
     )
 }
 
-async fn request(node: &HostPort, path: &str) -> Result<client::Answer, Failure> {
+async fn request(node: &HostPort, path: &str) -> Result<client::ToolResponse, ToolError> {
     let answer = client::get(node, path, BUILD).await;
     answer.map_err(|reason| no_backup(node, &reason))
 }
 
 async fn download(
     node: &HostPort,
-    mut answer: client::Answer,
+    mut answer: client::ToolResponse,
     new: &mut NewFile,
     say: fn(&str),
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let unavailable = |reason: String| no_backup(node, &reason);
     if answer.status != 200 {
         return Err(unavailable(answer.refusal().await));
@@ -147,7 +151,7 @@ async fn download(
     })? {
         new.file
             .write_all(&piece)
-            .map_err(|error| Failure::writing(new.path(), &error))?;
+            .map_err(|error| ToolError::writing(new.path(), &error))?;
         bytes += piece.len() as u64;
         if clock::since(said) > PROGRESS {
             said = clock::now();
@@ -163,14 +167,14 @@ async fn download(
 }
 
 /// Saves the state of a stopped node.
-async fn save(directory: &Path, new: &NewFile) -> Result<(), Failure> {
+async fn save(directory: &Path, new: &NewFile) -> Result<(), ToolError> {
     let data = DataDirectory::open_stopped(directory)?;
     data.identity(None)?;
     let scratch = NewDirectory::at(&new.path().with_added_extension("log"))?;
-    let whole = Whole::of_directory(&data, &scratch.scratch()).await;
-    let (whole, _) = whole.map_err(|error| Failure::reading(directory, &error))?;
+    let whole = FullState::of_directory(&data, &scratch.scratch()).await;
+    let (whole, _) = whole.map_err(|error| ToolError::reading(directory, &error))?;
     let written = whole.write(&new.file);
-    written.map_err(|error| Failure::writing(new.path(), &error))
+    written.map_err(|error| ToolError::writing(new.path(), &error))
 }
 
 fn digest(file: &mut File) -> io::Result<String> {

@@ -21,7 +21,7 @@ const SHORT: usize = 1 << 20;
 
 /// A response whose body has not been read yet.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct ToolResponse {
     pub(super) status: u16,
     /// `Content-Length`.
     pub(super) length: Option<u64>,
@@ -31,7 +31,11 @@ pub(super) struct Answer {
 }
 
 /// Sends a GET and waits up to `limit` for the response headers.
-pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<Answer, String> {
+pub(super) async fn get(
+    node: &HostPort,
+    path: &str,
+    limit: Duration,
+) -> Result<ToolResponse, String> {
     let late = |what: &str| format!("{node}: {what}");
     let connect = TcpStream::connect((node.host.as_str(), node.port));
     let stream = tokio::time::timeout(CONNECT.min(limit), connect)
@@ -57,7 +61,7 @@ pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<
         .map_err(|_elapsed| late("the request timed out"))?
         .map_err(|error| late(&format!("it does not speak HTTP: {error}")))?;
     let length = response.headers().get("content-length");
-    Ok(Answer {
+    Ok(ToolResponse {
         status: response.status().as_u16(),
         length: length.and_then(|length| length.to_str().ok()?.parse().ok()),
         body: response.into_body(),
@@ -65,7 +69,7 @@ pub(super) async fn get(node: &HostPort, path: &str, limit: Duration) -> Result<
     })
 }
 
-impl Answer {
+impl ToolResponse {
     /// Returns the next piece of the body; `None` at its end.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, String> {
         loop {

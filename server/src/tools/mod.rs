@@ -15,7 +15,7 @@ use std::path::Path;
 
 use crate::config::{NewNode, Tool};
 use crate::raft::Member;
-use crate::storage::{DirectoryError, Figures};
+use crate::storage::{DirectoryError, StateSummary};
 
 /// Exit statuses of failures, as BSD's `sysexits.h` has them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,12 +34,12 @@ pub enum Status {
 
 /// A tool's error message and exit status.
 #[derive(Debug)]
-pub struct Failure {
+pub struct ToolError {
     pub status: Status,
     text: String,
 }
 
-impl Failure {
+impl ToolError {
     fn new(status: Status, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { status, text }
@@ -62,13 +62,13 @@ impl Failure {
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for ToolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
 }
 
-impl From<DirectoryError> for Failure {
+impl From<DirectoryError> for ToolError {
     fn from(error: DirectoryError) -> Self {
         let status = match &error {
             DirectoryError::Io { source, .. } => match source.kind() {
@@ -117,14 +117,14 @@ impl Report {
 /// # Errors
 ///
 /// The tool failed. No partial output is left under the requested name.
-pub async fn run(tool: &Tool, say: fn(&str)) -> Result<Report, Failure> {
+pub async fn run(tool: &Tool, say: fn(&str)) -> Result<Report, ToolError> {
     match tool {
         Tool::Doctor { config, json } => {
             let findings = doctor::examine(config).await;
             Ok(findings.report(if *json {
-                doctor::Form::Json
+                doctor::OutputFormat::Json
             } else {
-                doctor::Form::Lines
+                doctor::OutputFormat::Lines
             }))
         }
         Tool::Backup(options) => backup::run(options, say).await,
@@ -160,8 +160,8 @@ fn new_member(requested: &NewNode, before: Option<&Member>) -> Member {
 }
 
 /// Summarises a state for the report.
-fn summary(figures: &Figures) -> String {
-    let Figures {
+fn summary(figures: &StateSummary) -> String {
+    let StateSummary {
         revision,
         keys,
         locks,

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Failure, Status};
+use super::{Status, ToolError};
 
 /// A staging folder next to a new data directory, deleted on drop. If the process is killed, the leftover has
 /// `.unfinished-` in its name and is safe to delete.
@@ -16,7 +16,7 @@ pub(super) struct NewDirectory {
 
 impl NewDirectory {
     /// Checks that `out` is free, and makes the folder.
-    pub(super) fn at(out: &Path) -> Result<Self, Failure> {
+    pub(super) fn at(out: &Path) -> Result<Self, ToolError> {
         let cannot = |reason: String| cannot_make(out, &reason);
         match fs::read_dir(out) {
             Ok(mut entries) => {
@@ -55,7 +55,7 @@ impl NewDirectory {
     }
 
     /// Syncs the directory and renames it to its destination.
-    pub(super) fn publish(self) -> Result<(), Failure> {
+    pub(super) fn publish(self) -> Result<(), ToolError> {
         let published = File::open(self.path())
             .and_then(|folder| folder.sync_all())
             .and_then(|()| fs::rename(self.path(), &self.out))
@@ -82,7 +82,7 @@ pub(super) struct NewFile {
 
 impl NewFile {
     /// Creates a staging file for `out`, which must not exist.
-    pub(super) fn at(out: &Path) -> Result<Self, Failure> {
+    pub(super) fn at(out: &Path) -> Result<Self, ToolError> {
         let cannot = |reason: String| cannot_make(out, &reason);
         if out.symlink_metadata().is_ok() {
             return Err(cannot(
@@ -99,9 +99,9 @@ impl NewFile {
     }
 
     /// Creates a temporary file.
-    pub(super) fn temporary() -> Result<Self, Failure> {
+    pub(super) fn temporary() -> Result<Self, ToolError> {
         let path = std::env::temp_dir().join(format!("conclave-{}", std::process::id()));
-        let file = create(&path).map_err(|error| Failure::writing(&path, &error))?;
+        let file = create(&path).map_err(|error| ToolError::writing(&path, &error))?;
         Ok(Self {
             path,
             out: None,
@@ -114,7 +114,7 @@ impl NewFile {
     }
 
     /// Syncs the file and renames it to its destination.
-    pub(super) fn publish(self) -> Result<(), Failure> {
+    pub(super) fn publish(self) -> Result<(), ToolError> {
         let Some(out) = &self.out else {
             return Ok(());
         };
@@ -129,7 +129,7 @@ impl NewFile {
             .sync_all()
             .and_then(|()| fs::rename(&self.path, out))
             .and_then(|()| File::open(parent(out))?.sync_all());
-        published.map_err(|error| Failure::writing(out, &error))
+        published.map_err(|error| ToolError::writing(out, &error))
     }
 }
 
@@ -140,9 +140,9 @@ impl Drop for NewFile {
     }
 }
 
-fn cannot_make(out: &Path, reason: &str) -> Failure {
+fn cannot_make(out: &Path, reason: &str) -> ToolError {
     let text = format!("cannot create `{}`: {reason}", out.display());
-    Failure::new(Status::CannotCreate, text)
+    ToolError::new(Status::CannotCreate, text)
 }
 
 fn create(path: &Path) -> io::Result<File> {

@@ -4,17 +4,17 @@ use std::io;
 use std::path::Path;
 
 use super::output::NewDirectory;
-use super::{Failure, Report, Status, how_to_start, new_member, summary};
+use super::{Report, Status, ToolError, how_to_start, new_member, summary};
 use crate::config::Recover;
 use crate::multi;
-use crate::storage::{DataDirectory, Figures, Identity, LogEnd, Whole};
+use crate::storage::{DataDirectory, FullState, Identity, LogEnd, StateSummary};
 
-pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Failure> {
+pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, ToolError> {
     let dead = DataDirectory::open_stopped(&options.data_dir)?;
     let identity = dead.identity(None)?.ok_or_else(|| {
         let path = options.data_dir.display();
         let text = format!("`{path}` is not a data directory: it has no node.json");
-        Failure::new(Status::Data, text)
+        ToolError::new(Status::Data, text)
     })?;
     let out = match &options.out {
         Some(out) if !options.dry_run => Some(out),
@@ -26,9 +26,9 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
     let temporary = std::env::temp_dir().join("conclave-recover");
     let new = NewDirectory::at(out.unwrap_or(&temporary))?;
     say(&format!("reading `{}`", options.data_dir.display()));
-    let (whole, end) = Whole::of_directory(&dead, &new.scratch())
+    let (whole, end) = FullState::of_directory(&dead, &new.scratch())
         .await
-        .map_err(|error| Failure::reading(&options.data_dir, &error))?;
+        .map_err(|error| ToolError::reading(&options.data_dir, &error))?;
     let figures = whole.figures();
     let found = describe(&identity, &figures, end);
     let Some(out) = out else {
@@ -44,7 +44,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
     let made = whole
         .found(&new.path(), &member, end.voted)
         .await
-        .map_err(|error| Failure::writing(out, &error))?;
+        .map_err(|error| ToolError::writing(out, &error))?;
     let multi = copy_multi(dead.path(), &new.path())?;
     new.publish()?;
     Ok(Report::new(format!(
@@ -60,7 +60,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Fail
 }
 
 /// Copies the multi-master keys from one data directory to another. Returns a line for the report.
-fn copy_multi(from: &Path, to: &Path) -> Result<String, Failure> {
+fn copy_multi(from: &Path, to: &Path) -> Result<String, ToolError> {
     match multi::copy_folder(&from.join(multi::FOLDER), &to.join(multi::FOLDER)) {
         Ok(state) if state.keys() == 0 => Ok(String::new()),
         Ok(state) => Ok(format!("\n  multi-master keys {}", state.keys())),
@@ -69,12 +69,12 @@ fn copy_multi(from: &Path, to: &Path) -> Result<String, Failure> {
             "\n  the multi-master keys cannot be read: {error}\n  \
              replace the folder `multi` in the new directory with another member's"
         )),
-        Err(error) => Err(Failure::reading(from, &error)),
+        Err(error) => Err(ToolError::reading(from, &error)),
     }
 }
 
 /// The new directory must not change the old one.
-fn refuse_inside(out: &Path, dead: &Path) -> Result<(), Failure> {
+fn refuse_inside(out: &Path, dead: &Path) -> Result<(), ToolError> {
     let absolute = |path: &Path| {
         // The nearest existing ancestor, with symlinks resolved.
         let path = std::path::absolute(path).unwrap_or_else(|_unknown| path.to_owned());
@@ -82,7 +82,7 @@ fn refuse_inside(out: &Path, dead: &Path) -> Result<(), Failure> {
         there.unwrap_or(path)
     };
     match absolute(out).starts_with(absolute(dead)) {
-        true => Err(Failure::new(
+        true => Err(ToolError::new(
             Status::Usage,
             format!(
                 "--out `{}` must not be inside --data-dir, which is never modified",
@@ -93,7 +93,7 @@ fn refuse_inside(out: &Path, dead: &Path) -> Result<(), Failure> {
     }
 }
 
-fn describe(identity: &Identity, figures: &Figures, end: LogEnd) -> String {
+fn describe(identity: &Identity, figures: &StateSummary, end: LogEnd) -> String {
     let (name, id, cluster) = (&identity.name, identity.id, identity.cluster);
     let last = figures.last;
     let from = match end.snapshot {

@@ -5,12 +5,12 @@ use std::path::Path;
 
 use super::backup::multi_file;
 use super::output::NewDirectory;
-use super::{Failure, Report, Status, how_to_start, new_member, summary};
+use super::{Report, Status, ToolError, how_to_start, new_member, summary};
 use crate::config::Restore;
 use crate::multi::{self, state_file};
-use crate::storage::{SnapshotFile, Whole};
+use crate::storage::{FullState, SnapshotFile};
 
-pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Failure> {
+pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, ToolError> {
     let from_stdin = options.r#in == Path::new("-");
     // Fail on an unreadable file before creating anything.
     if !from_stdin {
@@ -20,14 +20,14 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Fail
     let file = if from_stdin {
         let spool = new.scratch().join("stdin");
         let mut out =
-            std::fs::File::create_new(&spool).map_err(|e| Failure::writing(&spool, &e))?;
-        io::copy(&mut io::stdin().lock(), &mut out).map_err(|e| Failure::writing(&spool, &e))?;
+            std::fs::File::create_new(&spool).map_err(|e| ToolError::writing(&spool, &e))?;
+        io::copy(&mut io::stdin().lock(), &mut out).map_err(|e| ToolError::writing(&spool, &e))?;
         open(&spool)?
     } else {
         open(&options.r#in)?
     };
     say(&format!("reading {} bytes", file.bytes));
-    let whole = Whole::of_snapshot(&file).map_err(|error| match error.kind() {
+    let whole = FullState::of_snapshot(&file).map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
             let name = options.r#in.display();
             // The file itself is named already.
@@ -36,16 +36,16 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Fail
                 .rsplit_once("`: ")
                 .map_or(&*error, |(_, reason)| reason);
             let text = format!("`{name}` is damaged, truncated or not a backup: {reason}");
-            Failure::new(Status::Data, text)
+            ToolError::new(Status::Data, text)
         }
-        _ => Failure::reading(&options.r#in, &error),
+        _ => ToolError::reading(&options.r#in, &error),
     })?;
     let figures = whole.figures();
     let member = new_member(&options.node, None);
     let identity = whole
         .found(&new.path(), &member, 0)
         .await
-        .map_err(|error| Failure::writing(&options.out, &error))?;
+        .map_err(|error| ToolError::writing(&options.out, &error))?;
     let multi = match from_stdin {
         true => String::new(),
         false => restore_multi(&multi_file(&options.r#in), &new.path())?,
@@ -64,20 +64,20 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Fail
 }
 
 /// Restores the multi-master keys, if the backup has any. Returns a line for the report.
-fn restore_multi(file: &Path, directory: &Path) -> Result<String, Failure> {
+fn restore_multi(file: &Path, directory: &Path) -> Result<String, ToolError> {
     let keys = match state_file::verify(file) {
         Ok(keys) => keys,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
-        Err(error) => return Err(Failure::reading(file, &error)),
+        Err(error) => return Err(ToolError::reading(file, &error)),
     };
     let restored = multi::restore_folder(file, &directory.join(multi::FOLDER));
-    restored.map_err(|error| Failure::writing(directory, &error))?;
+    restored.map_err(|error| ToolError::writing(directory, &error))?;
     Ok(format!(
         "restored `{}`: multi-master keys {keys}\n",
         file.display()
     ))
 }
 
-fn open(path: &Path) -> Result<SnapshotFile, Failure> {
-    SnapshotFile::open(path).map_err(|error| Failure::reading(path, &error))
+fn open(path: &Path) -> Result<SnapshotFile, ToolError> {
+    SnapshotFile::open(path).map_err(|error| ToolError::reading(path, &error))
 }

@@ -59,13 +59,13 @@ pub struct MemberChange {
     pub wall_time_ms: u64,
     /// All members after the change.
     pub members: Vec<MemberAddress>,
-    pub changes: Vec<OneMember>,
+    pub changes: Vec<MemberUpdate>,
 }
 
 /// A change to one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct OneMember {
+pub struct MemberUpdate {
     pub node: String,
     pub id: u64,
     /// `added`, `promoted`, `demoted`, `updated` or `removed`.

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, iter};
 
-use super::{Source, assert_none, sources};
+use super::{SourceFile, assert_none, sources};
 
-fn is_page(source: &Source) -> bool {
+fn is_page(source: &SourceFile) -> bool {
     let is_markdown = source.path.extension().is_some_and(|name| name == "md");
     let folder = source.path.parent();
     is_markdown && folder.is_some_and(|folder| folder == Path::new("") || folder.ends_with("docs"))
@@ -49,7 +49,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
     anchors
 }
 
-fn exists(page: &Source, target: &str) -> bool {
+fn exists(page: &SourceFile, target: &str) -> bool {
     let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
     let path = match file {
         "" => page.path.clone(),

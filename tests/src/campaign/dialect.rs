@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::etcd;
-use crate::history::{Answer, Call, End};
-use crate::http::{Failure, Request, Response};
+use crate::history::{Call, CallEnd, CallResult};
+use crate::http::{Request, Response, SendFailure};
 
 /// The system that a client speaks to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,12 @@ impl Dialect {
     /// # Panics
     ///
     /// An answer lacks what it must have, or has a status that the contract does not know of such a call.
-    pub(crate) fn end(self, call: &Call, answer: &Result<Response, Failure>, at: u64) -> End {
+    pub(crate) fn end(
+        self,
+        call: &Call,
+        answer: &Result<Response, SendFailure>,
+        at: u64,
+    ) -> CallEnd {
         match self {
             Self::Conclave => classify(call, answer, at),
             Self::Etcd => etcd::classify(call, answer, at),
@@ -56,38 +61,38 @@ fn request(key: &str, call: &Call, level: &str) -> Request {
 ///
 /// An answer lacks what it must have.
 #[must_use]
-pub fn classify(call: &Call, answer: &Result<Response, Failure>, at: u64) -> End {
+pub fn classify(call: &Call, answer: &Result<Response, SendFailure>, at: u64) -> CallEnd {
     let response = match answer {
         Ok(response) => response,
-        Err(Failure::NotSent(_)) => return End::Failed,
-        Err(Failure::Unknown(_)) => return End::Open,
+        Err(SendFailure::NotSent(_)) => return CallEnd::Failed,
+        Err(SendFailure::Unknown(_)) => return CallEnd::Open,
     };
     let problem: Value = match response.status {
         200 | 201 => Value::Null,
         _ => serde_json::from_slice(&response.body).unwrap_or_default(),
     };
     let answer = match (call, response.status) {
-        (Call::Get, 200) => Answer::Found {
+        (Call::Get, 200) => CallResult::Found {
             value: response.text(),
             revision: etag(response).unwrap_or_else(|| panic!("no `ETag` in {response:?}")),
         },
-        (Call::Put { .. } | Call::Cas { .. }, 200 | 201) => Answer::Written {
+        (Call::Put { .. } | Call::Cas { .. }, 200 | 201) => CallResult::Written {
             revision: written(response),
         },
-        (Call::Delete, 200) => Answer::Deleted {
+        (Call::Delete, 200) => CallResult::Deleted {
             revision: written(response),
         },
-        (Call::Get | Call::Delete, 404) if problem["code"] == "key_not_found" => Answer::Absent,
-        (Call::Cas { .. }, 412) => Answer::Mismatch {
+        (Call::Get | Call::Delete, 404) if problem["code"] == "key_not_found" => CallResult::Absent,
+        (Call::Cas { .. }, 412) => CallResult::Mismatch {
             current: etag(response).unwrap_or(0),
         },
         (_, status) if ![429, 503, 504, 507].contains(&status) => {
             panic!("{call:?} was answered with {response:?}")
         }
-        _ if problem["applied"] == "no" => return End::Failed,
-        _ => return End::Open,
+        _ if problem["applied"] == "no" => return CallEnd::Failed,
+        _ => return CallEnd::Open,
     };
-    End::Answered { at, answer }
+    CallEnd::Answered { at, answer }
 }
 
 fn etag(response: &Response) -> Option<u64> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::history::{Answer, End};
+use crate::history::{CallEnd, CallResult};
 use crate::random::Random;
 
 /// Keys in use at a time.
@@ -22,7 +22,7 @@ pub(super) struct Ticket {
 }
 
 #[derive(Debug)]
-struct Slot {
+struct KeySlot {
     key: Arc<str>,
     operations: usize,
     open: usize,
@@ -31,13 +31,13 @@ struct Slot {
 
 /// The keys in use; it is shared by the clients.
 #[derive(Debug)]
-pub(super) struct Keys {
+pub(super) struct KeyPool {
     prefix: String,
-    slots: Vec<Slot>,
+    slots: Vec<KeySlot>,
     made: usize,
 }
 
-impl Keys {
+impl KeyPool {
     pub(super) fn new(prefix: String) -> Self {
         let mut keys = Self {
             prefix,
@@ -51,9 +51,9 @@ impl Keys {
         keys
     }
 
-    fn fresh(&mut self) -> Slot {
+    fn fresh(&mut self) -> KeySlot {
         self.made += 1;
-        Slot {
+        KeySlot {
             key: format!("{}/{}", self.prefix, self.made).into(),
             operations: 0,
             open: 0,
@@ -78,25 +78,25 @@ impl Keys {
     }
 
     /// Notes what became of the use.
-    pub(super) fn give_back(&mut self, ticket: &Ticket, end: &End) {
+    pub(super) fn give_back(&mut self, ticket: &Ticket, end: &CallEnd) {
         let slot = &mut self.slots[ticket.slot];
         if slot.key != ticket.key {
             return;
         }
         match end {
-            End::Open => slot.open += 1,
-            End::Failed => {}
-            End::Answered { answer, .. } => slot.see(answer),
+            CallEnd::Open => slot.open += 1,
+            CallEnd::Failed => {}
+            CallEnd::Answered { answer, .. } => slot.see(answer),
         }
     }
 }
 
-impl Slot {
-    fn see(&mut self, answer: &Answer) {
+impl KeySlot {
+    fn see(&mut self, answer: &CallResult) {
         let revision = match answer {
-            Answer::Found { revision, .. } | Answer::Written { revision } => *revision,
-            Answer::Mismatch { current } => *current,
-            Answer::Absent | Answer::Deleted { .. } => 0,
+            CallResult::Found { revision, .. } | CallResult::Written { revision } => *revision,
+            CallResult::Mismatch { current } => *current,
+            CallResult::Absent | CallResult::Deleted { .. } => 0,
         };
         if revision != self.seen[0] {
             self.seen = [revision, self.seen[0]];

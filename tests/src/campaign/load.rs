@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
 use super::dialect::Dialect;
-use super::keys::{Keys, Ticket};
+use super::keys::{KeyPool, Ticket};
 use super::worker::Worker;
-use crate::history::{Call, End, History, Stopwatch};
+use crate::history::{Call, CallEnd, CallHistory, Stopwatch};
 use crate::random::Random;
 use crate::wait::before_retry;
 
@@ -20,7 +20,7 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(20);
 
 /// What the clients do.
 #[derive(Debug, Clone)]
-pub(super) struct Plan {
+pub(super) struct LoadPlan {
     pub(super) seed: u64,
     /// What the nodes speak.
     pub(super) dialect: Dialect,
@@ -39,8 +39,8 @@ pub(super) struct Plan {
 pub(super) struct Load {
     stop: Arc<AtomicBool>,
     pace: Pace,
-    setting: Setting,
-    tasks: Vec<JoinHandle<History>>,
+    setting: LoadContext,
+    tasks: Vec<JoinHandle<CallHistory>>,
 }
 
 /// Keeps clients from using the whole machine, which they share with other tests: they are at most
@@ -68,7 +68,7 @@ impl Pace {
 
 /// What all clients of one campaign share.
 #[derive(Debug, Clone)]
-struct Setting {
+struct LoadContext {
     seed: u64,
     clients: u32,
     dialect: Dialect,
@@ -77,8 +77,8 @@ struct Setting {
 }
 
 impl Load {
-    pub(super) fn start(addresses: &[String], plan: &Plan) -> Self {
-        let setting = Setting {
+    pub(super) fn start(addresses: &[String], plan: &LoadPlan) -> Self {
+        let setting = LoadContext {
             seed: plan.seed,
             clients: plan.clients,
             dialect: plan.dialect,
@@ -92,9 +92,9 @@ impl Load {
             began: Instant::now(),
             length: plan.length,
         };
-        let keys = Arc::new(Mutex::new(Keys::new(plan.prefix.clone())));
+        let keys = Arc::new(Mutex::new(KeyPool::new(plan.prefix.clone())));
         let tasks = (0..setting.clients).map(|number| {
-            let client = Client {
+            let client = LoadClient {
                 worker: setting.worker(number),
                 random: setting.random(number),
                 level: plan.level,
@@ -119,10 +119,10 @@ impl Load {
     }
 
     /// Lets every client end its operation and returns what they saw.
-    pub(super) async fn stop(mut self) -> Ran {
+    pub(super) async fn stop(mut self) -> FinishedLoad {
         self.stop.store(true, Ordering::Relaxed);
         let history = joined(self.tasks.drain(..)).await;
-        Ran {
+        FinishedLoad {
             history,
             setting: self.setting.clone(),
         }
@@ -136,15 +136,17 @@ impl Drop for Load {
 }
 
 /// Waits for the clients and puts what they saw together.
-pub(super) async fn joined(tasks: impl IntoIterator<Item = JoinHandle<History>>) -> History {
-    let mut history = History::default();
+pub(super) async fn joined(
+    tasks: impl IntoIterator<Item = JoinHandle<CallHistory>>,
+) -> CallHistory {
+    let mut history = CallHistory::default();
     for task in tasks {
         history.extend(task.await.expect("a client gets answers of the contract"));
     }
     history
 }
 
-impl Setting {
+impl LoadContext {
     fn worker(&self, number: u32) -> Worker {
         // Those that settle come after those that ran: their values differ.
         let worker = Worker::new(number, 2 * self.clients, self.clock, &self.addresses);
@@ -158,17 +160,17 @@ impl Setting {
     }
 }
 
-struct Client {
+struct LoadClient {
     worker: Worker,
     random: Random,
     level: &'static str,
     stop: Arc<AtomicBool>,
     pace: Pace,
-    keys: Arc<Mutex<Keys>>,
+    keys: Arc<Mutex<KeyPool>>,
 }
 
-impl Client {
-    async fn run(mut self) -> History {
+impl LoadClient {
+    async fn run(mut self) -> CallHistory {
         while !self.stop.load(Ordering::Relaxed) {
             if self.pace.is_ahead() {
                 before_retry().await;
@@ -178,7 +180,7 @@ impl Client {
             let call = self.next_call(&ticket);
             let end = self.worker.perform(&ticket.key, call, self.level).await;
             self.with_keys(|keys, _| keys.give_back(&ticket, &end));
-            if !matches!(end, End::Answered { .. }) {
+            if !matches!(end, CallEnd::Answered { .. }) {
                 self.worker.turn_to(self.worker.node() + 1);
                 before_retry().await;
                 continue;
@@ -191,7 +193,7 @@ impl Client {
         self.worker.into_history()
     }
 
-    fn with_keys<T>(&mut self, call: impl FnOnce(&mut Keys, &mut Random) -> T) -> T {
+    fn with_keys<T>(&mut self, call: impl FnOnce(&mut KeyPool, &mut Random) -> T) -> T {
         // A panic elsewhere leaves the keys whole.
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         call(&mut keys, &mut self.random)
@@ -214,18 +216,18 @@ impl Client {
 
 /// Clients that have stopped.
 #[derive(Debug)]
-pub(super) struct Ran {
-    pub(super) history: History,
-    setting: Setting,
+pub(super) struct FinishedLoad {
+    pub(super) history: CallHistory,
+    setting: LoadContext,
 }
 
-impl Ran {
+impl FinishedLoad {
     /// Reads every key, writes it and reads it again, at those nodes, and returns everything.
     ///
     /// # Panics
     ///
     /// A key does not take it within [`SETTLED_WITHIN`] although everything is healed.
-    pub(super) async fn settle(mut self, addresses: &[String]) -> History {
+    pub(super) async fn settle(mut self, addresses: &[String]) -> CallHistory {
         self.setting.addresses = addresses.to_vec();
         let clients = self.setting.clients;
         let mut shares = vec![Vec::new(); self.setting.clients as usize];
@@ -245,7 +247,7 @@ impl Ran {
     }
 }
 
-async fn settle(mut worker: Worker, keys: Vec<String>) -> History {
+async fn settle(mut worker: Worker, keys: Vec<String>) -> CallHistory {
     let end = Instant::now() + SETTLED_WITHIN;
     for key in keys {
         for is_write in [false, true, false] {
@@ -257,7 +259,7 @@ async fn settle(mut worker: Worker, keys: Vec<String>) -> History {
                     Call::Get
                 };
                 let done = worker.perform(&key, call, "consistent").await;
-                if matches!(done, End::Answered { .. }) {
+                if matches!(done, CallEnd::Answered { .. }) {
                     break;
                 }
                 assert!(Instant::now() < end, "`{key}` is not usable: {done:?}");

@@ -17,12 +17,12 @@ mod worker;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use crate::history::{self, Counts, History, Limits};
+use crate::history::{self, CallHistory, Counts, SearchLimits};
 use crate::random::Random;
 pub use dialect::{Dialect, classify};
-use load::{Load, Plan};
-pub use nemesis::{Done, Event, Kind, Nemesis, Schedule};
-pub use paused::{Clocks, Paused, pause_leaders};
+use load::{Load, LoadPlan};
+pub use nemesis::{FaultKind, InjectedFault, Nemesis, PlannedFault, Schedule};
+pub use paused::{Clocks, PauseReport, pause_leaders};
 pub use system::System;
 pub use worker::Worker;
 
@@ -43,7 +43,7 @@ pub struct Campaign {
     length: Duration,
     answers: usize,
     clients: u32,
-    kinds: Vec<Kind>,
+    kinds: Vec<FaultKind>,
 }
 
 impl Campaign {
@@ -57,7 +57,7 @@ impl Campaign {
             length: Duration::from_secs(60),
             answers: 50_000,
             clients: 15,
-            kinds: Kind::ALL.into(),
+            kinds: FaultKind::ALL.into(),
         }
     }
 
@@ -86,13 +86,13 @@ impl Campaign {
 
     /// Sets the kinds of faults.
     #[must_use]
-    pub fn kinds(mut self, kinds: &[Kind]) -> Self {
+    pub fn kinds(mut self, kinds: &[FaultKind]) -> Self {
         self.kinds = kinds.into();
         self
     }
 
-    fn plan(&self, dialect: Dialect) -> Plan {
-        Plan {
+    fn plan(&self, dialect: Dialect) -> LoadPlan {
+        LoadPlan {
             seed: self.seed,
             dialect,
             prefix: format!("c/{:x}", self.seed),
@@ -113,7 +113,7 @@ impl Campaign {
         self,
         cluster: &mut S,
         work: impl AsyncFnOnce(&mut S) -> T,
-    ) -> (T, History) {
+    ) -> (T, CallHistory) {
         let addresses = cluster.all_addresses();
         let load = Load::start(&addresses, &self.plan(S::DIALECT));
         let done = work(cluster).await;
@@ -129,7 +129,7 @@ impl Campaign {
     /// # Panics
     ///
     /// A node does not come back, a key does not take a write, or an answer breaks the contract.
-    pub async fn run<S: System>(self, cluster: &mut S) -> Record {
+    pub async fn run<S: System>(self, cluster: &mut S) -> CampaignRecord {
         let began = Instant::now();
         let addresses = cluster.all_addresses();
         let load = Load::start(&addresses, &self.plan(S::DIALECT));
@@ -152,7 +152,7 @@ impl Campaign {
         cluster.leader().await;
         let history = ran.settle(&addresses).await;
         cluster.assert_converged().await;
-        Record {
+        CampaignRecord {
             seed: self.seed,
             level: self.level,
             took,
@@ -171,17 +171,17 @@ impl Campaign {
 /// # Panics
 ///
 /// None is found in ten campaigns.
-pub async fn find_stale_read(cluster: &mut impl System, seed: u64) -> (Record, String) {
+pub async fn find_stale_read(cluster: &mut impl System, seed: u64) -> (CampaignRecord, String) {
     let mut random = Random::new(seed);
     for _ in 0..STALE_WITHIN {
         let campaign = Campaign::new(random.number())
             .level("stale")
-            .kinds(&[Kind::Pause])
+            .kinds(&[FaultKind::Pause])
             .length(Duration::from_secs(3))
             .answers(1_000);
         let record = campaign.run(cluster).await;
         record.assert_covered();
-        let checked = history::check(&record.history, Limits::default());
+        let checked = history::check(&record.history, SearchLimits::default());
         let mut violations = checked.violations.into_iter();
         if let Some(found) = violations.find(|text| text.contains("a stale read")) {
             return (record, found);
@@ -192,7 +192,7 @@ pub async fn find_stale_read(cluster: &mut impl System, seed: u64) -> (Record, S
 
 /// What happened in a campaign.
 #[derive(Debug)]
-pub struct Record {
+pub struct CampaignRecord {
     pub seed: u64,
     pub level: &'static str,
     /// How long clients and faults went on.
@@ -201,12 +201,12 @@ pub struct Record {
     pub counts: Counts,
     /// How many of them get an answer on a fast machine.
     pub answers: usize,
-    pub kinds: Vec<Kind>,
-    pub done: Vec<Done>,
-    pub history: History,
+    pub kinds: Vec<FaultKind>,
+    pub done: Vec<InjectedFault>,
+    pub history: CallHistory,
 }
 
-impl Record {
+impl CampaignRecord {
     /// Checks that the campaign was one: each kind of fault happened, to the leader and to another
     /// node, and enough operations got an answer.
     ///
@@ -216,7 +216,7 @@ impl Record {
     pub fn assert_covered(&self) {
         for kind in &self.kinds {
             for led in [true, false] {
-                let happened = |done: &&Done| done.kind == *kind && done.led == led;
+                let happened = |done: &&InjectedFault| done.kind == *kind && done.led == led;
                 let count = self.done.iter().filter(happened).count();
                 assert!(count > 0, "no {kind:?} with led={led}: {self}");
             }
@@ -229,7 +229,7 @@ impl Record {
     }
 }
 
-impl fmt::Display for Record {
+impl fmt::Display for CampaignRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -238,7 +238,8 @@ impl fmt::Display for Record {
         )?;
         for kind in &self.kinds {
             let of_kind = self.done.iter().filter(|done| done.kind == *kind);
-            let (led, others): (Vec<&Done>, Vec<&Done>) = of_kind.partition(|done| done.led);
+            let (led, others): (Vec<&InjectedFault>, Vec<&InjectedFault>) =
+                of_kind.partition(|done| done.led);
             let (led, others) = (led.len(), others.len());
             write!(f, " {kind:?}Leader {led}, {kind:?}Other {others}")?;
         }

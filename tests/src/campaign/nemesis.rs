@@ -8,7 +8,7 @@ use crate::wait;
 
 /// What is done to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum FaultKind {
     /// `kill -9`, and a start some time later.
     Kill,
     /// `SIGSTOP`, and `SIGCONT` some time later.
@@ -18,7 +18,7 @@ pub enum Kind {
     Cut,
 }
 
-impl Kind {
+impl FaultKind {
     /// All kinds.
     pub const ALL: [Self; 3] = [Self::Kill, Self::Pause, Self::Cut];
 
@@ -37,20 +37,20 @@ const GAP: (usize, usize) = (200, 1_000);
 
 /// A planned fault.
 #[derive(Debug, Clone, Copy)]
-pub struct Event {
+pub struct PlannedFault {
     /// Time since the end of the one before.
     gap: Duration,
-    kind: Kind,
+    kind: FaultKind,
     lasts: Duration,
     /// The leader, or one of the others.
     at_leader: bool,
     choice: usize,
-    shape: Shape,
+    shape: CutShape,
 }
 
 /// Which of a node's links are cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Shape {
+pub(super) enum CutShape {
     Isolated,
     /// It hears nobody.
     Deaf,
@@ -60,12 +60,17 @@ pub(super) enum Shape {
     OneLink,
 }
 
-const SHAPES: [Shape; 4] = [Shape::Isolated, Shape::Deaf, Shape::Mute, Shape::OneLink];
+const SHAPES: [CutShape; 4] = [
+    CutShape::Isolated,
+    CutShape::Deaf,
+    CutShape::Mute,
+    CutShape::OneLink,
+];
 
 /// A fault that has happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Done {
-    pub kind: Kind,
+pub struct InjectedFault {
+    pub kind: FaultKind,
     pub node: usize,
     /// Whether the node led when it began.
     pub led: bool,
@@ -76,14 +81,14 @@ pub struct Done {
 #[derive(Debug)]
 pub struct Schedule {
     random: Random,
-    kinds: Vec<Kind>,
-    round: Vec<(Kind, bool)>,
+    kinds: Vec<FaultKind>,
+    round: Vec<(FaultKind, bool)>,
 }
 
 impl Schedule {
     /// Plans the faults of a seed.
     #[must_use]
-    pub fn new(seed: u64, kinds: &[Kind]) -> Self {
+    pub fn new(seed: u64, kinds: &[FaultKind]) -> Self {
         Self {
             random: Random::new(seed),
             kinds: kinds.into(),
@@ -99,10 +104,10 @@ impl Schedule {
 }
 
 impl Iterator for Schedule {
-    type Item = Event;
+    type Item = PlannedFault;
 
     /// Gives none only when there are no kinds.
-    fn next(&mut self) -> Option<Event> {
+    fn next(&mut self) -> Option<PlannedFault> {
         if self.round.is_empty() {
             let kinds = self.kinds.iter();
             self.round = kinds
@@ -111,7 +116,7 @@ impl Iterator for Schedule {
             shuffle(&mut self.round, &mut self.random);
         }
         let (kind, at_leader) = self.round.pop()?;
-        Some(Event {
+        Some(PlannedFault {
             gap: within(GAP, &mut self.random),
             kind,
             lasts: within(kind.lasts(), &mut self.random),
@@ -137,7 +142,7 @@ pub(super) fn shuffle<T>(items: &mut [T], random: &mut Random) {
 /// What does the faults, and remembers them.
 #[derive(Debug, Default)]
 pub struct Nemesis {
-    pub done: Vec<Done>,
+    pub done: Vec<InjectedFault>,
 }
 
 impl Nemesis {
@@ -146,7 +151,7 @@ impl Nemesis {
     /// # Panics
     ///
     /// There is no leader, or a killed node does not come back.
-    pub async fn perform(&mut self, event: Event, cluster: &mut impl System) {
+    pub async fn perform(&mut self, event: PlannedFault, cluster: &mut impl System) {
         wait::pass(event.gap).await;
         let leader = cluster.leader().await;
         let others = others_than(leader, cluster);
@@ -155,17 +160,17 @@ impl Nemesis {
             _ => leader,
         };
         match event.kind {
-            Kind::Kill => {
+            FaultKind::Kill => {
                 cluster.kill_node(node);
                 wait::pass(event.lasts).await;
                 cluster.start_node(node).await;
             }
-            Kind::Pause => {
+            FaultKind::Pause => {
                 cluster.pause_node(node);
                 wait::pass(event.lasts).await;
                 cluster.resume_node(node);
             }
-            Kind::Cut => {
+            FaultKind::Cut => {
                 let links = cluster.links();
                 for (from, to) in event.shape.cuts(node, &others_than(node, cluster)) {
                     links.cut(from, to);
@@ -174,7 +179,7 @@ impl Nemesis {
                 links.heal();
             }
         }
-        self.done.push(Done {
+        self.done.push(InjectedFault {
             kind: event.kind,
             node,
             led: node == leader,
@@ -187,7 +192,7 @@ fn others_than(node: usize, cluster: &impl System) -> Vec<usize> {
     nodes.filter(|other| *other != node).collect()
 }
 
-impl Shape {
+impl CutShape {
     /// Returns what is cut of a node's links: from, to.
     pub(super) fn cuts(self, node: usize, others: &[usize]) -> Vec<(usize, usize)> {
         let there = others.iter().map(|other| (node, *other));
@@ -208,7 +213,7 @@ mod tests {
     #[test]
     fn a_schedule_follows_from_its_seed_and_has_every_fault_in_every_round() {
         let rounds = |seed| {
-            let schedule = Schedule::new(seed, &Kind::ALL);
+            let schedule = Schedule::new(seed, &FaultKind::ALL);
             let round = schedule.round();
             schedule.take(2 * round).collect::<Vec<_>>()
         };
@@ -216,9 +221,10 @@ mod tests {
         assert_ne!(format!("{:?}", rounds(7)), format!("{:?}", rounds(8)));
         for seed in 0..100 {
             let events = rounds(seed);
-            for kind in Kind::ALL {
+            for kind in FaultKind::ALL {
                 for at_leader in [true, false] {
-                    let is = |event: &&Event| event.kind == kind && event.at_leader == at_leader;
+                    let is =
+                        |event: &&PlannedFault| event.kind == kind && event.at_leader == at_leader;
                     let of_first = events[..events.len() / 2].iter().filter(is).count();
                     assert_eq!(of_first, 1, "seed {seed}: {events:?}");
                     assert_eq!(

@@ -11,10 +11,10 @@ use tokio::sync::Barrier;
 
 use super::load::joined;
 use super::worker::Worker;
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::hold_back;
 use crate::faults::links::Links;
-use crate::history::{Call, Counts, End, History, Stopwatch};
+use crate::history::{Call, CallEnd, CallHistory, Counts, Stopwatch};
 use crate::random::{Random, fresh_seed};
 use crate::wait::{self, before_retry, wait_for};
 
@@ -41,8 +41,8 @@ pub enum Clocks {
 
 /// What happened in the rounds.
 #[derive(Debug)]
-pub struct Paused {
-    pub history: History,
+pub struct PauseReport {
+    pub history: CallHistory,
     pub rounds: usize,
     /// What became of the reads that were asked after newer writes were acknowledged.
     pub late: Counts,
@@ -59,20 +59,20 @@ pub async fn pause_leaders(
     clocks: Clocks,
     rounds: usize,
     seed: u64,
-) -> Paused {
+) -> PauseReport {
     let clock = Stopwatch::start();
     let mut random = Random::new(seed);
-    let mut late = History::default();
-    let mut history = History::default();
+    let mut late = CallHistory::default();
+    let mut history = CallHistory::default();
     let mut behind = vec![Duration::ZERO; cluster.nodes().len()];
     for number in 0..rounds {
         let leader = cluster.leader().await;
-        let round = Round {
+        let round = PauseRound {
             // With the same seed a test may come here more than once.
             key: format!("paused/{:x}/{number}", fresh_seed()).into(),
             level,
             leader,
-            addresses: cluster.nodes().iter().map(Node::http_address).collect(),
+            addresses: cluster.nodes().iter().map(TestNode::http_address).collect(),
             clock,
             over: Arc::default(),
             newer: Arc::default(),
@@ -91,20 +91,20 @@ pub async fn pause_leaders(
     }
     let counts = late.counts();
     history.extend(late);
-    Paused {
+    PauseReport {
         history,
         rounds,
         late: counts,
     }
 }
 
-struct Seen {
-    others: History,
-    late: History,
+struct PauseHistories {
+    others: CallHistory,
+    late: CallHistory,
 }
 
 #[derive(Clone)]
-struct Round {
+struct PauseRound {
     key: Arc<str>,
     level: &'static str,
     leader: usize,
@@ -115,14 +115,14 @@ struct Round {
     newer: Arc<AtomicUsize>,
 }
 
-impl Round {
+impl PauseRound {
     async fn run(
         self,
         cluster: &Cluster,
         random: &mut Random,
         alone: Option<Links>,
         thaw: impl FnOnce(Duration),
-    ) -> Seen {
+    ) -> PauseHistories {
         let writer = tokio::spawn(self.clone().write());
         self.wait_writes(1).await;
         let frozen = Arc::new(Barrier::new(READERS as usize + 1));
@@ -155,7 +155,7 @@ impl Round {
         self.over.store(true, Ordering::SeqCst);
         let mut others = joined(readers).await;
         others.extend(joined([writer]).await);
-        Seen { others, late }
+        PauseHistories { others, late }
     }
 
     async fn wait_writes(&self, wanted: usize) {
@@ -177,7 +177,7 @@ impl Round {
     }
 
     /// Writes through the nodes that are not frozen.
-    async fn write(self) -> History {
+    async fn write(self) -> CallHistory {
         let mut worker = self.worker(0);
         worker.turn_to(self.leader + 1);
         while !self.over.load(Ordering::SeqCst) {
@@ -185,7 +185,7 @@ impl Round {
             let end = worker
                 .perform(&self.key, Call::Put { value }, self.level)
                 .await;
-            if matches!(end, End::Answered { .. }) {
+            if matches!(end, CallEnd::Answered { .. }) {
                 self.newer.fetch_add(1, Ordering::SeqCst);
             }
             // Slow enough for the checker: a key has a few hundred writes.
@@ -194,7 +194,7 @@ impl Round {
         worker.into_history()
     }
 
-    async fn read(self, number: u32) -> History {
+    async fn read(self, number: u32) -> CallHistory {
         let mut worker = self.worker(number);
         worker.set_timeout(READ_WITHIN);
         while !self.over.load(Ordering::SeqCst) {
@@ -205,7 +205,7 @@ impl Round {
     }
 
     /// Opens a connection, waits for the late moment, and asks once.
-    async fn read_late(self, number: u32, frozen: Arc<Barrier>) -> History {
+    async fn read_late(self, number: u32, frozen: Arc<Barrier>) -> CallHistory {
         let mut worker = self.worker(number);
         worker.set_timeout(READ_WITHIN);
         worker.connect().await;

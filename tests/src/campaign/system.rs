@@ -1,7 +1,7 @@
 //! What a campaign is run against: nodes that clients ask and that faults happen to.
 
 use super::dialect::Dialect;
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, TestNode};
 use crate::faults::links::Links;
 
 /// Nodes of one system, by their indexes. A node that is down stays one of them.
@@ -61,7 +61,7 @@ impl System for Cluster {
     }
 
     fn all_addresses(&self) -> Vec<String> {
-        self.nodes().iter().map(Node::http_address).collect()
+        self.nodes().iter().map(TestNode::http_address).collect()
     }
 
     async fn leader(&self) -> usize {

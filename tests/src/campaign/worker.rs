@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::dialect::Dialect;
-use crate::history::{Call, End, History, Operation, Stopwatch};
+use crate::history::{Call, CallEnd, CallHistory, ClientOp, Stopwatch};
 use crate::http::{Client, Request};
 
 /// Longest wait for an answer; then the operation is open.
@@ -21,7 +21,7 @@ pub struct Worker {
     /// The node that it asks.
     node: usize,
     writes: u64,
-    history: History,
+    history: CallHistory,
 }
 
 impl Worker {
@@ -38,7 +38,7 @@ impl Worker {
             node: usize::try_from(number).unwrap_or(0) % clients.len().max(1),
             clients,
             writes: 0,
-            history: History::default(),
+            history: CallHistory::default(),
         }
     }
 
@@ -84,19 +84,19 @@ impl Worker {
     /// # Panics
     ///
     /// The answer is none that the contract knows.
-    pub async fn perform(&mut self, key: &str, call: Call, level: &str) -> End {
+    pub async fn perform(&mut self, key: &str, call: Call, level: &str) -> CallEnd {
         let request = self.dialect.request(key, &call, level);
         let invoked = self.clock.now();
         let answer = self.clients[self.node].send(&request).await;
         let end = self.dialect.end(&call, &answer, self.clock.now());
-        let operation = Operation {
+        let operation = ClientOp {
             process: self.process,
             call,
             invoked,
             end: end.clone(),
         };
         self.history.push(key, operation);
-        if end == End::Open {
+        if end == CallEnd::Open {
             self.process += self.processes;
         }
         end
@@ -104,7 +104,7 @@ impl Worker {
 
     /// Gives the history.
     #[must_use]
-    pub fn into_history(self) -> History {
+    pub fn into_history(self) -> CallHistory {
         self.history
     }
 }

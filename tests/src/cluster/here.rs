@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 use crate::wait::wait_for;
 
 /// Longest time until a node says what it waits for.
 const SAID_WITHIN: Duration = Duration::from_secs(30);
 
-impl Node {
+impl TestNode {
     /// Returns `/api/cluster/here`, which a node answers also while it starts.
     ///
     /// # Errors

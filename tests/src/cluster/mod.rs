@@ -1,4 +1,4 @@
-//! Real processes of the real binary: one [`Node`] each, several a [`Cluster`].
+//! Real processes of the real binary: one [`TestNode`] each, several a [`Cluster`].
 //!
 //! A cluster is killed and its directories are removed when it is dropped; when the test fails its
 //! logs are printed and the directories stay. The nodes alive at once in one test process are
@@ -29,8 +29,8 @@ use crate::wait::wait_for;
 pub use binary::conclave;
 pub use builder::Builder;
 pub(crate) use builder::room;
-pub use node::Node;
 use node::READY_WITHIN;
+pub use node::TestNode;
 pub use ports::Ports;
 
 /// Longest wait for a cluster to take writes again after a fault, on a busy machine.
@@ -43,7 +43,7 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 /// The nodes of one test. A test has one cluster at a time: two would wait for each other's room.
 #[derive(Debug)]
 pub struct Cluster {
-    nodes: Vec<Node>,
+    nodes: Vec<TestNode>,
     args: Vec<String>,
     env: Vec<(String, String)>,
     /// What the nodes run, when that is not the binary under test.
@@ -104,15 +104,15 @@ impl Cluster {
     }
 
     /// Makes a node with ports of its own, behind a proxy when there are links.
-    fn new_node(&self, index: usize) -> Node {
+    fn new_node(&self, index: usize) -> TestNode {
         let name = format!("node{index}");
         let mut node = match &self.links {
             Some(links) => {
                 let process = ProcessId::default();
                 let ports = links.add(index, &process);
-                Node::new(&name, self.root.path(), ports).behind_links(process)
+                TestNode::new(&name, self.root.path(), ports).behind_links(process)
             }
-            None => Node::new(&name, self.root.path(), Ports::reserve()),
+            None => TestNode::new(&name, self.root.path(), Ports::reserve()),
         };
         let env = self.env.iter();
         let env: Vec<_> = env
@@ -179,12 +179,12 @@ impl Cluster {
 
     /// Returns the nodes, running or not.
     #[must_use]
-    pub fn nodes(&self) -> &[Node] {
+    pub fn nodes(&self) -> &[TestNode] {
         &self.nodes
     }
 
     /// Returns the nodes, to start and stop them.
-    pub fn nodes_mut(&mut self) -> &mut [Node] {
+    pub fn nodes_mut(&mut self) -> &mut [TestNode] {
         &mut self.nodes
     }
 
@@ -197,7 +197,7 @@ impl Cluster {
     /// Returns the API addresses of the running nodes.
     #[must_use]
     pub fn addresses(&self) -> Vec<String> {
-        self.running().map(Node::http_address).collect()
+        self.running().map(TestNode::http_address).collect()
     }
 
     /// Returns where clients reach some of the nodes.
@@ -209,7 +209,7 @@ impl Cluster {
             .collect()
     }
 
-    fn running(&self) -> impl Iterator<Item = &Node> {
+    fn running(&self) -> impl Iterator<Item = &TestNode> {
         self.nodes.iter().filter(|node| node.is_started())
     }
 
@@ -426,15 +426,15 @@ fn summary(statuses: &[Value]) -> String {
 }
 
 impl Index<usize> for Cluster {
-    type Output = Node;
+    type Output = TestNode;
 
-    fn index(&self, index: usize) -> &Node {
+    fn index(&self, index: usize) -> &TestNode {
         &self.nodes[index]
     }
 }
 
 impl IndexMut<usize> for Cluster {
-    fn index_mut(&mut self, index: usize) -> &mut Node {
+    fn index_mut(&mut self, index: usize) -> &mut TestNode {
         &mut self.nodes[index]
     }
 }

@@ -13,7 +13,7 @@ use crate::cluster::{Ports, binary, usage};
 use crate::faults::bridge::Host;
 use crate::faults::links::ProcessId;
 use crate::faults::loop_disk::LoopDisk;
-use crate::http::{Client, Failure, Request, Response};
+use crate::http::{Client, Request, Response, SendFailure};
 use crate::wait::wait_for;
 
 /// Longest time from the start of a process until it is ready, an election included: nine nodes that start
@@ -26,7 +26,7 @@ const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
 /// A node of a test: present in the test while its process is down.
 #[derive(Debug)]
-pub struct Node {
+pub struct TestNode {
     name: String,
     ports: Ports,
     /// Holds everything of this node: `data`, `cwd`, `stdout`, `stderr`.
@@ -44,7 +44,7 @@ pub struct Node {
     host: Option<Host>,
 }
 
-impl Node {
+impl TestNode {
     /// Prepares a node below `root`; nothing is started.
     ///
     /// # Panics
@@ -377,7 +377,7 @@ impl Node {
     /// # Errors
     ///
     /// There is no answer.
-    pub async fn try_get(&self, target: &str) -> Result<Response, Failure> {
+    pub async fn try_get(&self, target: &str) -> Result<Response, SendFailure> {
         let mut client = self.client().with_timeout(STATUS_WITHIN);
         client.send(&Request::get(target)).await
     }
@@ -469,7 +469,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for TestNode {
     fn drop(&mut self) {
         self.kill();
     }

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::body_of;
 use super::json::{encode, number, text};
-use crate::history::{Answer, Call, End};
-use crate::http::{Failure, Request, Response};
+use crate::history::{Call, CallEnd, CallResult};
+use crate::http::{Request, Response, SendFailure};
 
 /// What a member without a leader says: it has given the proposal to nobody.
 const DROPPED: &str = "raft proposal dropped";
@@ -46,17 +46,17 @@ fn put(key: &str, value: &str) -> Value {
 /// # Panics
 ///
 /// An answer lacks what it must have.
-pub(crate) fn classify(call: &Call, answer: &Result<Response, Failure>, at: u64) -> End {
+pub(crate) fn classify(call: &Call, answer: &Result<Response, SendFailure>, at: u64) -> CallEnd {
     let response = match answer {
         Ok(response) => response,
-        Err(Failure::NotSent(_)) => return End::Failed,
-        Err(Failure::Unknown(_)) => return End::Open,
+        Err(SendFailure::NotSent(_)) => return CallEnd::Failed,
+        Err(SendFailure::Unknown(_)) => return CallEnd::Open,
     };
     let body = body_of(response);
     if response.status != 200 {
         return match body["error"] == DROPPED {
-            true => End::Failed,
-            false => End::Open,
+            true => CallEnd::Failed,
+            false => CallEnd::Open,
         };
     }
     let revision = || {
@@ -65,29 +65,29 @@ pub(crate) fn classify(call: &Call, answer: &Result<Response, Failure>, at: u64)
     };
     let answer = match call {
         Call::Get => found(&body["kvs"][0]),
-        Call::Put { .. } => Answer::Written {
+        Call::Put { .. } => CallResult::Written {
             revision: revision(),
         },
-        Call::Cas { .. } if body["succeeded"] == true => Answer::Written {
+        Call::Cas { .. } if body["succeeded"] == true => CallResult::Written {
             revision: revision(),
         },
         Call::Cas { .. } => {
             let there = &body["responses"][0]["response_range"]["kvs"][0];
             let current = number(&there["mod_revision"]).unwrap_or(0);
-            Answer::Mismatch { current }
+            CallResult::Mismatch { current }
         }
-        Call::Delete if number(&body["deleted"]) == Some(1) => Answer::Deleted {
+        Call::Delete if number(&body["deleted"]) == Some(1) => CallResult::Deleted {
             revision: revision(),
         },
-        Call::Delete => Answer::Absent,
+        Call::Delete => CallResult::Absent,
     };
-    End::Answered { at, answer }
+    CallEnd::Answered { at, answer }
 }
 
-fn found(record: &Value) -> Answer {
+fn found(record: &Value) -> CallResult {
     let Some(revision) = number(&record["mod_revision"]) else {
-        return Answer::Absent;
+        return CallResult::Absent;
     };
     let value = text(&record["value"]).unwrap_or_else(|what| panic!("{what}"));
-    Answer::Found { value, revision }
+    CallResult::Found { value, revision }
 }

@@ -19,7 +19,7 @@ pub(super) const MEMBERS: usize = 3;
 /// is dropped.
 #[derive(Debug)]
 pub struct Members {
-    members: Vec<Member>,
+    members: Vec<EtcdMember>,
     binary: PathBuf,
     /// As `--initial-cluster` has it.
     peers: String,
@@ -27,7 +27,7 @@ pub struct Members {
 }
 
 #[derive(Debug)]
-struct Member {
+struct EtcdMember {
     name: String,
     ports: Ports,
     process: Process,
@@ -46,14 +46,14 @@ impl Members {
             let name = format!("e{number}");
             let folder = root.path().join(&name);
             fs::create_dir(&folder).expect("a folder in an empty one");
-            Member {
+            EtcdMember {
                 ports: Ports::reserve(),
                 process: Process::new(&name, &folder),
                 name,
             }
         };
         let members: Vec<_> = (1..=MEMBERS).map(member).collect();
-        let peer = |member: &Member| format!("{}={}", member.name, url(member.ports.raft));
+        let peer = |member: &EtcdMember| format!("{}={}", member.name, url(member.ports.raft));
         let peers: Vec<_> = members.iter().map(peer).collect();
         let mut members = Self {
             members,
@@ -77,7 +77,7 @@ impl Members {
         self.members[index].process.spawn(&mut command);
     }
 
-    fn command(&self, member: &Member) -> Command {
+    fn command(&self, member: &EtcdMember) -> Command {
         let mut command = Command::new(&self.binary);
         for (variable, _) in std::env::vars_os() {
             if variable.to_string_lossy().starts_with("ETCD") {
@@ -154,7 +154,7 @@ impl Members {
     /// One is down.
     #[must_use]
     pub fn processes(&self) -> Vec<(String, u32)> {
-        let process = |member: &Member| {
+        let process = |member: &EtcdMember| {
             let pid = member.process.pid().as_raw_nonzero().get();
             (member.name.clone(), pid.unsigned_abs())
         };

@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use super::{classify, request, watch, watch_request};
-use crate::history::{Answer, Call, End};
-use crate::http::{Failure, Response};
+use crate::history::{Call, CallEnd, CallResult};
+use crate::http::{Response, SendFailure};
 use crate::sse::Subscription;
-use crate::watch::{Canon, Message};
+use crate::watch::{Message, ReferenceLog};
 
 fn body(call: &Call, level: &str) -> (String, Value) {
     let request = request("a/1", call, level);
@@ -15,7 +15,7 @@ fn body(call: &Call, level: &str) -> (String, Value) {
     (request.target, body)
 }
 
-fn end(call: &Call, status: u16, body: &Value) -> End {
+fn end(call: &Call, status: u16, body: &Value) -> CallEnd {
     let response = Response {
         status,
         headers: Vec::new(),
@@ -24,9 +24,9 @@ fn end(call: &Call, status: u16, body: &Value) -> End {
     classify(call, &Ok(response), 7)
 }
 
-fn answer(call: &Call, body: &Value) -> Answer {
+fn answer(call: &Call, body: &Value) -> CallResult {
     match end(call, 200, body) {
-        End::Answered { at: 7, answer } => answer,
+        CallEnd::Answered { at: 7, answer } => answer,
         other => panic!("{other:?}"),
     }
 }
@@ -72,42 +72,51 @@ fn calls_become_requests_with_base64_and_numbers_in_strings() {
 fn answers_are_read_with_their_defaults_left_out() {
     let header = json!({"revision": "9"});
     let there = json!([{"key": "YS8x", "value": "dg==", "mod_revision": "5"}]);
-    let found = Answer::Found {
+    let found = CallResult::Found {
         value: "v".to_owned(),
         revision: 5,
     };
     let range = json!({"header": header, "kvs": there, "count": "1"});
     assert_eq!(answer(&Call::Get, &range), found);
     let empty = json!({"header": header});
-    assert_eq!(answer(&Call::Get, &empty), Answer::Absent);
-    assert_eq!(answer(&put(), &empty), Answer::Written { revision: 9 });
-    assert_eq!(answer(&Call::Delete, &empty), Answer::Absent);
+    assert_eq!(answer(&Call::Get, &empty), CallResult::Absent);
+    assert_eq!(answer(&put(), &empty), CallResult::Written { revision: 9 });
+    assert_eq!(answer(&Call::Delete, &empty), CallResult::Absent);
     let deleted = json!({"header": header, "deleted": "1"});
     assert_eq!(
         answer(&Call::Delete, &deleted),
-        Answer::Deleted { revision: 9 }
+        CallResult::Deleted { revision: 9 }
     );
     let written = json!({"header": header, "succeeded": true});
-    assert_eq!(answer(&cas(5), &written), Answer::Written { revision: 9 });
+    assert_eq!(
+        answer(&cas(5), &written),
+        CallResult::Written { revision: 9 }
+    );
     let refused = json!({"header": header, "responses": [{"response_range": {"kvs": there}}]});
-    assert_eq!(answer(&cas(4), &refused), Answer::Mismatch { current: 5 });
+    assert_eq!(
+        answer(&cas(4), &refused),
+        CallResult::Mismatch { current: 5 }
+    );
     let absent = json!({"header": header, "responses": [{"response_range": {}}]});
-    assert_eq!(answer(&cas(4), &absent), Answer::Mismatch { current: 0 });
+    assert_eq!(
+        answer(&cas(4), &absent),
+        CallResult::Mismatch { current: 0 }
+    );
 }
 
 #[test]
 fn only_what_reached_nobody_has_failed() {
     let error = |text: &str| json!({"error": text, "message": text, "code": 14});
     let timed_out = error("etcdserver: request timed out");
-    assert_eq!(end(&put(), 503, &timed_out), End::Open);
+    assert_eq!(end(&put(), 503, &timed_out), CallEnd::Open);
     assert_eq!(
         end(&put(), 500, &error("raft proposal dropped")),
-        End::Failed
+        CallEnd::Failed
     );
-    let lost = Failure::Unknown(anyhow::anyhow!("reset"));
-    assert_eq!(classify(&put(), &Err(lost), 7), End::Open);
-    let unsent = Failure::NotSent(anyhow::anyhow!("refused"));
-    assert_eq!(classify(&put(), &Err(unsent), 7), End::Failed);
+    let lost = SendFailure::Unknown(anyhow::anyhow!("reset"));
+    assert_eq!(classify(&put(), &Err(lost), 7), CallEnd::Open);
+    let unsent = SendFailure::NotSent(anyhow::anyhow!("refused"));
+    assert_eq!(classify(&put(), &Err(unsent), 7), CallEnd::Failed);
 }
 
 #[test]
@@ -152,7 +161,7 @@ fn a_response_becomes_messages_with_an_id_at_the_end_of_each_revision() {
         Message::Change { change, .. } => Some(change),
         _ => None,
     });
-    let canon = Canon::of(changes);
+    let canon = ReferenceLog::of(changes);
     let state = canon.state_at(4);
     assert_eq!(state.keys().collect::<Vec<_>>(), [&"b"]);
     assert_eq!(state["b"]["value"], "");

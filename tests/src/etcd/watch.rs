@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use super::json::{encode, number, text};
 use crate::http::Request;
-use crate::http::body::{Piece, Streamed, StreamedBody};
+use crate::http::body::{BodyItem, StreamResponse, StreamedBody};
 use crate::sse::Subscription;
-use crate::watch::{Canon, Change, Heard, Message};
+use crate::watch::{Message, ReferenceLog, WatchChange, WatchItem};
 
 /// Longest wait for a message of a history that is there.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
@@ -66,7 +66,7 @@ pub(crate) struct WatchStream {
     /// The beginning of a line.
     unread: Vec<u8>,
     /// Read and not yet given.
-    heard: VecDeque<Heard>,
+    heard: VecDeque<WatchItem>,
 }
 
 impl WatchStream {
@@ -84,16 +84,16 @@ impl WatchStream {
     }
 
     /// Waits for the next message. May be dropped at any time, nothing is lost by that.
-    pub(crate) async fn next(&mut self, bound: Duration) -> Heard {
+    pub(crate) async fn next(&mut self, bound: Duration) -> WatchItem {
         let deadline = Instant::now() + bound;
         loop {
             if let Some(heard) = self.heard.pop_front() {
                 return heard;
             }
             match self.body.next(deadline).await {
-                Piece::Bytes(bytes) => self.take(&bytes),
-                Piece::Silence => return Heard::Silence,
-                Piece::End(how) => return Heard::End(how),
+                BodyItem::Bytes(bytes) => self.take(&bytes),
+                BodyItem::Silence => return WatchItem::Silence,
+                BodyItem::End(how) => return WatchItem::End(how),
             }
         }
     }
@@ -110,19 +110,19 @@ impl WatchStream {
 }
 
 /// Reads one line.
-fn heard(line: &[u8]) -> Vec<Heard> {
+fn heard(line: &[u8]) -> Vec<WatchItem> {
     let line = String::from_utf8_lossy(line);
     let body: Value = match serde_json::from_str(&line) {
         Ok(body) => body,
-        Err(error) => return vec![Heard::Malformed(format!("{error}: {line}"))],
+        Err(error) => return vec![WatchItem::Malformed(format!("{error}: {line}"))],
     };
     // A member that goes down, or that has lost its leader, ends its watches so.
     if let Some(error) = body["error"]["message"].as_str() {
-        return vec![Heard::End(error.to_owned())];
+        return vec![WatchItem::End(error.to_owned())];
     }
     match messages(&body["result"]) {
-        Ok(messages) => messages.into_iter().map(Heard::Message).collect(),
-        Err(what) => vec![Heard::Malformed(format!("{what}: {line}"))],
+        Ok(messages) => messages.into_iter().map(WatchItem::Message).collect(),
+        Err(what) => vec![WatchItem::Malformed(format!("{what}: {line}"))],
     }
 }
 
@@ -151,7 +151,7 @@ pub(super) fn messages(response: &Value) -> Result<Vec<Message>, String> {
     let changes: Vec<_> = events.iter().map(change).collect::<Result<_, _>>()?;
     let next = changes.iter().skip(1).map(|change| Some(change.revision));
     let next: Vec<_> = next.chain([None]).collect();
-    let message = |(change, next): (Change, Option<u64>)| Message::Change {
+    let message = |(change, next): (WatchChange, Option<u64>)| Message::Change {
         id: (next != Some(change.revision)).then_some(change.revision),
         change,
         snapshot: false,
@@ -159,7 +159,7 @@ pub(super) fn messages(response: &Value) -> Result<Vec<Message>, String> {
     Ok(changes.into_iter().zip(next).map(message).collect())
 }
 
-fn change(event: &Value) -> Result<Change, String> {
+fn change(event: &Value) -> Result<WatchChange, String> {
     let kind = match event["type"].as_str() {
         None | Some("PUT") => "put",
         Some("DELETE") => "delete",
@@ -178,7 +178,7 @@ fn change(event: &Value) -> Result<Change, String> {
         pair => record(pair)?,
     };
     let body = json!({"key": name, "revision": revision, "record": now, "previous": before});
-    Ok(Change {
+    Ok(WatchChange {
         kind: kind.to_owned(),
         revision,
         name,
@@ -201,18 +201,18 @@ fn record(pair: &Value) -> Result<Value, String> {
 /// # Panics
 ///
 /// The watch ends or stops before, or its revisions fall.
-pub async fn canon(address: &str, until: u64) -> Canon {
+pub async fn canon(address: &str, until: u64) -> ReferenceLog {
     let request = watch_request(&Subscription::all(), 0);
     let opened = StreamedBody::open(address, &request, "application/json").await;
     let mut stream = match opened {
-        Ok(Streamed::Body(body)) => WatchStream::new(*body),
+        Ok(StreamResponse::Body(body)) => WatchStream::new(*body),
         other => panic!("{request} at {address}: {other:?}"),
     };
-    let mut changes: Vec<Change> = Vec::new();
+    let mut changes: Vec<WatchChange> = Vec::new();
     loop {
         match stream.next(MESSAGE_WITHIN).await {
-            Heard::Message(Message::Change { change, .. }) if change.revision > until => break,
-            Heard::Message(Message::Change { change, id, .. }) => {
+            WatchItem::Message(Message::Change { change, .. }) if change.revision > until => break,
+            WatchItem::Message(Message::Change { change, id, .. }) => {
                 let newest = changes.last().map_or(0, |last| last.revision);
                 assert!(newest <= change.revision, "{change:?} after {newest}");
                 changes.push(change);
@@ -220,9 +220,9 @@ pub async fn canon(address: &str, until: u64) -> Canon {
                     break;
                 }
             }
-            Heard::Message(_) => {}
+            WatchItem::Message(_) => {}
             other => panic!("{address} up to {until}: {other:?}"),
         }
     }
-    Canon::of(changes)
+    ReferenceLog::of(changes)
 }

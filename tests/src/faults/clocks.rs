@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 use crate::wait::wait_for;
 
 /// Holds back all clocks; relative to the working directory that each node has for itself.
@@ -25,17 +25,17 @@ const NEAR_MS: u64 = 60_000;
 
 /// Which of a node's clocks differ from those of the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Faked {
+pub enum FakedClocks {
     All,
     Wall,
 }
 
 /// Returns libfaketime in its build for these clocks; not every machine has it.
 #[must_use]
-pub fn library(faked: Faked) -> Option<PathBuf> {
+pub fn library(faked: FakedClocks) -> Option<PathBuf> {
     let file = match faked {
-        Faked::All => "faketime/libfaketimeMT.so.1",
-        Faked::Wall => "faketime/libfaketime.so.1",
+        FakedClocks::All => "faketime/libfaketimeMT.so.1",
+        FakedClocks::Wall => "faketime/libfaketime.so.1",
     };
     let folders = FOLDERS.map(PathBuf::from);
     let below = |folder: &PathBuf| {
@@ -68,7 +68,7 @@ fn common<'a>(library: &'a str, file: &'a str) -> [(&'static str, &'a str); 3] {
 /// # Panics
 ///
 /// The file cannot be written.
-pub fn hold_back(node: &Node, by: Duration) {
+pub fn hold_back(node: &TestNode, by: Duration) {
     let text = format!("-{:.3}\n", by.as_secs_f64());
     write(&node.working_dir().join(FILE), &text);
 }
@@ -87,7 +87,7 @@ impl WallClock {
     ///
     /// `folder` takes no file.
     #[must_use]
-    pub fn of(node: &mut Node, library: &Path, folder: &Path) -> Self {
+    pub fn of(node: &mut TestNode, library: &Path, folder: &Path) -> Self {
         let file = folder.join(format!("clock-of-{}", node.name()));
         let clock = Self { file };
         clock.set(0);
@@ -104,7 +104,7 @@ impl WallClock {
     /// # Panics
     ///
     /// It does not.
-    pub async fn jump(&self, node: &Node, seconds: i64) {
+    pub async fn jump(&self, node: &TestNode, seconds: i64) {
         self.set(seconds);
         let what = format!("{} at {seconds:+} s", node.name());
         wait_for(&what, SHOWN_WITHIN, async || {

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::thread;
 
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 
 /// What is written at once, bytes.
 const BLOCK: usize = 1 << 20;
@@ -21,7 +21,7 @@ impl Filler {
     ///
     /// A node has no disk of its own, or it fails otherwise than by being full.
     #[must_use]
-    pub fn fill(nodes: &[&Node]) -> Vec<Self> {
+    pub fn fill(nodes: &[&TestNode]) -> Vec<Self> {
         let paths = nodes.iter().map(|node| {
             let disk = node.disk().expect("a disk of its own");
             disk.folder().join("filler")

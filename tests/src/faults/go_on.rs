@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 use crate::http::Request;
 use crate::wait::wait_for;
 
@@ -14,7 +14,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
 /// # Panics
 ///
 /// None is within `deadline`.
-pub async fn wait_written(node: &Node, deadline: Duration) {
+pub async fn wait_written(node: &TestNode, deadline: Duration) {
     let what = format!("a write through {}", node.name());
     wait_for(&what, deadline, async || {
         let mut client = node.client().with_timeout(ANSWER_WITHIN);

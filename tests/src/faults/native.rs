@@ -6,42 +6,42 @@ use std::process::{Command, Stdio};
 
 /// A program or library and how it is compiled.
 #[derive(Debug)]
-pub struct Native {
+pub struct NativeProgram {
     name: &'static str,
     source: &'static str,
     flags: &'static [&'static str],
 }
 
 /// Cuts the power of mounted file systems.
-pub(crate) const CUT_POWER: Native = Native {
+pub(crate) const CUT_POWER: NativeProgram = NativeProgram {
     name: "cut_power",
     source: include_str!("native/cut_power.c"),
     flags: &[],
 };
 
 /// Lets two sockets receive nothing more.
-pub(crate) const DEAFEN: Native = Native {
+pub(crate) const DEAFEN: NativeProgram = NativeProgram {
     name: "deafen",
     source: include_str!("native/deafen.c"),
     flags: &[],
 };
 
 /// Makes `fsync` and its kin do nothing in a process that loads it (`LD_PRELOAD`).
-pub const NO_SYNC: Native = Native {
+pub const NO_SYNC: NativeProgram = NativeProgram {
     name: "no_sync.so",
     source: include_str!("native/no_sync.c"),
     flags: &["-shared", "-fPIC"],
 };
 
 /// Makes `fsync` and `fdatasync` return before they have done their work.
-pub const LATE_SYNC: Native = Native {
+pub const LATE_SYNC: NativeProgram = NativeProgram {
     name: "late_sync.so",
     source: include_str!("native/late_sync.c"),
     flags: &["-shared", "-fPIC", "-pthread"],
 };
 
 /// Lets no `fsync` and no `fdatasync` end while the file that `STALLED_SYNC` names exists.
-pub(crate) const STALLED_SYNC: Native = Native {
+pub(crate) const STALLED_SYNC: NativeProgram = NativeProgram {
     name: "stalled_sync.so",
     source: include_str!("native/stalled_sync.c"),
     flags: &["-shared", "-fPIC"],
@@ -49,7 +49,7 @@ pub(crate) const STALLED_SYNC: Native = Native {
 
 /// Makes writes or syncs of log files fail in a process that loads it, while a file in the folder
 /// [`FAILING_DISK`] says so.
-pub const FAILING_LOG: Native = Native {
+pub const FAILING_LOG: NativeProgram = NativeProgram {
     name: "failing_disk.so",
     source: include_str!("native/failing_disk.c"),
     flags: &["-shared", "-fPIC"],
@@ -58,7 +58,7 @@ pub const FAILING_LOG: Native = Native {
 /// The variable that names that folder.
 pub const FAILING_DISK: &str = "FAILING_DISK";
 
-impl Native {
+impl NativeProgram {
     /// Compiles into `folder` and returns the path.
     ///
     /// # Panics

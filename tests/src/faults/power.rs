@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, TestNode};
 use crate::faults::native::CUT_POWER;
 
 /// Longest time until all threads of a process stand still; a thread that syncs counts as such.
@@ -88,7 +88,7 @@ impl Neighbour {
     ///
     /// The node has no disk of its own.
     #[must_use]
-    pub fn of(node: &Node) -> Self {
+    pub fn of(node: &TestNode) -> Self {
         let disk = node.disk().expect("a disk of its own");
         let path = disk.folder().join("neighbour");
         let stop = Arc::new(AtomicBool::new(false));

@@ -40,7 +40,7 @@ pub enum Fault {
 
 /// Something that happened to the cluster.
 #[derive(Debug, Clone)]
-struct Event {
+struct FaultEvent {
     at: Instant,
     what: String,
 }
@@ -51,7 +51,7 @@ pub struct Faults<'a> {
     cluster: &'a Cluster,
     links: Links,
     random: Random,
-    events: Vec<Event>,
+    events: Vec<FaultEvent>,
     unsettled: Arc<AtomicBool>,
 }
 
@@ -150,7 +150,7 @@ impl<'a> Faults<'a> {
 
     fn note(&mut self, what: String) {
         let at = Instant::now();
-        self.events.push(Event { at, what });
+        self.events.push(FaultEvent { at, what });
     }
 
     /// Returns how often it was done.

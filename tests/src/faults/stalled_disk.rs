@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 use crate::faults::native::STALLED_SYNC;
 
 /// The disk of one node. It goes on when this is dropped.
@@ -22,7 +22,7 @@ impl StalledDisk {
     ///
     /// There is no C compiler.
     #[must_use]
-    pub fn of(node: &mut Node, folder: &Path) -> Self {
+    pub fn of(node: &mut TestNode, folder: &Path) -> Self {
         let library = STALLED_SYNC.compile(folder);
         let file = folder.join(format!("stall-{}", node.name()));
         node.set_env(&[

@@ -1,6 +1,6 @@
 //! What clients asked and were told, and the check that it could have happened one at a time.
 //!
-//! A [`History`] holds operations on single keys with the instants between which they ran, all of
+//! A [`CallHistory`] holds operations on single keys with the instants between which they ran, all of
 //! one clock. [`check`] decides for every key whether some order that respects these instants
 //! explains all answers (Herlihy and Wing 1990: linearizable). An operation without an answer is
 //! open: it may have taken effect at any later instant, or never. A search that is given up is
@@ -18,7 +18,7 @@ use std::fmt;
 use std::ops::AddAssign;
 use std::time::{Duration, Instant};
 
-pub use search::Limits;
+pub use search::SearchLimits;
 
 /// Violations that are shown in full; the others are counted.
 const SHOWN: usize = 3;
@@ -40,7 +40,7 @@ pub enum Call {
 
 /// What a client was told. Revisions are those of the one key's record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum CallResult {
     Found {
         value: String,
         revision: u64,
@@ -61,10 +61,10 @@ pub enum Answer {
 
 /// How an operation ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum End {
+pub enum CallEnd {
     Answered {
         at: u64,
-        answer: Answer,
+        answer: CallResult,
     },
     /// It certainly had no effect.
     Failed,
@@ -74,14 +74,14 @@ pub enum End {
 
 /// One operation as its client saw it; instants are nanoseconds of one monotonic clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Operation {
+pub struct ClientOp {
     pub process: u32,
     pub call: Call,
     pub invoked: u64,
-    pub end: End,
+    pub end: CallEnd,
 }
 
-impl Operation {
+impl ClientOp {
     fn written_value(&self) -> Option<&str> {
         match &self.call {
             Call::Put { value } | Call::Cas { value, .. } => Some(value),
@@ -92,15 +92,15 @@ impl Operation {
     /// Returns when the operation ended; an open one never does.
     const fn returned(&self) -> u64 {
         match self.end {
-            End::Answered { at, .. } => at,
-            End::Failed | End::Open => u64::MAX,
+            CallEnd::Answered { at, .. } => at,
+            CallEnd::Failed | CallEnd::Open => u64::MAX,
         }
     }
 
-    const fn answer(&self) -> Option<&Answer> {
+    const fn answer(&self) -> Option<&CallResult> {
         match &self.end {
-            End::Answered { answer, .. } => Some(answer),
-            End::Failed | End::Open => None,
+            CallEnd::Answered { answer, .. } => Some(answer),
+            CallEnd::Failed | CallEnd::Open => None,
         }
     }
 
@@ -108,7 +108,9 @@ impl Operation {
     #[must_use]
     pub const fn acknowledged(&self) -> Option<u64> {
         match self.answer() {
-            Some(Answer::Written { revision } | Answer::Deleted { revision }) => Some(*revision),
+            Some(CallResult::Written { revision } | CallResult::Deleted { revision }) => {
+                Some(*revision)
+            }
             _ => None,
         }
     }
@@ -116,9 +118,9 @@ impl Operation {
     /// Returns whether the operation tells anything: a failed one and an open read do not.
     const fn counts(&self) -> bool {
         match self.end {
-            End::Answered { .. } => true,
-            End::Failed => false,
-            End::Open => !matches!(self.call, Call::Get),
+            CallEnd::Answered { .. } => true,
+            CallEnd::Failed => false,
+            CallEnd::Open => !matches!(self.call, Call::Get),
         }
     }
 }
@@ -170,13 +172,13 @@ impl fmt::Display for Counts {
 
 /// All operations of a run, by key.
 #[derive(Debug, Clone, Default)]
-pub struct History {
-    keys: BTreeMap<String, Vec<Operation>>,
+pub struct CallHistory {
+    keys: BTreeMap<String, Vec<ClientOp>>,
 }
 
-impl History {
+impl CallHistory {
     /// Adds one operation on a key.
-    pub fn push(&mut self, key: &str, operation: Operation) {
+    pub fn push(&mut self, key: &str, operation: ClientOp) {
         if let Some(operations) = self.keys.get_mut(key) {
             operations.push(operation);
         } else {
@@ -200,11 +202,11 @@ impl History {
     #[must_use]
     pub fn writes(&self) -> usize {
         let operations = self.keys.values().flatten();
-        operations.filter_map(Operation::acknowledged).count()
+        operations.filter_map(ClientOp::acknowledged).count()
     }
 
     /// Returns all operations, each with its key.
-    pub fn operations(&self) -> impl Iterator<Item = (&str, &Operation)> {
+    pub fn operations(&self) -> impl Iterator<Item = (&str, &ClientOp)> {
         let keys = self.keys.iter();
         keys.flat_map(|(key, all)| all.iter().map(move |one| (key.as_str(), one)))
     }
@@ -215,9 +217,9 @@ impl History {
         let mut counts = Counts::default();
         for operation in self.keys.values().flatten() {
             match operation.end {
-                End::Answered { .. } => counts.answered += 1,
-                End::Failed => counts.failed += 1,
-                End::Open => counts.open += 1,
+                CallEnd::Answered { .. } => counts.answered += 1,
+                CallEnd::Failed => counts.failed += 1,
+                CallEnd::Open => counts.open += 1,
             }
         }
         counts
@@ -236,7 +238,7 @@ pub enum Verdict {
 
 /// The outcome of [`check`].
 #[derive(Debug)]
-pub struct Checked {
+pub struct CheckSummary {
     pub keys: usize,
     pub operations: usize,
     /// Operations tried in all searches together.
@@ -248,7 +250,7 @@ pub struct Checked {
     pub undecided: Vec<String>,
 }
 
-impl Checked {
+impl CheckSummary {
     /// Checks that every key is decided and good.
     ///
     /// # Panics
@@ -265,7 +267,7 @@ impl Checked {
     }
 }
 
-impl fmt::Display for Checked {
+impl fmt::Display for CheckSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -287,9 +289,9 @@ impl fmt::Display for Checked {
 ///
 /// Two writes of one key have the same value.
 #[must_use]
-pub fn check(history: &History, limits: Limits) -> Checked {
+pub fn check(history: &CallHistory, limits: SearchLimits) -> CheckSummary {
     let began = Instant::now();
-    let mut checked = Checked {
+    let mut checked = CheckSummary {
         keys: history.keys.len(),
         operations: 0,
         steps: 0,
@@ -313,7 +315,7 @@ pub fn check(history: &History, limits: Limits) -> Checked {
 }
 
 /// Judges the operations of one key: what is plainly wrong first, with the better messages.
-fn judge(operations: &[&Operation], limits: Limits) -> (Verdict, u64) {
+fn judge(operations: &[&ClientOp], limits: SearchLimits) -> (Verdict, u64) {
     match precheck::one_key(operations) {
         Some(wrong) => (Verdict::Violated(wrong), 0),
         None => search::search(operations, limits),

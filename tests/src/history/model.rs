@@ -6,11 +6,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{Answer, Call, Operation};
+use super::{Call, CallResult, ClientOp};
 
 /// One key's record, or its absence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct State {
+pub(super) struct ModelState {
     /// The position of the write whose value is there.
     pub(super) content: Option<usize>,
     /// Revision of the last change; the lowest that it can have while it is not known.
@@ -18,7 +18,7 @@ pub(super) struct State {
     pub(super) known: bool,
 }
 
-impl State {
+impl ModelState {
     pub(super) const EMPTY: Self = Self {
         content: None,
         newest: 0,
@@ -66,7 +66,7 @@ impl State {
 
 /// What one operation claims, with values replaced by the positions of their writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Claim {
+pub(super) enum Assertion {
     Found {
         /// Absent when nobody wrote the value.
         write: Option<usize>,
@@ -94,7 +94,7 @@ pub(super) enum Claim {
 /// # Panics
 ///
 /// Two writes have the same value.
-pub(super) fn claims(operations: &[&Operation]) -> Vec<Claim> {
+pub(super) fn claims(operations: &[&ClientOp]) -> Vec<Assertion> {
     let mut writes = HashMap::new();
     for (position, operation) in operations.iter().enumerate() {
         if let Some(value) = operation.written_value() {
@@ -103,16 +103,16 @@ pub(super) fn claims(operations: &[&Operation]) -> Vec<Claim> {
         }
     }
     let revealed = revealed(operations);
-    let claim = |operation: &&Operation| claim(operation, &writes, &revealed);
+    let claim = |operation: &&ClientOp| claim(operation, &writes, &revealed);
     operations.iter().map(claim).collect()
 }
 
 /// Returns the revisions of values that reads agree on: they are those of open writes as well.
-fn revealed<'a>(operations: &[&'a Operation]) -> HashMap<&'a str, u64> {
+fn revealed<'a>(operations: &[&'a ClientOp]) -> HashMap<&'a str, u64> {
     let mut revealed = HashMap::new();
     let mut disputed = HashSet::new();
     for operation in operations {
-        if let Some(Answer::Found { value, revision }) = operation.answer() {
+        if let Some(CallResult::Found { value, revision }) = operation.answer() {
             let first = *revealed.entry(value.as_str()).or_insert(*revision);
             if first != *revision {
                 disputed.insert(value.as_str());
@@ -124,65 +124,69 @@ fn revealed<'a>(operations: &[&'a Operation]) -> HashMap<&'a str, u64> {
 }
 
 fn claim(
-    operation: &Operation,
+    operation: &ClientOp,
     writes: &HashMap<&str, usize>,
     revealed: &HashMap<&str, u64>,
-) -> Claim {
+) -> Assertion {
     let expected = match operation.call {
         Call::Cas { expected, .. } => Some(expected),
         Call::Get | Call::Put { .. } | Call::Delete => None,
     };
     match (&operation.call, operation.answer()) {
-        (Call::Get, Some(Answer::Found { value, revision })) => Claim::Found {
+        (Call::Get, Some(CallResult::Found { value, revision })) => Assertion::Found {
             write: writes.get(value.as_str()).copied(),
             revision: *revision,
         },
-        (Call::Get | Call::Delete, Some(Answer::Absent)) => Claim::Absent,
-        (Call::Put { .. } | Call::Cas { .. }, Some(Answer::Written { revision })) => Claim::Set {
-            expected,
-            revision: Some(*revision),
-        },
-        (Call::Put { value } | Call::Cas { value, .. }, None) => Claim::Set {
+        (Call::Get | Call::Delete, Some(CallResult::Absent)) => Assertion::Absent,
+        (Call::Put { .. } | Call::Cas { .. }, Some(CallResult::Written { revision })) => {
+            Assertion::Set {
+                expected,
+                revision: Some(*revision),
+            }
+        }
+        (Call::Put { value } | Call::Cas { value, .. }, None) => Assertion::Set {
             expected,
             revision: revealed.get(value.as_str()).copied(),
         },
-        (Call::Cas { expected, .. }, Some(Answer::Mismatch { current })) => Claim::Mismatch {
-            expected: *expected,
-            current: *current,
-        },
-        (Call::Delete, Some(Answer::Deleted { revision })) => Claim::Removed {
+        (Call::Cas { expected, .. }, Some(CallResult::Mismatch { current })) => {
+            Assertion::Mismatch {
+                expected: *expected,
+                current: *current,
+            }
+        }
+        (Call::Delete, Some(CallResult::Deleted { revision })) => Assertion::Removed {
             revision: Some(*revision),
         },
-        (Call::Delete, None) => Claim::Removed { revision: None },
-        _ => Claim::Nonsense,
+        (Call::Delete, None) => Assertion::Removed { revision: None },
+        _ => Assertion::Nonsense,
     }
 }
 
 /// Returns the state after the operation at `position`, or nothing when its claim does not fit.
 ///
 /// An open operation that would change nothing does not fit: leaving it out says the same.
-pub(super) fn step(state: State, position: usize, claim: Claim) -> Option<State> {
+pub(super) fn step(state: ModelState, position: usize, claim: Assertion) -> Option<ModelState> {
     match claim {
-        Claim::Found { write, revision } => {
+        Assertion::Found { write, revision } => {
             let there = write.is_some() && state.content == write;
             there.then(|| state.seen(revision))?
         }
-        Claim::Absent => state.content.is_none().then_some(state),
-        Claim::Set { expected, revision } => {
+        Assertion::Absent => state.content.is_none().then_some(state),
+        Assertion::Set { expected, revision } => {
             let before = match expected {
                 None => state,
                 Some(expected) => state.seen_or_absent(expected)?,
             };
             before.changed(Some(position), revision)
         }
-        Claim::Mismatch { expected, current } => {
+        Assertion::Mismatch { expected, current } => {
             let differs = expected != current;
             differs.then(|| state.seen_or_absent(current))?
         }
-        Claim::Removed { revision } => {
+        Assertion::Removed { revision } => {
             state.content?;
             state.changed(None, revision)
         }
-        Claim::Nonsense => None,
+        Assertion::Nonsense => None,
     }
 }

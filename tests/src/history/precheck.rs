@@ -5,16 +5,16 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::report::line;
-use super::{Answer, Operation};
+use super::{CallResult, ClientOp};
 
 /// Returns what is wrong with acknowledged writes of all keys together: a revision is the place of
 /// a write in the one log, so it belongs to one write and rises in real time.
-pub(super) fn across_keys(keys: &BTreeMap<String, Vec<Operation>>) -> Vec<String> {
+pub(super) fn across_keys(keys: &BTreeMap<String, Vec<ClientOp>>) -> Vec<String> {
     let all = keys
         .iter()
         .flat_map(|(key, operations)| operations.iter().map(move |op| (key.as_str(), op)));
     let writes: Vec<_> = all.filter(|(_, op)| op.acknowledged().is_some()).collect();
-    let of = |(key, operation): (&str, &Operation)| format!("`{key}` {}", line(operation));
+    let of = |(key, operation): (&str, &ClientOp)| format!("`{key}` {}", line(operation));
     let mut wrong = Vec::new();
     let mut by_revision = HashMap::new();
     for write in &writes {
@@ -25,7 +25,7 @@ pub(super) fn across_keys(keys: &BTreeMap<String, Vec<Operation>>) -> Vec<String
         }
     }
     let operations: Vec<_> = writes.iter().map(|(_, operation)| *operation).collect();
-    let newest = NewestEnded::new(&operations);
+    let newest = AckIndex::new(&operations);
     for write in &writes {
         let before = newest.before(write.1.invoked);
         if let Some(before) = before.filter(|before| before.acknowledged() > write.1.acknowledged())
@@ -39,14 +39,14 @@ pub(super) fn across_keys(keys: &BTreeMap<String, Vec<Operation>>) -> Vec<String
 }
 
 /// Returns the first thing that is plainly wrong with one key's operations.
-pub(super) fn one_key(operations: &[&Operation]) -> Option<String> {
+pub(super) fn one_key(operations: &[&ClientOp]) -> Option<String> {
     let mut writes = HashMap::new();
     for operation in operations {
         if let Some(value) = operation.written_value() {
             writes.insert(value, *operation);
         }
     }
-    let newest = NewestEnded::new(operations);
+    let newest = AckIndex::new(operations);
     for operation in operations {
         let before = newest.before(operation.invoked);
         let is_older = |revision: u64| before.filter(|w| w.acknowledged() > Some(revision));
@@ -54,7 +54,7 @@ pub(super) fn one_key(operations: &[&Operation]) -> Option<String> {
             let text = "a write has a lower revision than one that had ended before it began";
             return Some(pair(text, before, operation));
         }
-        let Some(Answer::Found { value, revision }) = operation.answer() else {
+        let Some(CallResult::Found { value, revision }) = operation.answer() else {
             continue;
         };
         let Some(write) = writes.get(value.as_str()) else {
@@ -67,7 +67,7 @@ pub(super) fn one_key(operations: &[&Operation]) -> Option<String> {
             let text = "a read has another revision than the write of its value";
             return Some(pair(text, write, operation));
         }
-        if matches!(write.answer(), Some(Answer::Mismatch { .. })) {
+        if matches!(write.answer(), Some(CallResult::Mismatch { .. })) {
             return Some(pair("a read has a refused value", write, operation));
         }
         if write.invoked > operation.returned() {
@@ -82,15 +82,15 @@ pub(super) fn one_key(operations: &[&Operation]) -> Option<String> {
     None
 }
 
-fn pair(text: &str, first: &Operation, second: &Operation) -> String {
+fn pair(text: &str, first: &ClientOp, second: &ClientOp) -> String {
     format!("{text}:\n  {}\n  {}", line(first), line(second))
 }
 
 /// Finds the acknowledged write with the highest revision that had ended before an instant.
-struct NewestEnded<'a>(Vec<&'a Operation>);
+struct AckIndex<'a>(Vec<&'a ClientOp>);
 
-impl<'a> NewestEnded<'a> {
-    fn new(operations: &[&'a Operation]) -> Self {
+impl<'a> AckIndex<'a> {
+    fn new(operations: &[&'a ClientOp]) -> Self {
         let mut writes: Vec<_> = operations.to_vec();
         writes.retain(|operation| operation.acknowledged().is_some());
         writes.sort_by_key(|operation| operation.returned());
@@ -108,7 +108,7 @@ impl<'a> NewestEnded<'a> {
         self
     }
 
-    fn before(&self, instant: u64) -> Option<&'a Operation> {
+    fn before(&self, instant: u64) -> Option<&'a ClientOp> {
         let ended = self.0.partition_point(|write| write.returned() < instant);
         self.0[..ended].last().copied()
     }

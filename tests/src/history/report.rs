@@ -2,14 +2,14 @@
 
 use std::fmt::Write as _;
 
-use super::model::{self, Claim, State};
-use super::{Answer, Call, End, Operation};
+use super::model::{self, Assertion, ModelState};
+use super::{Call, CallEnd, CallResult, ClientOp};
 
 /// Operations shown of those already in order, and of those that could come next.
 const AROUND: usize = 12;
 
 /// Returns one operation as a line: instants in milliseconds, process, call and answer.
-pub(super) fn line(operation: &Operation) -> String {
+pub(super) fn line(operation: &ClientOp) -> String {
     let call = match &operation.call {
         Call::Get => "get".to_owned(),
         Call::Put { value } => format!("put {value}"),
@@ -17,19 +17,19 @@ pub(super) fn line(operation: &Operation) -> String {
         Call::Delete => "delete".to_owned(),
     };
     let answer = match &operation.end {
-        End::Failed => "failed".to_owned(),
-        End::Open => "open".to_owned(),
-        End::Answered { answer, .. } => match answer {
-            Answer::Found { value, revision } => format!("{value} at revision {revision}"),
-            Answer::Absent => "absent".to_owned(),
-            Answer::Written { revision } => format!("written at revision {revision}"),
-            Answer::Mismatch { current } => format!("refused: revision is {current}"),
-            Answer::Deleted { revision } => format!("deleted at revision {revision}"),
+        CallEnd::Failed => "failed".to_owned(),
+        CallEnd::Open => "open".to_owned(),
+        CallEnd::Answered { answer, .. } => match answer {
+            CallResult::Found { value, revision } => format!("{value} at revision {revision}"),
+            CallResult::Absent => "absent".to_owned(),
+            CallResult::Written { revision } => format!("written at revision {revision}"),
+            CallResult::Mismatch { current } => format!("refused: revision is {current}"),
+            CallResult::Deleted { revision } => format!("deleted at revision {revision}"),
         },
     };
     let until = match operation.end {
-        End::Answered { at, .. } => milliseconds(at),
-        End::Failed | End::Open => "?".to_owned(),
+        CallEnd::Answered { at, .. } => milliseconds(at),
+        CallEnd::Failed | CallEnd::Open => "?".to_owned(),
     };
     format!(
         "[{} .. {until}] process {}: {call} => {answer}",
@@ -43,9 +43,9 @@ fn milliseconds(nanoseconds: u64) -> String {
 }
 
 /// Returns the end of the longest order found, its state, and what could not come next.
-pub(super) fn stuck(operations: &[&Operation], claims: &[Claim], longest: &[usize]) -> String {
+pub(super) fn stuck(operations: &[&ClientOp], claims: &[Assertion], longest: &[usize]) -> String {
     let replay = |state, &at: &usize| model::step(state, at, claims[at]);
-    let state = longest.iter().try_fold(State::EMPTY, replay);
+    let state = longest.iter().try_fold(ModelState::EMPTY, replay);
     let mut text = format!(
         "no order explains its {} operations; the longest has {}",
         operations.len(),
@@ -77,7 +77,7 @@ pub(super) fn stuck(operations: &[&Operation], claims: &[Claim], longest: &[usiz
     text
 }
 
-fn describe(state: Option<State>, operations: &[&Operation]) -> String {
+fn describe(state: Option<ModelState>, operations: &[&ClientOp]) -> String {
     let Some(state) = state else {
         return "unknown".to_owned();
     };

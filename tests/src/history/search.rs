@@ -7,20 +7,20 @@
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
-use super::model::{self, Claim, State};
-use super::{Operation, Verdict, report};
+use super::model::{self, Assertion, ModelState};
+use super::{ClientOp, Verdict, report};
 
 /// Steps between two looks at the clock.
 const CLOCK_STEPS: u64 = 4_096;
 
 /// How much a search of one key may cost; above it the key is undecided.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct SearchLimits {
     pub steps: u64,
     pub time: Duration,
 }
 
-impl Default for Limits {
+impl Default for SearchLimits {
     fn default() -> Self {
         Self {
             steps: 3_000_000,
@@ -30,16 +30,16 @@ impl Default for Limits {
 }
 
 /// Searches an order of one key's operations; returns the steps that it took, too.
-pub(super) fn search(operations: &[&Operation], limits: Limits) -> (Verdict, u64) {
+pub(super) fn search(operations: &[&ClientOp], limits: SearchLimits) -> (Verdict, u64) {
     let claims = model::claims(operations);
-    let mut search = Search::new(operations, &claims);
+    let mut search = OrderSearch::new(operations, &claims);
     let verdict = match search.run(limits) {
-        Found::Order => Verdict::Linearizable,
-        Found::Nothing => {
+        SearchResult::Order => Verdict::Linearizable,
+        SearchResult::Nothing => {
             let stuck = report::stuck(operations, &claims, &search.longest);
             Verdict::Violated(stuck)
         }
-        Found::Limit => Verdict::Undecided(format!(
+        SearchResult::Limit => Verdict::Undecided(format!(
             "{} operations, given up after {} steps with {} in order",
             operations.len(),
             search.steps,
@@ -49,7 +49,7 @@ pub(super) fn search(operations: &[&Operation], limits: Limits) -> (Verdict, u64
     (verdict, search.steps)
 }
 
-enum Found {
+enum SearchResult {
     Order,
     Nothing,
     Limit,
@@ -60,29 +60,29 @@ const HEAD: usize = 0;
 
 /// A call or a return in the list of those not yet lifted.
 #[derive(Debug, Clone, Copy)]
-struct Entry {
+struct SearchEntry {
     operation: usize,
     is_return: bool,
     previous: usize,
     next: usize,
 }
 
-struct Search<'a> {
-    claims: &'a [Claim],
-    entries: Vec<Entry>,
+struct OrderSearch<'a> {
+    claims: &'a [Assertion],
+    entries: Vec<SearchEntry>,
     /// By operation: its call and, when it has one, its return.
     places: Vec<(usize, Option<usize>)>,
     /// Operations with an answer that are not yet in the order.
     left: usize,
     chosen: Box<[u64]>,
-    order: Vec<(usize, State)>,
+    order: Vec<(usize, ModelState)>,
     longest: Vec<usize>,
-    dead_ends: HashSet<(Box<[u64]>, State)>,
+    dead_ends: HashSet<(Box<[u64]>, ModelState)>,
     steps: u64,
 }
 
-impl<'a> Search<'a> {
-    fn new(operations: &[&Operation], claims: &'a [Claim]) -> Self {
+impl<'a> OrderSearch<'a> {
+    fn new(operations: &[&ClientOp], claims: &'a [Assertion]) -> Self {
         let mut events = Vec::new();
         for (position, operation) in operations.iter().enumerate() {
             // At the same instant calls come first: the two may have overlapped.
@@ -93,7 +93,7 @@ impl<'a> Search<'a> {
         }
         events.sort_unstable();
         let last = events.len();
-        let mut entries = vec![Entry {
+        let mut entries = vec![SearchEntry {
             operation: usize::MAX,
             is_return: false,
             previous: last,
@@ -101,7 +101,7 @@ impl<'a> Search<'a> {
         }];
         let mut places = vec![(HEAD, None); operations.len()];
         for (place, &(_, is_return, operation)) in (1..).zip(&events) {
-            entries.push(Entry {
+            entries.push(SearchEntry {
                 operation,
                 is_return,
                 previous: place - 1,
@@ -126,21 +126,21 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn run(&mut self, limits: Limits) -> Found {
+    fn run(&mut self, limits: SearchLimits) -> SearchResult {
         let end = Instant::now() + limits.time;
-        let mut state = State::EMPTY;
+        let mut state = ModelState::EMPTY;
         let mut place = self.entries[HEAD].next;
         while self.left > 0 {
             self.steps += 1;
             let late = self.steps.is_multiple_of(CLOCK_STEPS) && Instant::now() > end;
             if self.steps > limits.steps || late {
-                return Found::Limit;
+                return SearchResult::Limit;
             }
             let entry = self.entries[place];
             // The end of the list is as good as a return: nothing behind it can be next.
             if place == HEAD || entry.is_return {
                 let Some((operation, before)) = self.order.pop() else {
-                    return Found::Nothing;
+                    return SearchResult::Nothing;
                 };
                 self.put_back(operation);
                 state = before;
@@ -157,11 +157,11 @@ impl<'a> Search<'a> {
                 place = entry.next;
             }
         }
-        Found::Order
+        SearchResult::Order
     }
 
     /// Returns the state with the operation next, unless it does not fit or was tried before.
-    fn enter(&mut self, operation: usize, state: State) -> Option<State> {
+    fn enter(&mut self, operation: usize, state: ModelState) -> Option<ModelState> {
         let after = model::step(state, operation, self.claims[operation])?;
         self.chosen[operation / 64] |= 1 << (operation % 64);
         let is_new = self.dead_ends.insert((self.chosen.clone(), after));
@@ -192,13 +192,13 @@ impl<'a> Search<'a> {
     }
 
     fn unlink(&mut self, place: usize) {
-        let Entry { previous, next, .. } = self.entries[place];
+        let SearchEntry { previous, next, .. } = self.entries[place];
         self.entries[previous].next = next;
         self.entries[next].previous = previous;
     }
 
     fn relink(&mut self, place: usize) {
-        let Entry { previous, next, .. } = self.entries[place];
+        let SearchEntry { previous, next, .. } = self.entries[place];
         self.entries[previous].next = place;
         self.entries[next].previous = place;
     }

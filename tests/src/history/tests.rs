@@ -8,22 +8,22 @@ use super::*;
 use crate::random::Random;
 use crate::settings;
 
-fn operation(times: (u64, u64), call: Call, answer: Answer) -> Operation {
+fn operation(times: (u64, u64), call: Call, answer: CallResult) -> ClientOp {
     let (invoked, at) = times;
-    Operation {
+    ClientOp {
         process: 1,
         call,
         invoked,
-        end: End::Answered { at, answer },
+        end: CallEnd::Answered { at, answer },
     }
 }
 
-fn open(invoked: u64, call: Call) -> Operation {
-    Operation {
+fn open(invoked: u64, call: Call) -> ClientOp {
+    ClientOp {
         process: 2,
         call,
         invoked,
-        end: End::Open,
+        end: CallEnd::Open,
     }
 }
 
@@ -40,52 +40,52 @@ fn call_cas(expected: u64, value: &str) -> Call {
     }
 }
 
-fn put(times: (u64, u64), value: &str, revision: u64) -> Operation {
-    operation(times, call_put(value), Answer::Written { revision })
+fn put(times: (u64, u64), value: &str, revision: u64) -> ClientOp {
+    operation(times, call_put(value), CallResult::Written { revision })
 }
 
-fn get(times: (u64, u64), value: &str, revision: u64) -> Operation {
+fn get(times: (u64, u64), value: &str, revision: u64) -> ClientOp {
     let value = value.to_owned();
-    operation(times, Call::Get, Answer::Found { value, revision })
+    operation(times, Call::Get, CallResult::Found { value, revision })
 }
 
-fn absent(times: (u64, u64)) -> Operation {
-    operation(times, Call::Get, Answer::Absent)
+fn absent(times: (u64, u64)) -> ClientOp {
+    operation(times, Call::Get, CallResult::Absent)
 }
 
-fn delete(times: (u64, u64), revision: u64) -> Operation {
-    operation(times, Call::Delete, Answer::Deleted { revision })
+fn delete(times: (u64, u64), revision: u64) -> ClientOp {
+    operation(times, Call::Delete, CallResult::Deleted { revision })
 }
 
-fn cas(times: (u64, u64), expected: u64, value: &str, revision: u64) -> Operation {
-    let answer = Answer::Written { revision };
+fn cas(times: (u64, u64), expected: u64, value: &str, revision: u64) -> ClientOp {
+    let answer = CallResult::Written { revision };
     operation(times, call_cas(expected, value), answer)
 }
 
-fn refused(times: (u64, u64), expected: u64, value: &str, current: u64) -> Operation {
-    let answer = Answer::Mismatch { current };
+fn refused(times: (u64, u64), expected: u64, value: &str, current: u64) -> ClientOp {
+    let answer = CallResult::Mismatch { current };
     operation(times, call_cas(expected, value), answer)
 }
 
-fn checked(operations: &[Operation]) -> Checked {
-    let mut history = History::default();
+fn checked(operations: &[ClientOp]) -> CheckSummary {
+    let mut history = CallHistory::default();
     for operation in operations {
         history.push("k", operation.clone());
     }
-    check(&history, Limits::default())
+    check(&history, SearchLimits::default())
 }
 
-fn assert_good(operations: &[Operation]) {
+fn assert_good(operations: &[ClientOp]) {
     checked(operations).assert_linearizable();
 }
 
 /// Checks that the history is refused, and that the search refuses it without the pre-checks.
-fn assert_bad(operations: &[Operation], said: &str) {
+fn assert_bad(operations: &[ClientOp], said: &str) {
     let checked = checked(operations);
     let text = checked.violations.join("\n");
     assert!(text.contains(said), "`{said}` is not in `{text}`");
     let all: Vec<_> = operations.iter().filter(|op| op.counts()).collect();
-    let (verdict, _) = search::search(&all, Limits::default());
+    let (verdict, _) = search::search(&all, SearchLimits::default());
     assert!(matches!(verdict, Verdict::Violated(_)), "{verdict:?}");
 }
 
@@ -100,7 +100,7 @@ fn what_happens_one_at_a_time_is_linearizable() {
         refused((8, 9), 4, "c", 9),
         delete((10, 11), 12),
         absent((12, 13)),
-        operation((14, 15), Call::Delete, Answer::Absent),
+        operation((14, 15), Call::Delete, CallResult::Absent),
         refused((16, 17), 9, "d", 0),
         cas((18, 19), 0, "e", 20),
         get((20, 21), "e", 20),
@@ -158,7 +158,7 @@ fn lost_and_invented_writes_are_found() {
         "refused value",
     );
     let mut failed = open(2, call_put("b"));
-    failed.end = End::Failed;
+    failed.end = CallEnd::Failed;
     assert_good(&[a.clone(), failed.clone(), get((4, 5), "a", 1)]);
     assert_bad(&[a, failed, get((4, 5), "b", 2)], "nobody wrote");
 }
@@ -189,10 +189,10 @@ fn revisions_rise_and_are_used_once() {
         "lower revision",
     );
     assert_bad(&[put((0, 9), "a", 2), put((0, 9), "b", 2)], "one revision");
-    let mut history = History::default();
+    let mut history = CallHistory::default();
     history.push("k", put((0, 1), "a", 2));
     history.push("l", put((2, 3), "a", 1));
-    let checked = check(&history, Limits::default());
+    let checked = check(&history, SearchLimits::default());
     assert_eq!(checked.violations.len(), 1, "{checked:?}");
     assert!(checked.violations[0].contains("lower revision"));
 }
@@ -265,11 +265,11 @@ fn an_open_conditional_write_is_seen_through_its_revision() {
 
 #[test]
 fn a_search_that_is_given_up_is_not_accepted() {
-    let limits = Limits {
+    let limits = SearchLimits {
         steps: 2,
-        ..Limits::default()
+        ..SearchLimits::default()
     };
-    let mut history = History::default();
+    let mut history = CallHistory::default();
     history.push("k", put((0, 9), "a", 1));
     history.push("k", put((0, 9), "b", 2));
     history.push("k", get((0, 9), "b", 2));
@@ -328,12 +328,12 @@ fn a_long_history_of_open_and_concurrent_operations_is_decided() {
 ///
 /// It shares nothing with the model: an order is a list of changes with unknown revisions, answers
 /// fix some of them, and in the end numbers must exist that rise.
-fn oracle(operations: &[Operation]) -> bool {
+fn oracle(operations: &[ClientOp]) -> bool {
     let operations: Vec<_> = operations.iter().filter(|op| op.counts()).collect();
     every_order(&operations, &mut Vec::new())
 }
 
-fn every_order(operations: &[&Operation], order: &mut Vec<usize>) -> bool {
+fn every_order(operations: &[&ClientOp], order: &mut Vec<usize>) -> bool {
     let complete =
         (0..operations.len()).all(|at| operations[at].answer().is_none() || order.contains(&at));
     if complete && explains(operations, order) {
@@ -356,7 +356,7 @@ fn every_order(operations: &[&Operation], order: &mut Vec<usize>) -> bool {
     false
 }
 
-fn explains(operations: &[&Operation], order: &[usize]) -> bool {
+fn explains(operations: &[&ClientOp], order: &[usize]) -> bool {
     // The revision of each change, as far as an answer says it.
     let mut changes: Vec<Vec<u64>> = Vec::new();
     // The value that is there and the change that put it there.
@@ -373,7 +373,7 @@ fn explains(operations: &[&Operation], order: &[usize]) -> bool {
         };
         let may_write = match operation.call {
             Call::Cas { expected, .. } => match operation.answer() {
-                Some(Answer::Mismatch { current }) => {
+                Some(CallResult::Mismatch { current }) => {
                     if !is_at(*current) || *current == expected {
                         return false;
                     }
@@ -384,12 +384,12 @@ fn explains(operations: &[&Operation], order: &[usize]) -> bool {
             _ => true,
         };
         match (&operation.call, operation.answer()) {
-            (Call::Get, Some(Answer::Found { value, revision })) => {
+            (Call::Get, Some(CallResult::Found { value, revision })) => {
                 if record.is_none_or(|(there, _)| there != value) || !is_at(*revision) {
                     return false;
                 }
             }
-            (Call::Get | Call::Delete, Some(Answer::Absent)) => {
+            (Call::Get | Call::Delete, Some(CallResult::Absent)) => {
                 if record.is_some() {
                     return false;
                 }
@@ -419,7 +419,7 @@ fn explains(operations: &[&Operation], order: &[usize]) -> bool {
 /// Makes a history by letting two to `most` operations happen at instants of their own, each begun
 /// and ended up to `spread` around it, and then spoils some of it, so that both verdicts are
 /// frequent.
-fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<Operation> {
+fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<ClientOp> {
     let mut operations = Vec::new();
     let (mut record, mut revision) = (None::<(String, u64)>, 0);
     for number in 0..2 + random.below(most - 1) {
@@ -431,7 +431,7 @@ fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<Operatio
         revision += 1 + random.below(2) as u64;
         let (call, answer) = match random.below(8) {
             0..3 => (Call::Get, read(record.as_ref())),
-            3..5 => (call_put(&value), Answer::Written { revision }),
+            3..5 => (call_put(&value), CallResult::Written { revision }),
             5..7 => {
                 let expected = match random.below(3) {
                     0 => random.below(5) as u64,
@@ -439,21 +439,21 @@ fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<Operatio
                 };
                 let call = call_cas(expected, &value);
                 match expected == current {
-                    true => (call, Answer::Written { revision }),
-                    false => (call, Answer::Mismatch { current }),
+                    true => (call, CallResult::Written { revision }),
+                    false => (call, CallResult::Mismatch { current }),
                 }
             }
-            _ if record.is_some() => (Call::Delete, Answer::Deleted { revision }),
-            _ => (Call::Delete, Answer::Absent),
+            _ if record.is_some() => (Call::Delete, CallResult::Deleted { revision }),
+            _ => (Call::Delete, CallResult::Absent),
         };
         match answer {
-            Answer::Written { revision } => record = Some((value, revision)),
-            Answer::Deleted { .. } => record = None,
-            Answer::Found { .. } | Answer::Absent | Answer::Mismatch { .. } => {}
+            CallResult::Written { revision } => record = Some((value, revision)),
+            CallResult::Deleted { .. } => record = None,
+            CallResult::Found { .. } | CallResult::Absent | CallResult::Mismatch { .. } => {}
         }
         operations.push(operation(times, call, answer));
         if random.one_in(4) {
-            operations[number].end = End::Open;
+            operations[number].end = CallEnd::Open;
         }
     }
     for _ in 0..random.below(3) {
@@ -462,34 +462,34 @@ fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<Operatio
     operations
 }
 
-fn read(record: Option<&(String, u64)>) -> Answer {
-    record.map_or(Answer::Absent, |(value, revision)| Answer::Found {
+fn read(record: Option<&(String, u64)>) -> CallResult {
+    record.map_or(CallResult::Absent, |(value, revision)| CallResult::Found {
         value: value.clone(),
         revision: *revision,
     })
 }
 
-fn spoil(operations: &mut [Operation], random: &mut Random) {
+fn spoil(operations: &mut [ClientOp], random: &mut Random) {
     let at = random.below(operations.len());
     let other = format!("v{}", random.below(operations.len()));
     let number = 1 + random.below(8) as u64;
     let operation = &mut operations[at];
-    let End::Answered { at, answer } = &mut operation.end else {
-        operation.end = End::Failed;
+    let CallEnd::Answered { at, answer } = &mut operation.end else {
+        operation.end = CallEnd::Failed;
         return;
     };
     match (random.below(4), answer) {
         (0, _) => *at = operation.invoked + random.below(15) as u64,
-        (1, answer @ Answer::Found { .. }) => *answer = Answer::Absent,
-        (2, Answer::Found { value, .. }) => *value = other,
-        (_, Answer::Mismatch { current }) => *current = number - 1,
+        (1, answer @ CallResult::Found { .. }) => *answer = CallResult::Absent,
+        (2, CallResult::Found { value, .. }) => *value = other,
+        (_, CallResult::Mismatch { current }) => *current = number - 1,
         (
             _,
-            Answer::Found { revision, .. }
-            | Answer::Written { revision }
-            | Answer::Deleted { revision },
+            CallResult::Found { revision, .. }
+            | CallResult::Written { revision }
+            | CallResult::Deleted { revision },
         ) => *revision = number,
-        (_, Answer::Absent) => *at = operation.invoked + random.below(40) as u64,
+        (_, CallResult::Absent) => *at = operation.invoked + random.below(40) as u64,
     }
 }
 
@@ -504,7 +504,7 @@ fn the_verdicts_are_those_of_an_oracle_that_tries_every_order() {
         let expected = oracle(&operations);
         good += usize::from(expected);
         let counted: Vec<_> = operations.iter().filter(|op| op.counts()).collect();
-        let (searched, _) = search::search(&counted, Limits::default());
+        let (searched, _) = search::search(&counted, SearchLimits::default());
         let whole = checked(&operations);
         let verdicts = (
             searched == Verdict::Linearizable,
@@ -526,7 +526,7 @@ struct Register;
 
 impl Specification for Register {
     type State = (Option<(String, u64)>, u64);
-    type Operation = (Call, Answer);
+    type Operation = (Call, CallResult);
 
     fn init() -> Self::State {
         (None, 0)
@@ -542,15 +542,15 @@ impl Specification for Register {
         };
         match (call, answer) {
             (Call::Get, answer) => (*answer == read(record.as_ref()), state.clone()),
-            (Call::Put { value } | Call::Cas { value, .. }, Answer::Written { revision }) => {
+            (Call::Put { value } | Call::Cas { value, .. }, CallResult::Written { revision }) => {
                 let after = (Some((value.clone(), *revision)), *revision);
                 (condition && revision > newest, after)
             }
-            (Call::Delete, Answer::Deleted { revision }) => {
+            (Call::Delete, CallResult::Deleted { revision }) => {
                 (condition && revision > newest, (None, *revision))
             }
-            (Call::Delete, Answer::Absent) => (!condition, state.clone()),
-            (Call::Cas { .. }, Answer::Mismatch { current: seen }) => {
+            (Call::Delete, CallResult::Absent) => (!condition, state.clone()),
+            (Call::Cas { .. }, CallResult::Mismatch { current: seen }) => {
                 (!condition && *seen == current, state.clone())
             }
             _ => (false, state.clone()),
@@ -558,7 +558,7 @@ impl Specification for Register {
     }
 }
 
-fn other_checker(operations: &[&Operation]) -> bool {
+fn other_checker(operations: &[&ClientOp]) -> bool {
     let mut events = Vec::new();
     for (process, operation) in operations.iter().enumerate() {
         let answer = operation.answer().expect("complete operations").clone();
@@ -591,7 +591,7 @@ fn the_verdicts_on_longer_histories_are_those_of_another_checker() {
         let counted: Vec<_> = operations.iter().collect();
         let expected = counted.is_empty() || other_checker(&counted);
         good += usize::from(expected);
-        let (searched, _) = search::search(&counted, Limits::default());
+        let (searched, _) = search::search(&counted, SearchLimits::default());
         assert_eq!(
             searched == Verdict::Linearizable,
             expected,

@@ -6,14 +6,14 @@ use anyhow::{Result, ensure};
 use tokio::time::{Instant, timeout_at};
 
 use super::chunks::Chunks;
-use super::{Connection, Failure, Request, Response};
+use super::{ClientSocket, Request, Response, SendFailure};
 
 /// Longest wait for the head of an answer: a stream begins at once.
 const HEAD_WITHIN: Duration = Duration::from_secs(10);
 
 /// What a server answers to somebody who asks for a stream.
 #[derive(Debug)]
-pub(crate) enum Streamed {
+pub(crate) enum StreamResponse {
     Body(Box<StreamedBody>),
     /// Any other answer.
     Refused(Response),
@@ -21,7 +21,7 @@ pub(crate) enum Streamed {
 
 /// What comes next.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Piece {
+pub(crate) enum BodyItem {
     Bytes(Vec<u8>),
     /// Nothing, all the time.
     Silence,
@@ -33,7 +33,7 @@ pub(crate) enum Piece {
 #[derive(Debug)]
 pub(crate) struct StreamedBody {
     head: Response,
-    connection: Connection,
+    connection: ClientSocket,
     chunks: Chunks,
     /// Bytes after which the client breaks off.
     left: Option<usize>,
@@ -50,13 +50,13 @@ impl StreamedBody {
         address: &str,
         request: &Request,
         kind: &str,
-    ) -> Result<Streamed, Failure> {
+    ) -> Result<StreamResponse, SendFailure> {
         let deadline = Instant::now() + HEAD_WITHIN;
-        let mut connection = timeout_at(deadline, Connection::open(address))
+        let mut connection = timeout_at(deadline, ClientSocket::open(address))
             .await
             .map_err(anyhow::Error::from)
             .flatten()
-            .map_err(Failure::NotSent)?;
+            .map_err(SendFailure::NotSent)?;
         let answer = async {
             connection.send_raw(&request.render(address)).await?;
             let head = connection.read_head().await?;
@@ -69,12 +69,13 @@ impl StreamedBody {
         };
         let answer = timeout_at(deadline, answer).await;
         let answer: Result<_> = answer.map_err(anyhow::Error::from).flatten();
-        let (head, streams) = answer
-            .map_err(|error| Failure::Unknown(error.context(format!("{request} at {address}"))))?;
+        let (head, streams) = answer.map_err(|error| {
+            SendFailure::Unknown(error.context(format!("{request} at {address}")))
+        })?;
         if !streams {
-            return Ok(Streamed::Refused(head));
+            return Ok(StreamResponse::Refused(head));
         }
-        Ok(Streamed::Body(Box::new(Self {
+        Ok(StreamResponse::Body(Box::new(Self {
             head,
             connection,
             chunks: Chunks::default(),
@@ -94,18 +95,18 @@ impl StreamedBody {
     }
 
     /// Waits for the next bytes. May be dropped at any time, nothing is lost by that.
-    pub(crate) async fn next(&mut self, deadline: Instant) -> Piece {
+    pub(crate) async fn next(&mut self, deadline: Instant) -> BodyItem {
         loop {
             if let Some(end) = &self.end {
-                return Piece::End(end.clone());
+                return BodyItem::End(end.clone());
             }
             match timeout_at(deadline, self.connection.read_some()).await {
-                Err(_) => return Piece::Silence,
+                Err(_) => return BodyItem::Silence,
                 Ok(Ok(bytes)) if bytes.is_empty() => self.end = Some("closed".to_owned()),
                 Ok(Ok(bytes)) => {
                     let body = self.take(&bytes);
                     if !body.is_empty() {
-                        return Piece::Bytes(body);
+                        return BodyItem::Bytes(body);
                     }
                 }
                 Ok(Err(error)) => self.end = Some(format!("{error:#}")),

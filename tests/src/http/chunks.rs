@@ -9,7 +9,7 @@ const SIZE_LINE: usize = 256;
 
 /// What comes next.
 #[derive(Debug, Default)]
-enum Part {
+enum ChunkState {
     #[default]
     Size,
     Data(usize),
@@ -22,14 +22,14 @@ enum Part {
 /// Takes the bytes of a connection and gives those of the body.
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
-    part: Part,
+    part: ChunkState,
     line: Vec<u8>,
 }
 
 impl Chunks {
     /// Returns whether the last chunk has come.
     pub(super) const fn ended(&self) -> bool {
-        matches!(self.part, Part::Ended)
+        matches!(self.part, ChunkState::Ended)
     }
 
     /// Takes the next bytes and returns those of the body among them.
@@ -41,18 +41,18 @@ impl Chunks {
         let mut body = Vec::new();
         while let Some((&first, rest)) = bytes.split_first() {
             match self.part {
-                Part::Data(left) => {
+                ChunkState::Data(left) => {
                     let (now, rest) = bytes.split_at(left.min(bytes.len()));
                     body.extend_from_slice(now);
                     bytes = rest;
                     self.part = match left - now.len() {
-                        0 => Part::Break,
-                        left => Part::Data(left),
+                        0 => ChunkState::Break,
+                        left => ChunkState::Data(left),
                     };
                     continue;
                 }
-                Part::Size | Part::Break => self.line.push(first),
-                Part::Ended => {}
+                ChunkState::Size | ChunkState::Break => self.line.push(first),
+                ChunkState::Ended => {}
             }
             bytes = rest;
             if self.line.ends_with(b"\r\n") {
@@ -65,9 +65,9 @@ impl Chunks {
 
     fn end_line(&mut self) -> Result<()> {
         let line = std::mem::take(&mut self.line);
-        if matches!(self.part, Part::Break) {
+        if matches!(self.part, ChunkState::Break) {
             ensure!(line == b"\r\n", "a chunk is longer than it says");
-            self.part = Part::Size;
+            self.part = ChunkState::Size;
             return Ok(());
         }
         let text = std::str::from_utf8(&line)?.trim_end();
@@ -75,8 +75,8 @@ impl Chunks {
         let size =
             usize::from_str_radix(size, 16).with_context(|| format!("size of a chunk `{text}`"))?;
         self.part = match size {
-            0 => Part::Ended,
-            size => Part::Data(size),
+            0 => ChunkState::Ended,
+            size => ChunkState::Data(size),
         };
         Ok(())
     }

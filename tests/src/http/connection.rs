@@ -15,12 +15,12 @@ const HEAD_BYTES: usize = 64 << 10;
 
 /// A TCP connection with what was read of it and not yet used.
 #[derive(Debug)]
-pub struct Connection {
+pub struct ClientSocket {
     stream: TcpStream,
     unread: Vec<u8>,
 }
 
-impl Connection {
+impl ClientSocket {
     /// Connects to `host:port`, trying every address of the host.
     ///
     /// # Errors
@@ -268,7 +268,7 @@ mod tests {
         };
         let request = Request::get("/a");
         let client = async {
-            Connection::open(&address)
+            ClientSocket::open(&address)
                 .await?
                 .exchange(&request, "h")
                 .await

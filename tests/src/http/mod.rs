@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-pub use connection::Connection;
+pub use connection::ClientSocket;
 pub use message::{Request, Response};
 pub use problem::{assert_is_problem, assert_problem};
 
@@ -26,14 +26,14 @@ const REDIRECTS: usize = 5;
 
 /// Why there is no answer.
 #[derive(Debug)]
-pub enum Failure {
+pub enum SendFailure {
     /// No connection was made: the server never saw the request.
     NotSent(anyhow::Error),
     /// The request may have arrived.
     Unknown(anyhow::Error),
 }
 
-impl std::fmt::Display for Failure {
+impl std::fmt::Display for SendFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NotSent(error) => write!(f, "not sent: {error:#}"),
@@ -42,13 +42,13 @@ impl std::fmt::Display for Failure {
     }
 }
 
-impl std::error::Error for Failure {}
+impl std::error::Error for SendFailure {}
 
 /// A client of one server, with one connection that is opened when it is needed.
 #[derive(Debug)]
 pub struct Client {
     address: String,
-    connection: Option<Connection>,
+    connection: Option<ClientSocket>,
     timeout: Duration,
 }
 
@@ -80,15 +80,15 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// See [`Failure`]. The connection is then dropped.
-    pub async fn send(&mut self, request: &Request) -> Result<Response, Failure> {
+    /// See [`SendFailure`]. The connection is then dropped.
+    pub async fn send(&mut self, request: &Request) -> Result<Response, SendFailure> {
         let mut connection = match self.connection.take() {
             Some(connection) if connection.is_open() => connection,
-            _ => timeout(self.timeout, Connection::open(&self.address))
+            _ => timeout(self.timeout, ClientSocket::open(&self.address))
                 .await
                 .map_err(anyhow::Error::from)
                 .flatten()
-                .map_err(Failure::NotSent)?,
+                .map_err(SendFailure::NotSent)?,
         };
         let exchange = connection.exchange(request, &self.address);
         let response = timeout(self.timeout, exchange)
@@ -97,7 +97,7 @@ impl Client {
             .flatten()
             .map_err(|error| {
                 let context = format!("{request} at {}", self.address);
-                Failure::Unknown(error.context(context))
+                SendFailure::Unknown(error.context(context))
             })?;
         if response.keeps_alive() {
             self.connection = Some(connection);
@@ -110,7 +110,7 @@ impl Client {
     /// # Errors
     ///
     /// As [`Self::send`], and when redirects go on for too long or lead nowhere.
-    pub async fn send_following(&mut self, request: &Request) -> Result<Response, Failure> {
+    pub async fn send_following(&mut self, request: &Request) -> Result<Response, SendFailure> {
         let mut response = self.send(request).await?;
         let mut request = request.clone();
         for _ in 0..REDIRECTS {
@@ -119,7 +119,7 @@ impl Client {
             }
             let location = response.header("location").unwrap_or_default().to_owned();
             let Some((address, target)) = split_url(&location) else {
-                return Err(Failure::Unknown(anyhow::anyhow!(
+                return Err(SendFailure::Unknown(anyhow::anyhow!(
                     "redirect to `{location}`"
                 )));
             };
@@ -129,7 +129,7 @@ impl Client {
                 .send(&request)
                 .await?;
         }
-        Err(Failure::Unknown(anyhow::anyhow!(
+        Err(SendFailure::Unknown(anyhow::anyhow!(
             "more than {REDIRECTS} redirects"
         )))
     }

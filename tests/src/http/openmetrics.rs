@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A page of metrics. A sample is named as the page names it, with its labels in alphabetical order:
 /// `a_total{b="1",c="2"}`.
 #[derive(Debug, Clone)]
-pub struct Page {
+pub struct MetricsPage {
     samples: BTreeMap<String, f64>,
     families: BTreeSet<String>,
 }
 
 /// What `# HELP`, `# TYPE` and `# UNIT` say.
 #[derive(Debug, Default)]
-struct Family {
+struct FamilyMeta {
     name: String,
     kind: Option<String>,
     unit: Option<String>,
@@ -21,7 +21,7 @@ struct Family {
     has_samples: bool,
 }
 
-impl Page {
+impl MetricsPage {
     /// Reads a page.
     ///
     /// # Panics
@@ -34,7 +34,7 @@ impl Page {
             samples: BTreeMap::new(),
             families: BTreeSet::new(),
         };
-        let mut family = Family::default();
+        let mut family = FamilyMeta::default();
         for line in body.lines() {
             if let Some(rest) = line.strip_prefix("# ") {
                 page.describe(&mut family, line, rest);
@@ -47,7 +47,7 @@ impl Page {
         page
     }
 
-    fn describe(&mut self, family: &mut Family, line: &str, rest: &str) {
+    fn describe(&mut self, family: &mut FamilyMeta, line: &str, rest: &str) {
         let mut words = rest.splitn(3, ' ');
         let mut word = || words.next().unwrap_or_else(|| panic!("`{line}`"));
         let (keyword, name, text) = (word(), word(), word().to_owned());
@@ -58,9 +58,9 @@ impl Page {
                 self.families.insert(name.to_owned()),
                 "a second time: {line}"
             );
-            *family = Family {
+            *family = FamilyMeta {
                 name: name.to_owned(),
-                ..Family::default()
+                ..FamilyMeta::default()
             };
         }
         assert!(!family.has_samples, "after its samples: {line}");
@@ -73,7 +73,7 @@ impl Page {
         assert!(place.replace(text).is_none(), "a second time: {line}");
     }
 
-    fn take_sample(&mut self, family: &Family, line: &str) {
+    fn take_sample(&mut self, family: &FamilyMeta, line: &str) {
         let (series, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("`{line}`"));
         let (name, labels) = match series.split_once('{') {
             None => (series, Vec::new()),
@@ -171,7 +171,7 @@ impl Page {
     }
 }
 
-impl Family {
+impl FamilyMeta {
     fn assert_complete(&self) {
         if self.name.is_empty() {
             return;
@@ -243,11 +243,11 @@ mod tests {
 
     #[test]
     fn a_good_page_is_read() {
-        let page = Page::parse(GOOD);
+        let page = MetricsPage::parse(GOOD);
         assert_eq!(page.value(r#"b_total{y="2",z="a\"}, b"}"#), 7.0);
         assert_eq!(page.value("a_seconds_sum{x=\"1\"}"), 2.5);
         assert_eq!(page.families().collect::<Vec<_>>(), ["a_seconds", "b"]);
-        let earlier = Page::parse(&GOOD.replace(" 7\n", " 5\n"));
+        let earlier = MetricsPage::parse(&GOOD.replace(" 7\n", " 5\n"));
         let grown: Vec<_> = page.grown(&earlier, "b_").into_values().collect();
         assert_eq!(grown, [2.0]);
     }
@@ -275,7 +275,7 @@ mod tests {
         ] {
             let text = GOOD.replacen(good, bad, 1);
             assert_ne!(text, GOOD);
-            let read = std::panic::catch_unwind(|| Page::parse(&text));
+            let read = std::panic::catch_unwind(|| MetricsPage::parse(&text));
             assert!(read.is_err(), "{text}");
         }
     }

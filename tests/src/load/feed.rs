@@ -25,7 +25,7 @@ pub struct FeedEvent<'a> {
 
 /// An open stream of events.
 #[derive(Debug)]
-pub struct Feed {
+pub struct RawFeed {
     stream: TcpStream,
     /// As it came: chunks with their sizes.
     raw: Vec<u8>,
@@ -37,7 +37,7 @@ pub struct Feed {
     is_new: bool,
 }
 
-impl Feed {
+impl RawFeed {
     /// Asks `host:port` for a stream and reads the head of the answer.
     ///
     /// # Errors
@@ -93,7 +93,7 @@ impl Feed {
         let goes_on = self.unchunk()?;
         let now = Instant::now();
         let (mut used, mut at) = (0, 0);
-        let mut block = Block::default();
+        let mut block = EventFields::default();
         while let Some(length) = memchr(b'\n', &self.text[at..]) {
             let line = &self.text[at..at + length];
             at += length + 1;
@@ -160,13 +160,13 @@ pub fn request(host: &str, target: &str) -> String {
 
 /// The fields of an event.
 #[derive(Debug, Default)]
-struct Block<'a> {
+struct EventFields<'a> {
     name: Option<&'a [u8]>,
     id: Option<u64>,
     data: Option<&'a [u8]>,
 }
 
-impl<'a> Block<'a> {
+impl<'a> EventFields<'a> {
     fn line(&mut self, line: &'a [u8]) -> io::Result<()> {
         if let Some(rest) = line.strip_prefix(b"data: ") {
             self.data = Some(rest);
@@ -214,7 +214,7 @@ mod tests {
             stream.write_all(&answer.as_bytes()[cut..]).await
         };
         let client = async {
-            let mut feed = Feed::open(&address, "/").await?;
+            let mut feed = RawFeed::open(&address, "/").await?;
             let mut all = Vec::new();
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             let each = |event: FeedEvent<'_>| {

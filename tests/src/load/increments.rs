@@ -12,8 +12,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-use crate::cluster::Node;
-use crate::http::{Client, Failure, Request, Response};
+use crate::cluster::TestNode;
+use crate::http::{Client, Request, Response, SendFailure};
 use crate::load::repeats::under;
 use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
@@ -26,7 +26,7 @@ const SETTLED_ONE_IN: usize = 4;
 
 /// How much is counted, and by whom.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct CounterPlan {
     pub seed: u64,
     /// Begins the names of the counters.
     pub prefix: String,
@@ -39,22 +39,22 @@ pub struct Plan {
 /// Running clients.
 #[derive(Debug)]
 pub struct Increments {
-    plan: Plan,
+    plan: CounterPlan,
     /// Increments that nobody has begun.
     tickets: Arc<AtomicU64>,
     done: Arc<AtomicU64>,
-    tasks: Vec<JoinHandle<Tally>>,
+    tasks: Vec<JoinHandle<CounterTally>>,
 }
 
 impl Increments {
     /// Starts the clients; each increment begins at a node of its own choice.
     #[must_use]
-    pub fn start(addresses: &[String], plan: Plan) -> Self {
+    pub fn start(addresses: &[String], plan: CounterPlan) -> Self {
         let tickets = Arc::new(AtomicU64::new(plan.increments));
         let done = Arc::new(AtomicU64::new(0));
         let tasks = (0..plan.clients).map(|number| {
             let nodes = addresses.iter().map(Client::new);
-            let client = Counting {
+            let client = CounterClient {
                 name: format!("{:x}-{number}", plan.seed),
                 nodes: nodes.map(|node| node.with_timeout(ANSWER_WITHIN)).collect(),
                 node: 0,
@@ -64,7 +64,7 @@ impl Increments {
                 requests: 0,
                 tickets: Arc::clone(&tickets),
                 done: Arc::clone(&done),
-                tally: Tally::default(),
+                tally: CounterTally::default(),
             };
             tokio::spawn(client.run())
         });
@@ -82,7 +82,7 @@ impl Increments {
     /// # Panics
     ///
     /// What was begun is not done within `deadline`, or a client has panicked.
-    pub async fn stop(self, deadline: Duration) -> Tally {
+    pub async fn stop(self, deadline: Duration) -> CounterTally {
         self.tickets.store(0, Ordering::Relaxed);
         self.finish(deadline).await
     }
@@ -111,9 +111,9 @@ impl Increments {
     /// # Panics
     ///
     /// They are not within `deadline`, or a client has panicked.
-    pub async fn finish(mut self, deadline: Duration) -> Tally {
+    pub async fn finish(mut self, deadline: Duration) -> CounterTally {
         self.wait_done(self.plan.increments, deadline).await;
-        let mut all = Tally::default();
+        let mut all = CounterTally::default();
         for task in self.tasks.drain(..) {
             all.add(task.await.expect("a client does not panic"));
         }
@@ -131,7 +131,7 @@ impl Drop for Increments {
 
 /// What the clients saw.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct CounterTally {
     /// Values that were counted, with their revisions, by counter.
     counted: BTreeMap<String, Vec<(u64, u64)>>,
     /// Answers that were those of an earlier attempt.
@@ -144,7 +144,7 @@ pub struct Tally {
     pub refused: u64,
 }
 
-impl Tally {
+impl CounterTally {
     /// Returns the number of increments that count.
     #[must_use]
     pub fn successes(&self) -> u64 {
@@ -171,7 +171,7 @@ impl Tally {
     /// # Panics
     ///
     /// An increment is lost or counted twice.
-    pub async fn assert_counted_once(&self, node: &Node) {
+    pub async fn assert_counted_once(&self, node: &TestNode) {
         let wrong = self.wrong_at(node).await;
         assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     }
@@ -181,7 +181,7 @@ impl Tally {
     /// # Panics
     ///
     /// A counter cannot be read.
-    pub async fn wrong_at(&self, node: &Node) -> Vec<String> {
+    pub async fn wrong_at(&self, node: &TestNode) -> Vec<String> {
         let mut sum = 0;
         let mut wrong = Vec::new();
         for (counter, values) in &self.counted {
@@ -208,7 +208,7 @@ impl Tally {
 }
 
 /// What an answer to a write means.
-enum Verdict {
+enum IncrementResult {
     Applied {
         revision: u64,
     },
@@ -218,7 +218,7 @@ enum Verdict {
     Unclear,
 }
 
-struct Counting {
+struct CounterClient {
     name: String,
     nodes: Vec<Client>,
     /// Where the next request goes.
@@ -229,11 +229,11 @@ struct Counting {
     requests: u64,
     tickets: Arc<AtomicU64>,
     done: Arc<AtomicU64>,
-    tally: Tally,
+    tally: CounterTally,
 }
 
-impl Counting {
-    async fn run(mut self) -> Tally {
+impl CounterClient {
+    async fn run(mut self) -> CounterTally {
         let next = |left: u64| left.checked_sub(1);
         let (all, none) = (Ordering::Relaxed, Ordering::Relaxed);
         while self.tickets.fetch_update(all, none, next).is_ok() {
@@ -285,10 +285,10 @@ impl Counting {
     async fn decide(&mut self, id: &str, write: &Request) -> Option<u64> {
         loop {
             match self.attempt(write).await {
-                Verdict::Applied { revision } => return Some(revision),
-                Verdict::Refused => return None,
-                Verdict::NotThisTime => self.turn_elsewhere().await,
-                Verdict::Unclear => {
+                IncrementResult::Applied { revision } => return Some(revision),
+                IncrementResult::Refused => return None,
+                IncrementResult::NotThisTime => self.turn_elsewhere().await,
+                IncrementResult::Unclear => {
                     self.tally.unclear += 1;
                     self.turn_elsewhere().await;
                     if self.random.one_in(SETTLED_ONE_IN) {
@@ -299,22 +299,22 @@ impl Counting {
         }
     }
 
-    async fn attempt(&mut self, write: &Request) -> Verdict {
+    async fn attempt(&mut self, write: &Request) -> IncrementResult {
         let answer = match self.nodes[self.node].send(write).await {
             Ok(answer) => answer,
-            Err(Failure::NotSent(_)) => return Verdict::NotThisTime,
-            Err(Failure::Unknown(_)) => return Verdict::Unclear,
+            Err(SendFailure::NotSent(_)) => return IncrementResult::NotThisTime,
+            Err(SendFailure::Unknown(_)) => return IncrementResult::Unclear,
         };
         if answer.header("conclave-replayed").is_some() {
             self.tally.replays += 1;
         }
         match answer.status {
-            200 | 201 => Verdict::Applied {
+            200 | 201 => IncrementResult::Applied {
                 revision: answer.expect_number("conclave-revision"),
             },
-            412 => Verdict::Refused,
-            429 | 503 if applied(&answer) == "no" => Verdict::NotThisTime,
-            504 => Verdict::Unclear,
+            412 => IncrementResult::Refused,
+            429 | 503 if applied(&answer) == "no" => IncrementResult::NotThisTime,
+            504 => IncrementResult::Unclear,
             _ => panic!("{write}: {answer:?}"),
         }
     }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use tokio::task::JoinHandle;
 
 use crate::Request;
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 use crate::http::Client;
 use crate::wait::before_retry;
 
@@ -72,7 +72,7 @@ async fn run(mut addresses: Vec<String>, stop: Arc<AtomicBool>) -> u64 {
 /// # Panics
 ///
 /// They are not those of one write.
-pub async fn are_whole_at(node: &Node) -> bool {
+pub async fn are_whole_at(node: &TestNode) -> bool {
     let target = format!("/api/keys?prefix=mark/&limit={}&level=stale", 2 * MARKS);
     let Ok(response) = node.try_get(&target).await else {
         return false;

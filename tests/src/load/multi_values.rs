@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, TestNode};
 use crate::http::{Client, Request};
 use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
@@ -22,12 +22,12 @@ const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct MultiValues {
     is_over: Arc<AtomicBool>,
-    tasks: Vec<JoinHandle<Written>>,
+    tasks: Vec<JoinHandle<ClientWrites>>,
 }
 
 /// What a client wrote.
 #[derive(Debug)]
-pub struct Written {
+pub struct ClientWrites {
     key: String,
     /// The last acknowledged value, and the last that was tried.
     acknowledged: u64,
@@ -59,7 +59,7 @@ impl MultiValues {
     /// # Panics
     ///
     /// A client has panicked.
-    pub async fn stop(self) -> Vec<Written> {
+    pub async fn stop(self) -> Vec<ClientWrites> {
         self.is_over.store(true, Ordering::Relaxed);
         let mut all = Vec::new();
         for task in self.tasks {
@@ -74,9 +74,9 @@ async fn write(
     mut nodes: Vec<Client>,
     mut random: Random,
     is_over: Arc<AtomicBool>,
-) -> Written {
+) -> ClientWrites {
     let target = format!("/api/multi/keys/{key}");
-    let mut written = Written {
+    let mut written = ClientWrites {
         key,
         acknowledged: 0,
         tried: 0,
@@ -109,7 +109,7 @@ async fn write(
 /// # Panics
 ///
 /// The nodes do not become equal.
-pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[Written]) -> Vec<String> {
+pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[ClientWrites]) -> Vec<String> {
     wait_for("equal multi-master keys", EQUAL_WITHIN, async || {
         let mut hashes = Vec::new();
         for node in &cluster.nodes()[..nodes] {
@@ -140,14 +140,14 @@ pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[Written]) -> V
 /// # Panics
 ///
 /// A write is lost, or the nodes do not become equal.
-pub async fn assert_kept(cluster: &Cluster, written: &[Written]) {
+pub async fn assert_kept(cluster: &Cluster, written: &[ClientWrites]) {
     let wrong = wrong_at(cluster, cluster.nodes().len(), written).await;
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-impl Written {
+impl ClientWrites {
     /// Says what is wrong when neither the last acknowledged value nor a later one is there: only those named it.
-    async fn wrong_at(&self, node: &Node) -> Option<String> {
+    async fn wrong_at(&self, node: &TestNode) -> Option<String> {
         let shown = node
             .get(&format!("/api/multi/keys/{}?format=json", self.key))
             .await;

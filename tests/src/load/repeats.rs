@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::cluster::Node;
+use crate::cluster::TestNode;
 use crate::http::{Request, Response, assert_problem};
 
 /// The header that makes a repeated write count once.
@@ -17,7 +17,7 @@ const SAME_HEADERS: [&str; 4] = [
 
 /// A write under an id, with its first answer.
 #[derive(Debug, Clone)]
-pub struct Sent {
+pub struct SentWrite {
     pub id: String,
     pub request: Request,
     pub first: Response,
@@ -36,7 +36,7 @@ pub fn under(id: &str, request: Request) -> Request {
 /// # Panics
 ///
 /// One has another status than it should.
-pub async fn send_every_kind(node: &Node, run: &str) -> Vec<Sent> {
+pub async fn send_every_kind(node: &TestNode, run: &str) -> Vec<SentWrite> {
     let key = |rest: &str| format!("/api/keys/{run}/{rest}");
     let many = format!(r#"{{"{run}/b/1": "x", "{run}/b/2": "y"}}"#);
     let form = Request::post(&key("form"), "value=wide")
@@ -76,7 +76,7 @@ pub async fn send_every_kind(node: &Node, run: &str) -> Vec<Sent> {
         let first = node.send(&request).await.expect_status(status);
         assert_eq!(first.header("conclave-replayed"), None, "{first:?}");
         assert_eq!(first.expect_header("conclave-request-id"), id);
-        sent.push(Sent { id, request, first });
+        sent.push(SentWrite { id, request, first });
     }
     for (rest, value) in [("none", "now"), ("a", "again"), ("b/3", "later")] {
         node.put(&key(rest), value).await.expect_status(201);
@@ -92,7 +92,7 @@ pub async fn send_every_kind(node: &Node, run: &str) -> Vec<Sent> {
 /// # Panics
 ///
 /// One of that is not so, or the node had not applied everything before.
-pub async fn assert_repeated(node: &Node, sent: &[Sent]) {
+pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
     // A node is ready before it has applied all that it finds in its log; such a read waits for that.
     node.get("/api/keys/none?level=consistent").await;
     let before = node.status().await["state_hash"].clone();
@@ -114,8 +114,8 @@ pub async fn assert_repeated(node: &Node, sent: &[Sent]) {
 /// # Panics
 ///
 /// It is another outcome, or does not say that it is a repetition.
-pub fn assert_same_outcome(one: &Sent, again: &Response) {
-    let Sent { id, first, .. } = one;
+pub fn assert_same_outcome(one: &SentWrite, again: &Response) {
+    let SentWrite { id, first, .. } = one;
     assert_eq!(again.status, first.status, "{first:?}\n{again:?}");
     assert_eq!(again.expect_header("conclave-replayed"), "true");
     assert_eq!(again.expect_header("conclave-request-id"), id);
@@ -154,7 +154,7 @@ fn parsed(response: &Response) -> Value {
     serde_json::from_slice(&response.body).unwrap_or_else(|_| text())
 }
 
-fn assert_looked_up(one: &Sent, found: &Value) {
+fn assert_looked_up(one: &SentWrite, found: &Value) {
     let applied = one.first.status < 400;
     let status = if applied { "applied" } else { "not_applied" };
     assert_eq!(found["request_id"], *one.id, "{found}");

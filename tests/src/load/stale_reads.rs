@@ -23,7 +23,7 @@ const SHOWN: usize = 12;
 
 /// An acknowledged write.
 #[derive(Debug, Clone, Copy)]
-pub struct Written {
+pub struct AckedWrite {
     pub value: u64,
     /// When the acknowledgement was here.
     pub at: Instant,
@@ -31,7 +31,7 @@ pub struct Written {
 
 /// An answered stale read.
 #[derive(Debug, Clone, Copy)]
-pub struct Read {
+pub struct StaleRead {
     pub node: usize,
     /// When it was sent: the node has looked no earlier.
     pub began: Instant,
@@ -43,13 +43,13 @@ pub struct Read {
 
 /// A running writer.
 #[derive(Debug)]
-pub struct Writer {
+pub struct RegisterWriter {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicUsize>,
-    task: JoinHandle<Vec<Written>>,
+    task: JoinHandle<Vec<AckedWrite>>,
 }
 
-impl Writer {
+impl RegisterWriter {
     /// Starts writing `key`; a failure turns to the next of the addresses.
     #[must_use]
     pub fn start(key: &str, addresses: &[String]) -> Self {
@@ -75,7 +75,7 @@ impl Writer {
     /// # Panics
     ///
     /// The writer has panicked.
-    pub async fn stop(self) -> Vec<Written> {
+    pub async fn stop(self) -> Vec<AckedWrite> {
         self.stop.store(true, Ordering::Relaxed);
         self.task.await.expect("the writer does not panic")
     }
@@ -85,7 +85,7 @@ async fn write(
     key: String,
     mut addresses: Vec<String>,
     (stop, count): (Arc<AtomicBool>, Arc<AtomicUsize>),
-) -> Vec<Written> {
+) -> Vec<AckedWrite> {
     let mut acknowledged = Vec::new();
     let mut value = 0;
     let mut client = client_of(&addresses);
@@ -96,7 +96,7 @@ async fn write(
                 value += 1;
                 let revision = put(&mut client, &key, revision, value).await;
                 let at = Instant::now();
-                acknowledged.extend(revision.map(|_| Written { value, at }));
+                acknowledged.extend(revision.map(|_| AckedWrite { value, at }));
                 count.store(acknowledged.len(), Ordering::Relaxed);
                 revision
             }
@@ -149,7 +149,7 @@ pub struct Readers {
     /// By node.
     answered: Vec<Arc<AtomicUsize>>,
     stop: Arc<AtomicBool>,
-    tasks: Vec<JoinHandle<Vec<Read>>>,
+    tasks: Vec<JoinHandle<Vec<StaleRead>>>,
 }
 
 impl Readers {
@@ -167,7 +167,7 @@ impl Readers {
         let tasks = readers.map(|(node, address)| {
             let client = Client::new(address.clone()).with_timeout(READ_WITHIN);
             let target = format!("/api/keys/{key}?level=stale");
-            let reader = Reader {
+            let reader = StaleReader {
                 node,
                 client,
                 request: Request::get(&target),
@@ -205,7 +205,7 @@ impl Readers {
     /// # Panics
     ///
     /// A reader has seen something that a stale read must not answer.
-    pub async fn stop(self) -> Vec<Read> {
+    pub async fn stop(self) -> Vec<StaleRead> {
         self.stop.store(true, Ordering::Relaxed);
         let mut reads = Vec::new();
         for task in self.tasks {
@@ -215,7 +215,7 @@ impl Readers {
     }
 }
 
-struct Reader {
+struct StaleReader {
     node: usize,
     client: Client,
     request: Request,
@@ -224,8 +224,8 @@ struct Reader {
     closely: Arc<AtomicBool>,
 }
 
-impl Reader {
-    async fn run(mut self) -> Vec<Read> {
+impl StaleReader {
+    async fn run(mut self) -> Vec<StaleRead> {
         let mut reads = Vec::new();
         while !self.stop.load(Ordering::Relaxed) {
             let began = Instant::now();
@@ -233,7 +233,7 @@ impl Reader {
             let is_answered = answer.is_ok();
             // A failure says nothing about any age.
             if let Ok(response) = answer {
-                reads.push(Read {
+                reads.push(StaleRead {
                     node: self.node,
                     began,
                     value: value_of(&response),
@@ -271,11 +271,11 @@ pub fn age_of(response: &Response) -> Option<Duration> {
 
 /// What reads said of their age, and how old they were.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct StaleReport {
     /// Reads that said something.
     pub claims: usize,
     /// Those that were older than they said, by more than the allowance.
-    pub lies: Vec<Lie>,
+    pub lies: Vec<AgeViolation>,
     /// By how many milliseconds, at worst, a read was older than it said; negative for younger.
     pub worst_ms: i128,
     /// The oldest read of all.
@@ -284,8 +284,8 @@ pub struct Verdict {
 
 /// A read that was older than it said.
 #[derive(Debug, Clone, Copy)]
-pub struct Lie {
-    pub read: Read,
+pub struct AgeViolation {
+    pub read: StaleRead,
     /// The state was at least that old.
     pub true_age: Duration,
 }
@@ -293,8 +293,8 @@ pub struct Lie {
 /// Compares the age that each read claims with the writes acknowledged before it, which are in
 /// order. A state is as old as the first acknowledged write that it lacks.
 #[must_use]
-pub fn judge(written: &[Written], reads: &[Read], allowance: Duration) -> Verdict {
-    let mut verdict = Verdict {
+pub fn judge(written: &[AckedWrite], reads: &[StaleRead], allowance: Duration) -> StaleReport {
+    let mut verdict = StaleReport {
         claims: 0,
         lies: Vec::new(),
         worst_ms: i128::MIN,
@@ -311,7 +311,7 @@ pub fn judge(written: &[Written], reads: &[Read], allowance: Duration) -> Verdic
         let ms = |duration: Duration| i128::try_from(duration.as_millis()).unwrap_or(i128::MAX);
         verdict.worst_ms = verdict.worst_ms.max(ms(true_age) - ms(age));
         if true_age > age + allowance {
-            verdict.lies.push(Lie {
+            verdict.lies.push(AgeViolation {
                 read: *read,
                 true_age,
             });
@@ -321,7 +321,7 @@ pub fn judge(written: &[Written], reads: &[Read], allowance: Duration) -> Verdic
     verdict
 }
 
-impl Verdict {
+impl StaleReport {
     /// Lists some of the lies, each with what `context` knows of its moment.
     #[must_use]
     pub fn report(&self, context: impl Fn(Instant) -> String) -> String {
@@ -351,11 +351,11 @@ mod tests {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let written: Vec<_> = [(1, 0), (3, 100), (4, 200)]
-            .map(|(value, ms)| Written { value, at: at(ms) })
+            .map(|(value, ms)| AckedWrite { value, at: at(ms) })
             .into();
         let judged = |value, began, age: Option<u64>| {
             let age = age.map(Duration::from_millis);
-            let read = Read {
+            let read = StaleRead {
                 node: 0,
                 began: at(began),
                 value,

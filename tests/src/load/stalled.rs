@@ -17,14 +17,14 @@ const END_WITHIN: Duration = Duration::from_secs(5);
 
 /// An open connection that is not read.
 #[derive(Debug)]
-pub struct Stalled {
+pub struct StalledClient {
     stream: TcpStream,
     opened: Instant,
     client: u16,
     server: u16,
 }
 
-impl Stalled {
+impl StalledClient {
     /// Asks `host:port` for a stream.
     ///
     /// # Errors

@@ -26,13 +26,13 @@ const COMPLAINTS: usize = 20;
 /// The running writer and readers.
 #[derive(Debug)]
 pub struct StrictReads {
-    shared: Arc<Shared>,
+    shared: Arc<StrictContext>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 /// What they have seen.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct StrictReport {
     pub writes: u64,
     pub reads: u64,
     /// The first of the wrong answers.
@@ -40,7 +40,7 @@ pub struct Verdict {
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct StrictContext {
     stop: AtomicBool,
     /// The newest number that may be in the key.
     sent: AtomicU64,
@@ -56,9 +56,9 @@ impl StrictReads {
     #[must_use]
     pub fn start(addresses: &[String]) -> Self {
         let clients = addresses.len() * LEVELS.len() + 1;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(StrictContext {
             answers: (0..clients).map(|_| AtomicU64::new(0)).collect(),
-            ..Shared::default()
+            ..StrictContext::default()
         });
         let writer = write(Arc::clone(&shared), addresses.to_vec());
         let mut tasks = vec![tokio::spawn(writer)];
@@ -100,7 +100,7 @@ impl StrictReads {
     /// # Panics
     ///
     /// One has panicked.
-    pub async fn stop(mut self) -> Verdict {
+    pub async fn stop(mut self) -> StrictReport {
         self.shared.stop.store(true, Ordering::Relaxed);
         for task in self.tasks.drain(..) {
             task.await.expect("a client does not panic");
@@ -108,7 +108,7 @@ impl StrictReads {
         let total = self.shared.answers.iter();
         let total: u64 = total.map(|n| n.load(Ordering::Relaxed)).sum();
         let writes = locked(&self.shared.acknowledged).len() as u64;
-        Verdict {
+        StrictReport {
             writes,
             reads: total.saturating_sub(writes),
             wrong: locked(&self.shared.wrong).clone(),
@@ -122,7 +122,7 @@ impl Drop for StrictReads {
     }
 }
 
-impl Shared {
+impl StrictContext {
     fn complain(&self, what: String) {
         let mut wrong = locked(&self.wrong);
         if wrong.len() < COMPLAINTS {
@@ -141,7 +141,7 @@ impl Shared {
 }
 
 /// Counts up: every write is conditional on the one before it, and one on an older revision fails.
-async fn write(shared: Arc<Shared>, addresses: Vec<String>) {
+async fn write(shared: Arc<StrictContext>, addresses: Vec<String>) {
     let mut clients: Vec<_> = addresses.into_iter().map(Client::new).collect();
     let mut revision: Option<String> = None;
     let mut number = 0;
@@ -176,7 +176,7 @@ async fn write(shared: Arc<Shared>, addresses: Vec<String>) {
     }
 }
 
-async fn read(shared: Arc<Shared>, place: usize, address: String, level: &'static str) {
+async fn read(shared: Arc<StrictContext>, place: usize, address: String, level: &'static str) {
     let mut client = Client::new(address);
     let get = Request::get(&format!("{KEY}?level={level}"));
     let mut last = 0;
@@ -198,7 +198,7 @@ async fn read(shared: Arc<Shared>, place: usize, address: String, level: &'stati
 
 /// Returns the number that was read when it is right.
 fn judge(
-    shared: &Shared,
+    shared: &StrictContext,
     level: &str,
     sent: Instant,
     last: u64,

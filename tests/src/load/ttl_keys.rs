@@ -64,13 +64,13 @@ impl Outages {
 /// Running clients.
 #[derive(Debug)]
 pub struct TtlKeys {
-    shared: Arc<Shared>,
+    shared: Arc<TtlContext>,
     writer: tokio::task::JoinHandle<JoinSet<()>>,
 }
 
 /// What they have seen.
 #[derive(Debug, Default)]
-pub struct Lives {
+pub struct TtlReport {
     /// Keys that expired, with and without a second put.
     pub expired: usize,
     /// Keys whose TTL was taken away, which stay.
@@ -82,7 +82,7 @@ pub struct Lives {
     pub wrong: Vec<String>,
 }
 
-impl fmt::Display for Lives {
+impl fmt::Display for TtlReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut late = self.late.clone();
         late.sort_unstable();
@@ -104,15 +104,15 @@ impl fmt::Display for Lives {
 }
 
 #[derive(Debug)]
-struct Shared {
+struct TtlContext {
     addresses: Vec<String>,
     outages: Outages,
     stop: AtomicBool,
     started: AtomicUsize,
-    lives: Mutex<Lives>,
+    lives: Mutex<TtlReport>,
 }
 
-impl Shared {
+impl TtlContext {
     fn complain(&self, what: String) {
         let mut lives = locked(&self.lives);
         if lives.wrong.len() < COMPLAINTS {
@@ -125,7 +125,7 @@ impl TtlKeys {
     /// Starts a key about every `pace`.
     #[must_use]
     pub fn start(addresses: &[String], outages: &Outages, pace: Duration, seed: u64) -> Self {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(TtlContext {
             addresses: addresses.to_vec(),
             outages: outages.clone(),
             stop: AtomicBool::new(false),
@@ -164,7 +164,7 @@ impl TtlKeys {
     /// # Panics
     ///
     /// A client has panicked.
-    pub async fn finish(self) -> Lives {
+    pub async fn finish(self) -> TtlReport {
         self.shared.stop.store(true, Ordering::Relaxed);
         let mut lives = self.writer.await.expect("the writer does not panic");
         while let Some(ended) = lives.join_next().await {
@@ -174,11 +174,11 @@ impl TtlKeys {
     }
 }
 
-async fn begin_keys(shared: Arc<Shared>, pace: Duration, mut random: Random) -> JoinSet<()> {
+async fn begin_keys(shared: Arc<TtlContext>, pace: Duration, mut random: Random) -> JoinSet<()> {
     let mut lives = JoinSet::new();
     while !shared.stop.load(Ordering::Relaxed) {
         let number = shared.started.fetch_add(1, Ordering::Relaxed);
-        let life = Life {
+        let life = TtlClient {
             key: format!("ttl/{number}"),
             random: Random::new(random.number()),
             shared: Arc::clone(&shared),
@@ -190,28 +190,28 @@ async fn begin_keys(shared: Arc<Shared>, pace: Duration, mut random: Random) -> 
 }
 
 /// The client of one key.
-struct Life {
+struct TtlClient {
     key: String,
     random: Random,
-    shared: Arc<Shared>,
+    shared: Arc<TtlContext>,
 }
 
 /// When a put was sent and acknowledged, and its TTL.
 #[derive(Debug, Clone, Copy)]
-struct Put {
+struct TtlPut {
     sent: Instant,
     acknowledged: Instant,
     ttl: Duration,
 }
 
-enum Found {
+enum KeyPresence {
     Present,
     Absent,
     /// No answer that says it.
     Nothing,
 }
 
-impl Life {
+impl TtlClient {
     async fn run(mut self) {
         let Some(mut put) = self.put_with_ttl().await else {
             return;
@@ -232,12 +232,12 @@ impl Life {
         self.watch_end(put).await;
     }
 
-    async fn put_with_ttl(&mut self) -> Option<Put> {
+    async fn put_with_ttl(&mut self) -> Option<TtlPut> {
         let (least, more) = TTL_SECONDS;
         let seconds = least + self.random.below(more) as u64;
         let ttl = Duration::from_secs(seconds);
         let (sent, acknowledged) = self.put(&format!("?ttl={seconds}s")).await?;
-        Some(Put {
+        Some(TtlPut {
             sent,
             acknowledged,
             ttl,
@@ -259,20 +259,20 @@ impl Life {
         Client::new(address).with_timeout(ANSWER_WITHIN)
     }
 
-    async fn read(&mut self) -> (Instant, Found) {
+    async fn read(&mut self) -> (Instant, KeyPresence) {
         let request = Request::get(&format!("/api/keys/{}?level=consistent", self.key));
         let sent = Instant::now();
         let answer = self.client().send(&request).await;
         let found = match answer {
-            Ok(response) if response.status == 200 => Found::Present,
-            Ok(response) if response.status == 404 => Found::Absent,
-            _ => Found::Nothing,
+            Ok(response) if response.status == 200 => KeyPresence::Present,
+            Ok(response) if response.status == 404 => KeyPresence::Absent,
+            _ => KeyPresence::Nothing,
         };
         (sent, found)
     }
 
     /// Reads now and then, and shortly before the end.
-    async fn watch_until(&mut self, put: Put, end: Instant) {
+    async fn watch_until(&mut self, put: TtlPut, end: Instant) {
         loop {
             let now = Instant::now();
             let left = end.saturating_duration_since(now);
@@ -283,36 +283,36 @@ impl Life {
             let pause = Duration::from_millis(part + self.random.number() % (part + 1));
             wait::pass(pause.min(left).max(Duration::from_millis(5))).await;
             match self.read().await.1 {
-                Found::Absent if Instant::now() < put.sent + put.ttl => {
+                KeyPresence::Absent if Instant::now() < put.sent + put.ttl => {
                     let early = put.sent + put.ttl - Instant::now();
                     let what = format!("{} is gone {early:?} before its time: {put:?}", self.key);
                     return self.shared.complain(what);
                 }
-                Found::Present => locked(&self.shared.lives).present += 1,
-                Found::Absent | Found::Nothing => {}
+                KeyPresence::Present => locked(&self.shared.lives).present += 1,
+                KeyPresence::Absent | KeyPresence::Nothing => {}
             }
         }
     }
 
     /// Reads until it is gone.
-    async fn watch_end(&mut self, put: Put) {
+    async fn watch_end(&mut self, put: TtlPut) {
         let over = put.acknowledged + put.ttl;
         loop {
             let (sent, found) = self.read().await;
             let outage = self.shared.outages.between(put.acknowledged, sent);
             let late = sent.saturating_duration_since(over).saturating_sub(outage);
             match found {
-                Found::Present if late > LATE => {
+                KeyPresence::Present if late > LATE => {
                     let what = format!("{} is there {late:?} after its time: {put:?}", self.key);
                     return self.shared.complain(what);
                 }
-                Found::Absent => {
+                KeyPresence::Absent => {
                     let mut lives = locked(&self.shared.lives);
                     lives.expired += 1;
                     lives.late.push(late);
                     return;
                 }
-                Found::Present | Found::Nothing => {}
+                KeyPresence::Present | KeyPresence::Nothing => {}
             }
             if over.elapsed() > GIVEN_UP_AFTER {
                 let what = format!("nobody says whether {} is there: {put:?}", self.key);
@@ -323,7 +323,7 @@ impl Life {
     }
 
     /// Takes the TTL away, and looks when it would have been over.
-    async fn keep(mut self, put: Put) {
+    async fn keep(mut self, put: TtlPut) {
         self.watch_until(put, put.sent + put.ttl / 2).await;
         // Expired before, it is a new key without a TTL: the same.
         if self.put("").await.is_none() {
@@ -331,12 +331,12 @@ impl Life {
         }
         wait::pass(put.ttl + LATE).await;
         match self.read().await.1 {
-            Found::Absent => {
+            KeyPresence::Absent => {
                 let what = format!("{} is gone although its TTL was taken away", self.key);
                 self.shared.complain(what);
             }
-            Found::Present => locked(&self.shared.lives).kept.push(self.key),
-            Found::Nothing => {}
+            KeyPresence::Present => locked(&self.shared.lives).kept.push(self.key),
+            KeyPresence::Nothing => {}
         }
     }
 }

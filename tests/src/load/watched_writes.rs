@@ -1,7 +1,7 @@
 //! Clients that write what watchers shall see: puts, deletes, several keys at once, keys that expire.
 //!
 //! All write the same few keys, each value is written once, and everything is written down as
-//! [`Written`]: what it changes, and the revision or that it was refused or may be anywhere.
+//! [`WriteIntent`]: what it changes, and the revision or that it was refused or may be anywhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use tokio::task::JoinHandle;
 
-use crate::cluster::Node;
-use crate::http::{Client, Failure, Request, Response};
+use crate::cluster::TestNode;
+use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::Random;
 use crate::wait::{self, before_retry, wait_for};
-use crate::watch::Written;
+use crate::watch::WriteIntent;
 
 /// First parts of the keys; watchers ask for some of them.
 pub const FOLDERS: [&str; 4] = ["a/", "b/", "c/", "d/"];
@@ -35,7 +35,7 @@ const PADDING: usize = 200;
 pub struct WatchedWrites {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
-    tasks: Vec<JoinHandle<Vec<Written>>>,
+    tasks: Vec<JoinHandle<Vec<WriteIntent>>>,
 }
 
 impl WatchedWrites {
@@ -80,7 +80,7 @@ impl WatchedWrites {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(AtomicU64::new(0));
         let tasks = (0..clients).map(|number| {
-            let writer = Writer {
+            let writer = WatchedWriter {
                 name: format!("{seed:x}-{number}"),
                 prefix: prefix.to_owned(),
                 addresses: addresses.to_vec(),
@@ -113,7 +113,7 @@ impl WatchedWrites {
     /// # Panics
     ///
     /// A client has panicked.
-    pub async fn stop(mut self) -> Vec<Written> {
+    pub async fn stop(mut self) -> Vec<WriteIntent> {
         self.stop.store(true, Ordering::Relaxed);
         let mut written = Vec::new();
         for task in self.tasks.drain(..) {
@@ -139,7 +139,7 @@ impl Drop for WatchedWrites {
 /// # Panics
 ///
 /// It answers a list without keys.
-pub async fn keys_below(prefix: &str, node: &Node) -> Result<BTreeMap<String, Value>, String> {
+pub async fn keys_below(prefix: &str, node: &TestNode) -> Result<BTreeMap<String, Value>, String> {
     let target = format!("/api/keys?prefix={prefix}&limit=1000&level=consistent");
     let listed = node.get(&target).await;
     if listed.status != 200 {
@@ -157,7 +157,7 @@ pub async fn keys_below(prefix: &str, node: &Node) -> Result<BTreeMap<String, Va
 /// # Panics
 ///
 /// One has after fifteen seconds.
-pub async fn wait_expired(prefix: &str, node: &Node) {
+pub async fn wait_expired(prefix: &str, node: &TestNode) {
     wait_for("no key that expires", EXPIRED_WITHIN, async || {
         let keys = keys_below(prefix, node).await?;
         let expires = |one: &Value| one.get("ttl_ms").is_some_and(Value::is_u64);
@@ -173,7 +173,7 @@ pub async fn wait_expired(prefix: &str, node: &Node) {
 
 type Effect = (&'static str, String, Option<String>);
 
-struct Writer {
+struct WatchedWriter {
     /// Begins all of its values; of no other writer's of the test.
     name: String,
     /// Begins all of their keys.
@@ -186,11 +186,11 @@ struct Writer {
     values: u64,
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
-    written: Vec<Written>,
+    written: Vec<WriteIntent>,
 }
 
-impl Writer {
-    async fn run(mut self) -> Vec<Written> {
+impl WatchedWriter {
+    async fn run(mut self) -> Vec<WriteIntent> {
         let mut client = self.connect();
         while !self.stop.load(Ordering::Relaxed) {
             let (request, effects) = self.next();
@@ -259,7 +259,7 @@ impl Writer {
     }
 }
 
-fn judge(answer: &Result<Response, Failure>, effects: Vec<Effect>) -> Written {
+fn judge(answer: &Result<Response, SendFailure>, effects: Vec<Effect>) -> WriteIntent {
     let (revision, refused) = match answer {
         Ok(response) if matches!(response.status, 200 | 201) => {
             let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
@@ -270,10 +270,10 @@ fn judge(answer: &Result<Response, Failure>, effects: Vec<Effect>) -> Written {
             let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
             (None, body["applied"] == "no")
         }
-        Err(Failure::NotSent(_)) => (None, true),
-        Err(Failure::Unknown(_)) => (None, false),
+        Err(SendFailure::NotSent(_)) => (None, true),
+        Err(SendFailure::Unknown(_)) => (None, false),
     };
-    Written {
+    WriteIntent {
         effects,
         revision,
         refused,

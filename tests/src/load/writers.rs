@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-use crate::cluster::Node;
-use crate::http::{Client, Failure, Request, Response};
+use crate::cluster::TestNode;
+use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::{Random, fresh_seed};
 use crate::wait::{before_retry, wait_for};
 
@@ -24,7 +24,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// What the client knows of one write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteOutcome {
     Acknowledged { revision: u64 },
     NotApplied,
     Unknown,
@@ -35,19 +35,19 @@ pub enum Outcome {
 pub struct Attempt {
     pub key: String,
     pub value: String,
-    pub outcome: Outcome,
+    pub outcome: WriteOutcome,
     pub ended: Instant,
 }
 
 /// Where clients may write, at any moment.
-type Addresses = Arc<Mutex<Vec<String>>>;
+type WriteAddresses = Arc<Mutex<Vec<String>>>;
 
 /// Running clients.
 #[derive(Debug)]
 pub struct Writers {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
-    addresses: Addresses,
+    addresses: WriteAddresses,
     tasks: Vec<JoinHandle<Vec<Attempt>>>,
     started: Instant,
 }
@@ -75,10 +75,10 @@ impl Writers {
     fn begin(prefix: &str, addresses: &[String], clients: usize, most: usize) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(AtomicU64::new(0));
-        let addresses: Addresses = Arc::new(Mutex::new(addresses.to_vec()));
+        let addresses: WriteAddresses = Arc::new(Mutex::new(addresses.to_vec()));
         let run = fresh_seed();
         let tasks = (0..clients).map(|number| {
-            let writer = Writer {
+            let writer = LoadWriter {
                 prefix: format!("{prefix}w/{run:x}/{number}"),
                 addresses: Arc::clone(&addresses),
                 place: number,
@@ -158,9 +158,9 @@ impl Drop for Writers {
     }
 }
 
-struct Writer {
+struct LoadWriter {
     prefix: String,
-    addresses: Addresses,
+    addresses: WriteAddresses,
     /// Which of the addresses is in use.
     place: usize,
     /// Chooses how much is appended to a value, and the most of it.
@@ -169,7 +169,7 @@ struct Writer {
     acknowledged: Arc<AtomicU64>,
 }
 
-impl Writer {
+impl LoadWriter {
     async fn run(mut self) -> Vec<Attempt> {
         let mut attempts = Vec::new();
         let mut client = self.connect();
@@ -187,7 +187,7 @@ impl Writer {
                 outcome,
                 ended: Instant::now(),
             });
-            if matches!(outcome, Outcome::Acknowledged { .. }) {
+            if matches!(outcome, WriteOutcome::Acknowledged { .. }) {
                 self.acknowledged.fetch_add(1, Ordering::Relaxed);
             } else {
                 self.place += 1;
@@ -209,23 +209,23 @@ impl Writer {
     }
 }
 
-fn classify(answer: &Result<Response, Failure>) -> Outcome {
+fn classify(answer: &Result<Response, SendFailure>) -> WriteOutcome {
     match answer {
         Ok(response) if matches!(response.status, 200 | 201) => {
             let header = response.header("conclave-revision");
             let revision = header.and_then(|text| text.parse().ok()).unwrap_or(0);
-            Outcome::Acknowledged { revision }
+            WriteOutcome::Acknowledged { revision }
         }
         Ok(response) => {
             let problem: Value = serde_json::from_slice(&response.body).unwrap_or_default();
             if problem["applied"] == "no" {
-                Outcome::NotApplied
+                WriteOutcome::NotApplied
             } else {
-                Outcome::Unknown
+                WriteOutcome::Unknown
             }
         }
-        Err(Failure::NotSent(_)) => Outcome::NotApplied,
-        Err(Failure::Unknown(_)) => Outcome::Unknown,
+        Err(SendFailure::NotSent(_)) => WriteOutcome::NotApplied,
+        Err(SendFailure::Unknown(_)) => WriteOutcome::Unknown,
     }
 }
 
@@ -245,7 +245,7 @@ impl WriteLog {
     /// Returns the number of acknowledged writes.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
-        let acknowledged = |a: &&Attempt| matches!(a.outcome, Outcome::Acknowledged { .. });
+        let acknowledged = |a: &&Attempt| matches!(a.outcome, WriteOutcome::Acknowledged { .. });
         self.attempts.iter().filter(acknowledged).count()
     }
 
@@ -254,7 +254,7 @@ impl WriteLog {
     pub fn acknowledged_before(&self, moment: Instant, last: Duration) -> usize {
         let counts = |a: &&Attempt| {
             let in_time = a.ended <= moment && a.ended + last > moment;
-            in_time && matches!(a.outcome, Outcome::Acknowledged { .. })
+            in_time && matches!(a.outcome, WriteOutcome::Acknowledged { .. })
         };
         self.attempts.iter().filter(counts).count()
     }
@@ -286,7 +286,7 @@ impl WriteLog {
         let acknowledged = self
             .attempts
             .iter()
-            .filter(|attempt| matches!(attempt.outcome, Outcome::Acknowledged { .. }));
+            .filter(|attempt| matches!(attempt.outcome, WriteOutcome::Acknowledged { .. }));
         let mut ends: Vec<_> = acknowledged.map(|attempt| attempt.ended).collect();
         ends.push(self.started);
         ends.sort_unstable();
@@ -299,7 +299,7 @@ impl WriteLog {
     /// # Panics
     ///
     /// Something is lost, or there that should not be; all such keys are listed.
-    pub async fn assert_kept(&self, node: &Node, level: &str) {
+    pub async fn assert_kept(&self, node: &TestNode, level: &str) {
         let wrong = self.wrong_at(node, level).await;
         assert!(
             wrong.is_empty(),
@@ -312,7 +312,7 @@ impl WriteLog {
     }
 
     /// Returns what [`Self::assert_kept`] would complain of, a line for each key.
-    pub async fn wrong_at(&self, node: &Node, level: &str) -> Vec<String> {
+    pub async fn wrong_at(&self, node: &TestNode, level: &str) -> Vec<String> {
         let mut client = node.client();
         let mut wrong = Vec::new();
         for (folder, attempts) in self.folders() {
@@ -339,7 +339,7 @@ impl WriteLog {
     /// # Panics
     ///
     /// A delete fails.
-    pub async fn remove_all(&self, node: &Node) {
+    pub async fn remove_all(&self, node: &TestNode) {
         for folder in self.folders().into_keys() {
             let target = format!("/api/keys/{folder}/?recursive=true");
             node.delete(&target).await.expect_status(200);
@@ -348,15 +348,15 @@ impl WriteLog {
 }
 
 /// A key's value and revision.
-type Found = BTreeMap<String, (String, u64)>;
+type StoredValues = BTreeMap<String, (String, u64)>;
 
 /// Returns what is in a folder.
 ///
 /// # Errors
 ///
 /// There is no answer, or another one than pages; the text says which.
-async fn list(client: &mut Client, folder: &str, level: &str) -> Result<Found, String> {
-    let mut found = Found::new();
+async fn list(client: &mut Client, folder: &str, level: &str) -> Result<StoredValues, String> {
+    let mut found = StoredValues::new();
     let mut next = Some(format!(
         "/api/keys?prefix={folder}/&limit={FOLDER}&level={level}"
     ));
@@ -380,7 +380,7 @@ async fn list(client: &mut Client, folder: &str, level: &str) -> Result<Found, S
 }
 
 /// Returns what is wrong with what was found in a folder.
-fn wrong_of(attempts: &[&Attempt], mut found: Found) -> Vec<String> {
+fn wrong_of(attempts: &[&Attempt], mut found: StoredValues) -> Vec<String> {
     let judged = attempts
         .iter()
         .filter_map(|attempt| judge(attempt, found.remove(&attempt.key).as_ref()));
@@ -396,11 +396,11 @@ fn wrong_of(attempts: &[&Attempt], mut found: Found) -> Vec<String> {
 fn judge(attempt: &Attempt, found: Option<&(String, u64)>) -> Option<String> {
     let is_own = found.is_some_and(|(value, _)| *value == attempt.value);
     let right = match attempt.outcome {
-        Outcome::Acknowledged { revision } => {
+        WriteOutcome::Acknowledged { revision } => {
             is_own && found.is_some_and(|(_, at)| *at == revision)
         }
-        Outcome::NotApplied => found.is_none(),
-        Outcome::Unknown => is_own || found.is_none(),
+        WriteOutcome::NotApplied => found.is_none(),
+        WriteOutcome::Unknown => is_own || found.is_none(),
     };
     (!right).then(|| format!("{} was {:?}, now {found:?}", attempt.key, attempt.outcome))
 }
@@ -419,10 +419,10 @@ mod tests {
             outcome,
             ended: at(ms),
         };
-        let acknowledged = Outcome::Acknowledged { revision: 1 };
+        let acknowledged = WriteOutcome::Acknowledged { revision: 1 };
         let attempts = [
             (10, acknowledged),
-            (40, Outcome::Unknown),
+            (40, WriteOutcome::Unknown),
             (110, acknowledged),
             (120, acknowledged),
             (320, acknowledged),
@@ -455,9 +455,9 @@ mod tests {
             ended: Instant::now(),
         };
         let outcomes = [
-            Outcome::Acknowledged { revision: 7 },
-            Outcome::NotApplied,
-            Outcome::Unknown,
+            WriteOutcome::Acknowledged { revision: 7 },
+            WriteOutcome::NotApplied,
+            WriteOutcome::Unknown,
         ];
         let found = [None, Some(("own", 7)), Some(("own", 8)), Some(("other", 7))];
         let expected = [

@@ -12,14 +12,14 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::time::{Instant, timeout};
 
-use crate::http::body::{Piece, Streamed, StreamedBody};
-use crate::http::{Failure, Request, Response};
-pub use parser::{Event, Parser};
+use crate::http::body::{BodyItem, StreamResponse, StreamedBody};
+use crate::http::{Request, Response, SendFailure};
+pub use parser::{Event, EventParser};
 pub use subscription::Subscription;
 
 /// What a server answers to somebody who asks for a stream.
 #[derive(Debug)]
-pub enum Opened {
+pub enum SseResponse {
     Stream(Box<EventStream>),
     /// Any other answer.
     Refused(Response),
@@ -27,7 +27,7 @@ pub enum Opened {
 
 /// What comes next on a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Next {
+pub enum SseItem {
     Event(Event),
     /// Nothing, all the time.
     Silence,
@@ -40,7 +40,7 @@ pub enum Next {
 pub struct EventStream {
     address: String,
     body: StreamedBody,
-    parser: Parser,
+    parser: EventParser,
     /// Read and not yet given.
     events: VecDeque<Event>,
     last_id: String,
@@ -52,15 +52,15 @@ impl EventStream {
     /// # Errors
     ///
     /// There is no answer within ten seconds, or none that is HTTP.
-    pub async fn open(address: &str, request: &Request) -> Result<Opened, Failure> {
+    pub async fn open(address: &str, request: &Request) -> Result<SseResponse, SendFailure> {
         let body = match StreamedBody::open(address, request, "text/event-stream").await? {
-            Streamed::Body(body) => *body,
-            Streamed::Refused(response) => return Ok(Opened::Refused(response)),
+            StreamResponse::Body(body) => *body,
+            StreamResponse::Refused(response) => return Ok(SseResponse::Refused(response)),
         };
-        Ok(Opened::Stream(Box::new(Self {
+        Ok(SseResponse::Stream(Box::new(Self {
             address: address.to_owned(),
             body,
-            parser: Parser::default(),
+            parser: EventParser::default(),
             events: VecDeque::new(),
             last_id: String::new(),
         })))
@@ -73,8 +73,8 @@ impl EventStream {
     /// It does not.
     pub async fn expect_open(address: &str, request: &Request) -> Self {
         match Self::open(address, request).await {
-            Ok(Opened::Stream(stream)) => *stream,
-            Ok(Opened::Refused(response)) => panic!("{request} at {address}: {response:?}"),
+            Ok(SseResponse::Stream(stream)) => *stream,
+            Ok(SseResponse::Refused(response)) => panic!("{request} at {address}: {response:?}"),
             Err(failure) => panic!("{request} at {address}: {failure}"),
         }
     }
@@ -116,19 +116,19 @@ impl EventStream {
     }
 
     /// Waits for the next event. May be dropped at any time, nothing is lost by that.
-    pub async fn next(&mut self, bound: Duration) -> Next {
+    pub async fn next(&mut self, bound: Duration) -> SseItem {
         let deadline = Instant::now() + bound;
         loop {
             if let Some(event) = self.events.pop_front() {
                 if let Some(id) = &event.id {
                     self.last_id.clone_from(id);
                 }
-                return Next::Event(event);
+                return SseItem::Event(event);
             }
             match self.body.next(deadline).await {
-                Piece::Bytes(bytes) => self.events.extend(self.parser.push(&bytes)),
-                Piece::Silence => return Next::Silence,
-                Piece::End(end) => return Next::End(end),
+                BodyItem::Bytes(bytes) => self.events.extend(self.parser.push(&bytes)),
+                BodyItem::Silence => return SseItem::Silence,
+                BodyItem::End(end) => return SseItem::End(end),
             }
         }
     }
@@ -144,8 +144,8 @@ impl EventStream {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.next(left).await {
-                Next::Event(event) if event.name == name => return event,
-                Next::Event(event) => seen.push(event),
+                SseItem::Event(event) if event.name == name => return event,
+                SseItem::Event(event) => seen.push(event),
                 other => panic!(
                     "no `{name}` from {} within {bound:?}: {other:?}; before it {seen:#?}",
                     self.address
@@ -170,7 +170,7 @@ impl EventStream {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.next(left).await {
-                Next::Event(event) => {
+                SseItem::Event(event) => {
                     let last = is_last(&event);
                     seen.push(event);
                     if last {
@@ -195,9 +195,9 @@ impl EventStream {
         let end = async {
             loop {
                 match self.next(bound).await {
-                    Next::Event(event) => seen.push(event),
-                    Next::End(end) => return end,
-                    Next::Silence => {}
+                    SseItem::Event(event) => seen.push(event),
+                    SseItem::End(end) => return end,
+                    SseItem::Silence => {}
                 }
             }
         };

@@ -19,27 +19,27 @@ pub struct Event {
 
 /// Takes bytes and gives events.
 #[derive(Debug, Default)]
-pub struct Parser {
+pub struct EventParser {
     line: Vec<u8>,
     /// The last byte was a carriage return: a line feed that follows it ends no second line.
     after_return: bool,
     /// Anything was read: a byte order mark would be no such mark any more.
     begun: bool,
-    block: Block,
+    block: EventBlock,
     last_id: String,
     without_data: usize,
 }
 
 /// The fields of a block so far.
 #[derive(Debug, Default)]
-struct Block {
+struct EventBlock {
     name: String,
     data: String,
     id: Option<String>,
     any: bool,
 }
 
-impl Parser {
+impl EventParser {
     /// Returns the `id` of the newest finished block that had one; empty before.
     #[must_use]
     pub fn last_id(&self) -> &str {
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn fields_come_in_any_order_and_end_with_an_empty_line() {
-        let mut parser = Parser::default();
+        let mut parser = EventParser::default();
         let events = parser.push(b"data: a\nid: 7\nevent: put\n\nevent:put\nid:8\ndata:b\n\n");
         let expected = [event("put", "a", Some("7")), event("put", "b", Some("8"))];
         assert_eq!(events, expected);
@@ -162,7 +162,7 @@ mod tests {
             event("message", "y", Some("3")),
         ];
         for size in 1..text.len() {
-            let mut parser = Parser::default();
+            let mut parser = EventParser::default();
             let pieces = text.as_bytes().chunks(size);
             let events: Vec<_> = pieces.flat_map(|piece| parser.push(piece)).collect();
             assert_eq!(events, expected, "pieces of {size}");
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_block_without_data_is_no_event_but_moves_the_last_id_and_is_counted() {
-        let mut parser = Parser::default();
+        let mut parser = EventParser::default();
         assert_eq!(
             parser.push(b"event: put\nid: 5\n\n: only a comment\n\n"),
             []
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_block_that_has_not_ended_changes_nothing() {
-        let mut parser = Parser::default();
+        let mut parser = EventParser::default();
         assert_eq!(parser.push(b"data: a\nid: 5\n"), []);
         assert_eq!(parser.last_id(), "");
         assert!(parser.is_inside());
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn an_id_with_a_nul_is_ignored_and_an_empty_one_clears() {
-        let mut parser = Parser::default();
+        let mut parser = EventParser::default();
         parser.push(b"id: 5\ndata: a\n\nid: 6\0\ndata: b\n\n");
         assert_eq!(parser.last_id(), "5");
         parser.push(b"id\ndata: c\n\n");

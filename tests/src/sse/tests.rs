@@ -44,9 +44,12 @@ async fn events_are_read_from_chunks_as_they_come() {
     assert_eq!(stream.expect("message", SOON).await.data, "b");
     assert_eq!(stream.last_id(), "1");
     let socket = server.await.unwrap();
-    assert_eq!(stream.next(Duration::from_millis(50)).await, Next::Silence);
+    assert_eq!(
+        stream.next(Duration::from_millis(50)).await,
+        SseItem::Silence
+    );
     drop(socket);
-    assert_eq!(stream.next(SOON).await, Next::End("closed".to_owned()));
+    assert_eq!(stream.next(SOON).await, SseItem::End("closed".to_owned()));
 }
 
 #[tokio::test]
@@ -54,8 +57,8 @@ async fn a_client_breaks_off_in_the_middle_of_an_event() {
     let (address, _server) = serving(&[HEAD, "1C\r\ndata: a\nid: 1\n\ndata: b\nid:2\n\r\n"]).await;
     let mut stream = EventStream::expect_open(&address, &Subscription::all().request()).await;
     stream.cut_after(20);
-    assert!(matches!(stream.next(SOON).await, Next::Event(event) if event.data == "a"));
-    assert!(matches!(stream.next(SOON).await, Next::End(_)));
+    assert!(matches!(stream.next(SOON).await, SseItem::Event(event) if event.data == "a"));
+    assert!(matches!(stream.next(SOON).await, SseItem::End(_)));
     assert!(stream.is_inside());
     assert_eq!(stream.last_id(), "1");
 }
@@ -78,7 +81,7 @@ async fn another_answer_is_given_whole() {
     let (address, _server) =
         serving(&["HTTP/1.1 410 Gone\r\ncontent-type: x\r\ncontent-length: 2\r\n\r\nno"]).await;
     let opened = EventStream::open(&address, &Subscription::all().since(1)).await;
-    let Ok(Opened::Refused(response)) = opened else {
+    let Ok(SseResponse::Refused(response)) = opened else {
         panic!("{opened:?}");
     };
     assert_eq!((response.status, response.text().as_str()), (410, "no"));

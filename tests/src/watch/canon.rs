@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Change, Complaints, Guarantee, Message, Violation};
-use crate::history::{Answer, Call, End, History};
+use super::{Guarantee, Message, Violation, Violations, WatchChange};
+use crate::history::{Call, CallEnd, CallHistory, CallResult};
 use crate::sse::{EventStream, Subscription};
 
 /// Longest wait for a message of a history that is there.
@@ -15,7 +15,7 @@ const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
 
 /// What a writer wanted to change, and what it knows of it.
 #[derive(Debug, Clone)]
-pub struct Written {
+pub struct WriteIntent {
     /// Kind, key, and the value that was put. Nobody else puts that value.
     pub effects: Vec<(&'static str, String, Option<String>)>,
     /// When it is acknowledged.
@@ -24,10 +24,10 @@ pub struct Written {
     pub refused: bool,
 }
 
-impl Written {
+impl WriteIntent {
     /// Returns what the clients of a history know of their writes.
     #[must_use]
-    pub fn of(history: &History) -> Vec<Self> {
+    pub fn of(history: &CallHistory) -> Vec<Self> {
         let mut all = Vec::new();
         for (key, operation) in history.operations() {
             let effect = match &operation.call {
@@ -41,11 +41,11 @@ impl Written {
                 effects: vec![effect],
                 revision: operation.acknowledged(),
                 refused: match &operation.end {
-                    End::Answered { answer, .. } => {
-                        matches!(answer, Answer::Mismatch { .. } | Answer::Absent)
+                    CallEnd::Answered { answer, .. } => {
+                        matches!(answer, CallResult::Mismatch { .. } | CallResult::Absent)
                     }
-                    End::Failed => true,
-                    End::Open => false,
+                    CallEnd::Failed => true,
+                    CallEnd::Open => false,
                 },
             });
         }
@@ -55,21 +55,21 @@ impl Written {
 
 /// All changes, by revision.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Canon {
-    revisions: BTreeMap<u64, Vec<Change>>,
+pub struct ReferenceLog {
+    revisions: BTreeMap<u64, Vec<WatchChange>>,
 }
 
 /// The records of all keys after a revision.
 #[derive(Debug, Default)]
-pub(super) struct State<'a> {
+pub(super) struct ReferenceState<'a> {
     revision: u64,
     pub(super) records: BTreeMap<&'a str, &'a Value>,
 }
 
-impl Canon {
+impl ReferenceLog {
     /// Makes it of changes in the order in which they happened.
     #[must_use]
-    pub fn of(changes: impl IntoIterator<Item = Change>) -> Self {
+    pub fn of(changes: impl IntoIterator<Item = WatchChange>) -> Self {
         let mut canon = Self::default();
         for change in changes {
             canon
@@ -99,7 +99,7 @@ impl Canon {
         let request = asked.since(after);
         let mut stream = EventStream::expect_open(address, &request).await;
         let mut canon = Self::default();
-        let mut group: Vec<Change> = Vec::new();
+        let mut group: Vec<WatchChange> = Vec::new();
         loop {
             let what = format!("the history of {address} up to {until}");
             let event = stream.expect_until(&what, MESSAGE_WITHIN, |_| true).await;
@@ -141,7 +141,7 @@ impl Canon {
 
     /// Returns all changes that are asked for, in order.
     #[must_use]
-    pub fn select(&self, asked: &Subscription) -> Vec<Change> {
+    pub fn select(&self, asked: &Subscription) -> Vec<WatchChange> {
         let all = self.revisions.values().flatten();
         all.filter(|change| asked.matches(&change.kind, &change.name))
             .cloned()
@@ -149,7 +149,7 @@ impl Canon {
     }
 
     /// Returns the changes of a revision that are asked for.
-    pub(super) fn matching(&self, revision: u64, asked: &Subscription) -> Vec<&Change> {
+    pub(super) fn matching(&self, revision: u64, asked: &Subscription) -> Vec<&WatchChange> {
         let all = self.revisions.get(&revision).into_iter().flatten();
         all.filter(|change| asked.matches(&change.kind, &change.name))
             .collect()
@@ -166,7 +166,7 @@ impl Canon {
             return None;
         }
         let range = (Bound::Excluded(after), Bound::Included(until));
-        let matches = |change: &Change| asked.matches(&change.kind, &change.name);
+        let matches = |change: &WatchChange| asked.matches(&change.kind, &change.name);
         let mut revisions = self.revisions.range(range);
         revisions
             .find(|(_, changes)| changes.iter().any(matches))
@@ -176,15 +176,15 @@ impl Canon {
     /// Returns the records of all keys after a revision.
     #[must_use]
     pub fn state_at(&self, revision: u64) -> BTreeMap<&str, &Value> {
-        let mut state = State::default();
+        let mut state = ReferenceState::default();
         self.move_on(&mut state, revision);
         state.records
     }
 
     /// Brings a state to a revision: from where it is, unless that is later.
-    pub(super) fn move_on<'a>(&'a self, state: &mut State<'a>, revision: u64) {
+    pub(super) fn move_on<'a>(&'a self, state: &mut ReferenceState<'a>, revision: u64) {
         if revision < state.revision {
-            *state = State::default();
+            *state = ReferenceState::default();
         }
         let range = (Bound::Excluded(state.revision), Bound::Included(revision));
         let changes = self.revisions.range(range).flat_map(|(_, all)| all);
@@ -202,8 +202,8 @@ impl Canon {
     /// under its revision and together; nothing that was refused is; nobody invents a change; and
     /// each change says the record before.
     #[must_use]
-    pub fn against(&self, written: &[Written]) -> Vec<Violation> {
-        let mut complaints = Complaints::default();
+    pub fn against(&self, written: &[WriteIntent]) -> Vec<Violation> {
+        let mut complaints = Violations::default();
         self.check_chains(&mut complaints);
         let mut explained = BTreeSet::new();
         let values = self.values();
@@ -226,7 +226,7 @@ impl Canon {
                 );
             }
             let changes = self.revisions.get(&revision).map_or(&[][..], Vec::as_slice);
-            let same = |change: &Change, effect: &(&str, String, Option<String>)| {
+            let same = |change: &WatchChange, effect: &(&str, String, Option<String>)| {
                 change.kind == effect.0
                     && change.name == effect.1
                     && change.value() == effect.2.as_deref()
@@ -251,7 +251,7 @@ impl Canon {
     fn values(&self) -> HashMap<&str, u64> {
         let mut values = HashMap::new();
         for (revision, changes) in &self.revisions {
-            for value in changes.iter().filter_map(Change::value) {
+            for value in changes.iter().filter_map(WatchChange::value) {
                 values.entry(value).or_insert(*revision);
             }
         }
@@ -262,8 +262,8 @@ impl Canon {
     fn check_explained(
         &self,
         explained: &BTreeSet<u64>,
-        written: &[Written],
-        complaints: &mut Complaints,
+        written: &[WriteIntent],
+        complaints: &mut Violations,
     ) {
         let unknown = written
             .iter()
@@ -297,7 +297,7 @@ impl Canon {
         }
     }
 
-    fn check_chains(&self, complaints: &mut Complaints) {
+    fn check_chains(&self, complaints: &mut Violations) {
         let mut state: BTreeMap<&str, &Value> = BTreeMap::new();
         let changes = self.revisions.values().flatten();
         for change in changes.filter(|change| change.is_of_key()) {

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::canon::State;
-use super::{Canon, Change, Complaints, Entry, Guarantee, Message, Violation, WatcherLog};
+use super::canon::ReferenceState;
+use super::{
+    Guarantee, Message, ReferenceLog, Violation, Violations, WatchChange, WatcherEntry, WatcherLog,
+};
 
 /// What a log has, and what is wrong with it.
 #[derive(Debug)]
-pub struct Verdict {
+pub struct WatchReport {
     pub violations: Vec<Violation>,
     /// Changes that the watcher took, each once.
     pub delivered: usize,
@@ -23,11 +25,11 @@ pub struct Verdict {
 /// Checks that a log keeps every [`Guarantee`]; `silence` is the longest time without a message that
 /// is forgiven, when any is not.
 #[must_use]
-pub fn check(log: &WatcherLog, canon: &Canon, silence: Option<Duration>) -> Verdict {
+pub fn check(log: &WatcherLog, canon: &ReferenceLog, silence: Option<Duration>) -> WatchReport {
     let mut replay = Replay::new(log, canon);
     let mut opened = 0_usize;
     for seen in &log.entries {
-        if matches!(seen.entry, Entry::Opened { .. }) {
+        if matches!(seen.entry, WatcherEntry::Opened { .. }) {
             opened += 1;
         }
         if let Some(bound) = silence {
@@ -36,7 +38,7 @@ pub fn check(log: &WatcherLog, canon: &Canon, silence: Option<Duration>) -> Verd
         replay.take(&seen.entry);
     }
     replay.finish();
-    Verdict {
+    WatchReport {
         violations: replay.complaints.0,
         delivered: replay.delivered,
         resumes: opened.saturating_sub(1),
@@ -47,14 +49,14 @@ pub fn check(log: &WatcherLog, canon: &Canon, silence: Option<Duration>) -> Verd
 /// The watcher's view, built up again.
 struct Replay<'a> {
     log: &'a WatcherLog,
-    canon: &'a Canon,
-    complaints: Complaints,
+    canon: &'a ReferenceLog,
+    complaints: Violations,
     /// All up to here was delivered, or need not be.
     position: u64,
     /// Revisions of which the last message has come.
     whole: BTreeSet<u64>,
     /// Of a revision of which the last message has not come.
-    pending: Vec<Change>,
+    pending: Vec<WatchChange>,
     /// Newest revision of this connection.
     newest: u64,
     /// No revision was completed on this connection.
@@ -62,7 +64,7 @@ struct Replay<'a> {
     /// The state that a `reset` brings.
     snapshot: Option<BTreeMap<String, Value>>,
     /// The state that it should have brought, where the last one was.
-    wanted: State<'a>,
+    wanted: ReferenceState<'a>,
     /// The server has said that there is one.
     gap: bool,
     gaps: usize,
@@ -71,18 +73,18 @@ struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn new(log: &'a WatcherLog, canon: &'a Canon) -> Self {
+    fn new(log: &'a WatcherLog, canon: &'a ReferenceLog) -> Self {
         Self {
             log,
             canon,
-            complaints: Complaints::default(),
+            complaints: Violations::default(),
             position: log.start,
             whole: BTreeSet::new(),
             pending: Vec::new(),
             newest: 0,
             fresh: true,
             snapshot: None,
-            wanted: State::default(),
+            wanted: ReferenceState::default(),
             gap: false,
             gaps: 0,
             delivered: 0,
@@ -95,8 +97,8 @@ impl<'a> Replay<'a> {
         self.complaints.add(guarantee, what);
     }
 
-    fn check_silence(&mut self, entry: &Entry, at: Instant, bound: Duration) {
-        let open = matches!(entry, Entry::Message(_) | Entry::Closed(_));
+    fn check_silence(&mut self, entry: &WatcherEntry, at: Instant, bound: Duration) {
+        let open = matches!(entry, WatcherEntry::Message(_) | WatcherEntry::Closed(_));
         if let Some(last) = self.last_at.filter(|_| open)
             && at - last > bound
         {
@@ -106,16 +108,16 @@ impl<'a> Replay<'a> {
         self.last_at = Some(at);
     }
 
-    fn take(&mut self, entry: &Entry) {
+    fn take(&mut self, entry: &WatcherEntry) {
         match entry {
-            Entry::Opened { after, .. } => self.open(*after),
-            Entry::Message(message) => self.message(message),
-            Entry::Malformed(what) => self.complain(Guarantee::Form, what),
-            Entry::Gone { .. } => self.gap = true,
-            Entry::Silent(time) => {
+            WatcherEntry::Opened { after, .. } => self.open(*after),
+            WatcherEntry::Message(message) => self.message(message),
+            WatcherEntry::Malformed(what) => self.complain(Guarantee::Form, what),
+            WatcherEntry::Gone { .. } => self.gap = true,
+            WatcherEntry::Silent(time) => {
                 self.complain(Guarantee::Progress, &format!("nothing for {time:?}"));
             }
-            Entry::Closed(_) => {}
+            WatcherEntry::Closed(_) => {}
         }
     }
 
@@ -170,7 +172,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn change(&mut self, change: &Change, id: Option<u64>) {
+    fn change(&mut self, change: &WatchChange, id: Option<u64>) {
         let revision = change.revision;
         if !self.log.subscription.matches(&change.kind, &change.name) {
             self.complain(Guarantee::Filter, &format!("not asked for: {change:?}"));
@@ -199,7 +201,7 @@ impl<'a> Replay<'a> {
     }
 
     /// A change that was delivered before, or should have been.
-    fn old(&mut self, change: &Change) {
+    fn old(&mut self, change: &WatchChange) {
         let revision = change.revision;
         if self.whole.contains(&revision) {
             let text = format!("{revision} again: {change:?}");
@@ -223,7 +225,7 @@ impl<'a> Replay<'a> {
         };
         self.check_missing(revision - 1, guarantee);
         let expected = self.canon.matching(revision, &self.log.subscription);
-        let names = |change: &Change| (change.kind.clone(), change.name.clone());
+        let names = |change: &WatchChange| (change.kind.clone(), change.name.clone());
         let came: Vec<_> = group.iter().map(names).collect();
         let wanted: Vec<_> = expected.iter().map(|change| names(change)).collect();
         if came == wanted {
@@ -240,7 +242,7 @@ impl<'a> Replay<'a> {
         self.fresh = false;
     }
 
-    fn compare(&mut self, came: &Change, wanted: &Change) {
+    fn compare(&mut self, came: &WatchChange, wanted: &WatchChange) {
         let mut wanted = wanted.clone();
         if self.log.subscription.names_only {
             for field in ["record", "previous"] {
@@ -261,8 +263,8 @@ impl<'a> Replay<'a> {
         self.compare_rest(came, &wanted);
     }
 
-    fn compare_rest(&mut self, came: &Change, wanted: &Change) {
-        let rest = |change: &Change| {
+    fn compare_rest(&mut self, came: &WatchChange, wanted: &WatchChange) {
+        let rest = |change: &WatchChange| {
             let mut body = change.body.clone();
             if let Some(body) = body.as_object_mut() {
                 body.remove("previous");
@@ -296,7 +298,7 @@ impl<'a> Replay<'a> {
         self.fresh = false;
     }
 
-    fn state(&mut self, change: &Change) {
+    fn state(&mut self, change: &WatchChange) {
         if !self.log.subscription.matches(&change.kind, &change.name) {
             self.complain(Guarantee::Filter, &format!("not asked for: {change:?}"));
         }

@@ -13,7 +13,7 @@ const PASSING: [&str; 1] = ["ttl_ms"];
 
 /// One change.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Change {
+pub struct WatchChange {
     pub kind: String,
     pub revision: u64,
     /// Of the key or the lock; empty for members.
@@ -22,7 +22,7 @@ pub struct Change {
     pub body: Value,
 }
 
-impl Change {
+impl WatchChange {
     /// Returns the record after the change; null when there is none, or none was asked for.
     #[must_use]
     pub fn record(&self) -> &Value {
@@ -58,7 +58,7 @@ pub enum Message {
         place: Option<u64>,
     },
     Change {
-        change: Change,
+        change: WatchChange,
         id: Option<u64>,
         /// Part of a state, not of the history.
         snapshot: bool,
@@ -148,7 +148,7 @@ impl Message {
     }
 }
 
-fn change(kind: &str, revision: u64, mut body: Value) -> Result<Change, String> {
+fn change(kind: &str, revision: u64, mut body: Value) -> Result<WatchChange, String> {
     let named = match kind {
         "lock" => body["lock"].as_str(),
         "member" => Some(""),
@@ -160,7 +160,7 @@ fn change(kind: &str, revision: u64, mut body: Value) -> Result<Change, String> 
             record.retain(|field, _| !PASSING.contains(&field.as_str()));
         }
     }
-    Ok(Change {
+    Ok(WatchChange {
         kind: kind.to_owned(),
         revision,
         name,

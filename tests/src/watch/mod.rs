@@ -1,8 +1,8 @@
 //! Watchers of change streams, and the checker of what they saw.
 //!
 //! A [`Watcher`] reads a stream, breaks off and resumes at another node, and writes a [`WatcherLog`] of
-//! all that came. One node's whole stream is the [`Canon`]; it is compared with what the writers know
-//! ([`Canon::against`]) and with the state, and then every log with it ([`check()`]). The guarantees are
+//! all that came. One node's whole stream is the [`ReferenceLog`]; it is compared with what the writers know
+//! ([`ReferenceLog::against`]) and with the state, and then every log with it ([`check()`]). The guarantees are
 //! etcd's and are named as there: see [`Guarantee`].
 
 mod canon;
@@ -13,11 +13,11 @@ mod watcher;
 
 use std::fmt;
 
-pub use canon::{Canon, Written};
-pub use check::{Verdict, check};
-pub use message::{Change, Message};
-pub(crate) use stream::Heard;
-pub use watcher::{Break, Entry, Plan, Seen, Watcher, WatcherLog};
+pub use canon::{ReferenceLog, WriteIntent};
+pub use check::{WatchReport, check};
+pub use message::{Message, WatchChange};
+pub(crate) use stream::WatchItem;
+pub use watcher::{Break, TimedEntry, Watcher, WatcherEntry, WatcherLog, WatcherPlan};
 
 /// What a stream promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,9 +59,9 @@ impl fmt::Display for Violation {
 
 /// Collects violations; a broken stream makes thousands of the same.
 #[derive(Debug, Default)]
-struct Complaints(Vec<Violation>);
+struct Violations(Vec<Violation>);
 
-impl Complaints {
+impl Violations {
     const KEPT: usize = 40;
 
     fn add(&mut self, guarantee: Guarantee, what: impl Into<String>) {

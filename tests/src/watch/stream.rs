@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::Message;
 use crate::campaign::Dialect;
 use crate::etcd::WatchStream;
-use crate::http::body::{Streamed, StreamedBody};
-use crate::http::{Failure, Request, Response};
-use crate::sse::{EventStream, Next, Opened};
+use crate::http::body::{StreamResponse, StreamedBody};
+use crate::http::{Request, Response, SendFailure};
+use crate::sse::{EventStream, SseItem, SseResponse};
 
 /// What comes next on a stream.
 #[derive(Debug)]
-pub(crate) enum Heard {
+pub(crate) enum WatchItem {
     Message(Message),
     /// Something that breaks the contract.
     Malformed(String),
@@ -23,20 +23,20 @@ pub(crate) enum Heard {
 
 /// What a server answers to somebody who asks for a stream.
 #[derive(Debug)]
-pub(super) enum Opening {
-    Stream(Stream),
+pub(super) enum WatchResponse {
+    Stream(ChangeStream),
     /// Any other answer.
     Refused(Response),
 }
 
 /// One open stream.
 #[derive(Debug)]
-pub(super) enum Stream {
+pub(super) enum ChangeStream {
     Conclave(Box<EventStream>),
     Etcd(Box<WatchStream>),
 }
 
-impl Stream {
+impl ChangeStream {
     /// Asks `host:port` for a stream.
     ///
     /// # Errors
@@ -46,20 +46,20 @@ impl Stream {
         dialect: Dialect,
         address: &str,
         request: &Request,
-    ) -> Result<Opening, Failure> {
+    ) -> Result<WatchResponse, SendFailure> {
         let opened = match dialect {
             Dialect::Conclave => match EventStream::open(address, request).await? {
-                Opened::Stream(stream) => Ok(Self::Conclave(stream)),
-                Opened::Refused(response) => Err(response),
+                SseResponse::Stream(stream) => Ok(Self::Conclave(stream)),
+                SseResponse::Refused(response) => Err(response),
             },
             Dialect::Etcd => {
                 match StreamedBody::open(address, request, "application/json").await? {
-                    Streamed::Body(body) => Ok(Self::Etcd(Box::new(WatchStream::new(*body)))),
-                    Streamed::Refused(response) => Err(response),
+                    StreamResponse::Body(body) => Ok(Self::Etcd(Box::new(WatchStream::new(*body)))),
+                    StreamResponse::Refused(response) => Err(response),
                 }
             }
         };
-        Ok(opened.map_or_else(Opening::Refused, Opening::Stream))
+        Ok(opened.map_or_else(WatchResponse::Refused, WatchResponse::Stream))
     }
 
     /// Breaks off after so many further bytes, wherever that is: in the middle of a message too.
@@ -71,14 +71,14 @@ impl Stream {
     }
 
     /// Waits for the next message. May be dropped at any time, nothing is lost by that.
-    pub(super) async fn next(&mut self, bound: Duration) -> Heard {
+    pub(super) async fn next(&mut self, bound: Duration) -> WatchItem {
         match self {
             Self::Conclave(stream) => match stream.next(bound).await {
-                Next::Event(event) => {
-                    Message::parse(&event).map_or_else(Heard::Malformed, Heard::Message)
+                SseItem::Event(event) => {
+                    Message::parse(&event).map_or_else(WatchItem::Malformed, WatchItem::Message)
                 }
-                Next::Silence => Heard::Silence,
-                Next::End(how) => Heard::End(how),
+                SseItem::Silence => WatchItem::Silence,
+                SseItem::End(how) => WatchItem::End(how),
             },
             Self::Etcd(stream) => stream.next(bound).await,
         }

@@ -44,34 +44,34 @@ fn message(change: &Value, id: Option<u64>) -> Message {
     Message::parse(&event).unwrap()
 }
 
-fn canon() -> Canon {
-    Canon::of(history().iter().map(|change| match message(change, None) {
+fn canon() -> ReferenceLog {
+    ReferenceLog::of(history().iter().map(|change| match message(change, None) {
         Message::Change { change, .. } => change,
         other => panic!("{other:?}"),
     }))
 }
 
-fn opened(after: u64) -> Entry {
-    Entry::Opened {
+fn opened(after: u64) -> WatcherEntry {
+    WatcherEntry::Opened {
         address: "n".to_owned(),
         after,
     }
 }
 
 /// What a perfect server sends of the changes with these places in the history.
-fn sent(places: &[usize]) -> Vec<Entry> {
+fn sent(places: &[usize]) -> Vec<WatcherEntry> {
     let history = history();
     let revision = |place: usize| history[place]["revision"].as_u64().unwrap();
     let of = |(at, &place): (usize, &usize)| {
         let last = places
             .get(at + 1)
             .is_none_or(|next| revision(*next) != revision(place));
-        Entry::Message(message(&history[place], last.then(|| revision(place))))
+        WatcherEntry::Message(message(&history[place], last.then(|| revision(place))))
     };
     places.iter().enumerate().map(of).collect()
 }
 
-fn log_of(subscription: Subscription, entries: Vec<Entry>) -> WatcherLog {
+fn log_of(subscription: Subscription, entries: Vec<WatcherEntry>) -> WatcherLog {
     let at = Instant::now();
     WatcherLog {
         name: "w".to_owned(),
@@ -80,26 +80,26 @@ fn log_of(subscription: Subscription, entries: Vec<Entry>) -> WatcherLog {
         end: 18,
         entries: entries
             .into_iter()
-            .map(|entry| Seen { at, entry })
+            .map(|entry| TimedEntry { at, entry })
             .collect(),
     }
 }
 
-fn verdict(entries: Vec<Entry>) -> Verdict {
+fn verdict(entries: Vec<WatcherEntry>) -> WatchReport {
     check(&log_of(Subscription::all(), entries), &canon(), None)
 }
 
-fn broken(entries: Vec<Entry>) -> Vec<Guarantee> {
+fn broken(entries: Vec<WatcherEntry>) -> Vec<Guarantee> {
     let all = verdict(entries).violations;
     all.into_iter().map(|one| one.guarantee).collect()
 }
 
-fn with(parts: &[Vec<Entry>]) -> Vec<Entry> {
+fn with(parts: &[Vec<WatcherEntry>]) -> Vec<WatcherEntry> {
     parts.concat()
 }
 
-fn progress(revision: u64) -> Vec<Entry> {
-    vec![Entry::Message(Message::Progress { revision })]
+fn progress(revision: u64) -> Vec<WatcherEntry> {
+    vec![WatcherEntry::Message(Message::Progress { revision })]
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_perfect_stream_has_no_violation_resumed_anywhere() {
     let seen = verdict(with(&[
         vec![opened(9)],
         half,
-        vec![Entry::Closed("cut".to_owned()), opened(11)],
+        vec![WatcherEntry::Closed("cut".to_owned()), opened(11)],
         sent(&[2, 3, 4, 5]),
         progress(15),
         vec![opened(15)],
@@ -184,7 +184,7 @@ fn reliable() {
     let entries = with(&[
         vec![opened(9)],
         sent(&[0, 1, 2, 3]),
-        vec![Entry::Message(message(&other[4], Some(14)))],
+        vec![WatcherEntry::Message(message(&other[4], Some(14)))],
         sent(&[5, 6, 7]),
     ]);
     assert_eq!(broken(entries), [Guarantee::Reliable]);
@@ -251,7 +251,7 @@ fn a_gap_that_is_announced_is_none() {
     let told = verdict(with(&[
         vec![opened(9)],
         sent(&[0, 1]),
-        vec![Entry::Gone { oldest: 14 }, opened(13)],
+        vec![WatcherEntry::Gone { oldest: 14 }, opened(13)],
         sent(&[4, 5, 6, 7]),
     ]));
     assert_eq!((told.violations, told.gaps), (Vec::new(), 1));
@@ -284,7 +284,7 @@ fn previous() {
         let entries = with(&[
             vec![opened(9)],
             sent(&[0, 1, 2, 3]),
-            vec![Entry::Message(message(&other[4], Some(14)))],
+            vec![WatcherEntry::Message(message(&other[4], Some(14)))],
             sent(&[5, 6, 7]),
         ]);
         assert_eq!(broken(entries), [Guarantee::Previous]);
@@ -318,12 +318,12 @@ fn a_state_replaces_what_is_no_longer_kept() {
         let entries = places.iter().map(|&place| {
             let mut change = history()[place].clone();
             change["snapshot"] = json!(true);
-            Entry::Message(message(&change, None))
+            WatcherEntry::Message(message(&change, None))
         });
         with(&[
-            vec![Entry::Message(Message::Reset { revision: 15 })],
+            vec![WatcherEntry::Message(Message::Reset { revision: 15 })],
             entries.collect(),
-            vec![Entry::Message(Message::Synced { revision: 15 })],
+            vec![WatcherEntry::Message(Message::Synced { revision: 15 })],
         ])
     };
     let right = with(&[vec![opened(9)], snapshot(&[4, 5]), sent(&[6, 7])]);
@@ -358,12 +358,12 @@ fn form() {
 
 #[test]
 fn a_history_is_compared_with_its_writers() {
-    let put = |key: &str, value: &str, revision: Option<u64>| Written {
+    let put = |key: &str, value: &str, revision: Option<u64>| WriteIntent {
         effects: vec![("put", key.to_owned(), Some(value.to_owned()))],
         revision,
         refused: false,
     };
-    let two = Written {
+    let two = WriteIntent {
         effects: vec![
             ("put", "a/1".to_owned(), Some("a13".to_owned())),
             ("put", "b/1".to_owned(), Some("b13".to_owned())),
@@ -371,7 +371,7 @@ fn a_history_is_compared_with_its_writers() {
         revision: None,
         refused: false,
     };
-    let delete = Written {
+    let delete = WriteIntent {
         effects: vec![("delete", "a/1".to_owned(), None)],
         revision: Some(16),
         refused: false,
@@ -388,7 +388,7 @@ fn a_history_is_compared_with_its_writers() {
     ];
     assert_eq!(canon().against(&all), []);
     // Acknowledged and not there; at another revision; nobody's; torn; refused and there.
-    let changed = |change: &dyn Fn(&mut Vec<Written>)| {
+    let changed = |change: &dyn Fn(&mut Vec<WriteIntent>)| {
         let mut other = all.clone();
         change(&mut other);
         canon().against(&other)
@@ -414,7 +414,7 @@ fn a_chain_with_a_missing_link_is_noticed() {
         Message::Change { change, .. } => change,
         other => panic!("{other:?}"),
     });
-    let seen = Canon::of(changes).against(&[]);
+    let seen = ReferenceLog::of(changes).against(&[]);
     assert!(
         seen.iter().any(|one| one.guarantee == Guarantee::Previous),
         "{seen:?}"

@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::Message;
-use super::stream::{Heard, Opening, Stream};
+use super::stream::{ChangeStream, WatchItem, WatchResponse};
 use crate::campaign::Dialect;
 use crate::etcd;
 use crate::http::{Client, Request};
@@ -44,7 +44,7 @@ pub enum Break {
 
 /// What a watcher does.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct WatcherPlan {
     pub name: String,
     pub subscription: Subscription,
     pub since: u64,
@@ -52,7 +52,7 @@ pub struct Plan {
     pub seed: u64,
 }
 
-impl Plan {
+impl WatcherPlan {
     /// Returns a plan for each of what is asked for; all of them begin after the same revision.
     #[must_use]
     pub fn each<const N: usize>(
@@ -74,7 +74,7 @@ impl Plan {
 
 /// What happened to a watcher.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Entry {
+pub enum WatcherEntry {
     Opened {
         address: String,
         after: u64,
@@ -93,9 +93,9 @@ pub enum Entry {
 
 /// An entry and its time.
 #[derive(Debug, Clone)]
-pub struct Seen {
+pub struct TimedEntry {
     pub at: Instant,
-    pub entry: Entry,
+    pub entry: WatcherEntry,
 }
 
 /// All that happened to one watcher.
@@ -107,7 +107,7 @@ pub struct WatcherLog {
     pub start: u64,
     /// And up to this one.
     pub end: u64,
-    pub entries: Vec<Seen>,
+    pub entries: Vec<TimedEntry>,
 }
 
 /// A running watcher.
@@ -122,16 +122,16 @@ pub struct Watcher {
 impl Watcher {
     /// Starts it; it goes around the addresses by chance.
     #[must_use]
-    pub fn start(addresses: &[String], plan: Plan) -> Self {
+    pub fn start(addresses: &[String], plan: WatcherPlan) -> Self {
         Self::start_speaking(Dialect::Conclave, addresses, plan)
     }
 
     /// Like [`Self::start`], at the nodes of another system.
     #[must_use]
-    pub fn start_speaking(dialect: Dialect, addresses: &[String], plan: Plan) -> Self {
+    pub fn start_speaking(dialect: Dialect, addresses: &[String], plan: WatcherPlan) -> Self {
         let resumes = Arc::new(AtomicU64::new(0));
         let end = Arc::new(AtomicU64::new(0));
-        let running = Running {
+        let running = WatcherTask {
             dialect,
             addresses: addresses.to_vec(),
             random: Random::new(plan.seed),
@@ -195,7 +195,7 @@ impl Watcher {
     }
 }
 
-struct Running {
+struct WatcherTask {
     dialect: Dialect,
     addresses: Vec<String>,
     random: Random,
@@ -209,7 +209,7 @@ struct Running {
 }
 
 /// Why a stream is left.
-enum Left {
+enum LeaveReason {
     Ended(String),
     /// The revision to end at was reached.
     Done,
@@ -219,12 +219,12 @@ impl WatcherLog {
     /// Returns all changes that came with the history, in order and each once; those of a revision
     /// that was not ended are left out.
     #[must_use]
-    pub fn changes(&self) -> Vec<super::Change> {
+    pub fn changes(&self) -> Vec<super::WatchChange> {
         let mut changes = Vec::new();
         let mut group = Vec::new();
         for seen in &self.entries {
             match &seen.entry {
-                Entry::Message(Message::Change {
+                WatcherEntry::Message(Message::Change {
                     change,
                     id,
                     snapshot: false,
@@ -234,7 +234,7 @@ impl WatcherLog {
                         changes.append(&mut group);
                     }
                 }
-                Entry::Opened { .. } => group.clear(),
+                WatcherEntry::Opened { .. } => group.clear(),
                 _ => {}
             }
         }
@@ -242,7 +242,7 @@ impl WatcherLog {
     }
 }
 
-impl Running {
+impl WatcherTask {
     async fn run(mut self) -> WatcherLog {
         let mut opened = 0;
         let mut ending: Option<Instant> = None;
@@ -265,8 +265,8 @@ impl Running {
                 self.resumes.fetch_add(1, Ordering::Relaxed);
             }
             let left = self.read(stream).await;
-            if let Left::Ended(why) = left {
-                self.note(Entry::Closed(why));
+            if let LeaveReason::Ended(why) = left {
+                self.note(WatcherEntry::Closed(why));
                 self.stay_away().await;
             }
         }
@@ -287,10 +287,10 @@ impl Running {
     }
 
     /// Adds an entry; a full log keeps its end open, which is noticed.
-    fn note(&mut self, entry: Entry) {
+    fn note(&mut self, entry: WatcherEntry) {
         if self.log.entries.len() < ENTRIES {
             let at = Instant::now();
-            self.log.entries.push(Seen { at, entry });
+            self.log.entries.push(TimedEntry { at, entry });
         }
     }
 
@@ -313,27 +313,27 @@ impl Running {
         }
     }
 
-    async fn open(&mut self, address: &str) -> Option<Stream> {
+    async fn open(&mut self, address: &str) -> Option<ChangeStream> {
         let request = self.request();
-        let opened = Stream::open(self.dialect, address, &request);
+        let opened = ChangeStream::open(self.dialect, address, &request);
         match timeout(OPENED_WITHIN, opened).await {
-            Ok(Ok(Opening::Stream(stream))) => {
+            Ok(Ok(WatchResponse::Stream(stream))) => {
                 address.clone_into(&mut self.address);
-                self.note(Entry::Opened {
+                self.note(WatcherEntry::Opened {
                     address: address.to_owned(),
                     after: self.position,
                 });
                 Some(stream)
             }
-            Ok(Ok(Opening::Refused(response))) if response.status == 410 => {
+            Ok(Ok(WatchResponse::Refused(response))) if response.status == 410 => {
                 let oldest = response.json()["oldest"].as_u64().unwrap_or(0);
-                self.note(Entry::Gone { oldest });
+                self.note(WatcherEntry::Gone { oldest });
                 self.position = self.position.max(oldest.saturating_sub(1));
                 None
             }
-            Ok(Ok(Opening::Refused(response))) => {
+            Ok(Ok(WatchResponse::Refused(response))) => {
                 if !matches!(response.status, 429 | 503) {
-                    self.note(Entry::Malformed(format!("{request}: {response:?}")));
+                    self.note(WatcherEntry::Malformed(format!("{request}: {response:?}")));
                 }
                 None
             }
@@ -349,7 +349,7 @@ impl Running {
         self.dialect == Dialect::Conclave && matches!(answer, Ok(Ok(_)))
     }
 
-    async fn read(&mut self, mut stream: Stream) -> Left {
+    async fn read(&mut self, mut stream: ChangeStream) -> LeaveReason {
         let mut messages = 1 + self.random.below(40);
         let lasts = Duration::from_millis(50 + self.random.number() % 1_000);
         let opened = Instant::now();
@@ -364,44 +364,46 @@ impl Running {
         loop {
             let ending = self.end.load(Ordering::Relaxed);
             if ending > 0 && self.position >= ending {
-                return Left::Done;
+                return LeaveReason::Done;
             }
             let breaks = self.breaks != Break::Never && ending == 0;
             if breaks && (messages == 0 || opened.elapsed() > lasts) {
-                return Left::Ended("left".to_owned());
+                return LeaveReason::Ended("left".to_owned());
             }
             match stream.next(LOOK).await {
-                Heard::Message(message) => {
+                WatchItem::Message(message) => {
                     heard = Instant::now();
                     messages = messages.saturating_sub(1);
                     if first && !matches!(message, Message::Hello { .. }) {
-                        self.note(Entry::Malformed(format!("begins with {message:?}")));
+                        self.note(WatcherEntry::Malformed(format!("begins with {message:?}")));
                     } else {
                         self.position = message.mark().unwrap_or(self.position);
-                        self.note(Entry::Message(message));
+                        self.note(WatcherEntry::Message(message));
                     }
                     first = false;
                 }
-                Heard::Malformed(what) => {
+                WatchItem::Malformed(what) => {
                     heard = Instant::now();
                     messages = messages.saturating_sub(1);
-                    self.note(Entry::Malformed(what));
+                    self.note(WatcherEntry::Malformed(what));
                     first = false;
                 }
-                Heard::Silence if heard.elapsed() > DEAD_AFTER => {
+                WatchItem::Silence if heard.elapsed() > DEAD_AFTER => {
                     let silence = heard.elapsed();
                     // It may have been frozen until a moment ago.
-                    if self.is_served().await && matches!(stream.next(LOOK).await, Heard::Silence) {
-                        self.note(Entry::Silent(silence));
+                    if self.is_served().await
+                        && matches!(stream.next(LOOK).await, WatchItem::Silence)
+                    {
+                        self.note(WatcherEntry::Silent(silence));
                     }
-                    return Left::Ended(format!("silent for {DEAD_AFTER:?}"));
+                    return LeaveReason::Ended(format!("silent for {DEAD_AFTER:?}"));
                 }
-                Heard::Silence => {}
-                Heard::End(how) => {
+                WatchItem::Silence => {}
+                WatchItem::End(how) => {
                     if let Some(what) = stream.complaint() {
-                        self.note(Entry::Malformed(what));
+                        self.note(WatcherEntry::Malformed(what));
                     }
-                    return Left::Ended(how);
+                    return LeaveReason::Ended(how);
                 }
             }
         }

@@ -6,11 +6,11 @@ use std::thread::{self, JoinHandle};
 
 /// Commands that run one after the other beside the tests.
 #[derive(Debug)]
-pub(crate) struct Ahead {
+pub(crate) struct BackgroundJobs {
     runner: JoinHandle<()>,
 }
 
-impl Ahead {
+impl BackgroundJobs {
     /// Starts the commands. What they print and how they end is seen when the steps run them again.
     pub(crate) fn start(commands: Vec<Command>) -> Self {
         let runner = thread::spawn(move || {

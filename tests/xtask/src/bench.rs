@@ -16,24 +16,24 @@ use crate::{
 };
 
 /// A measurement of `conclave-bench`: its heading, and its arguments beside those of all.
-struct Part {
+struct BenchSection {
     heading: &'static str,
     arguments: &'static [&'static str],
     is_beside_etcd: bool,
 }
 
-const PARTS: [Part; 3] = [
-    Part {
+const PARTS: [BenchSection; 3] = [
+    BenchSection {
         heading: "Puts and gets beside etcd",
         arguments: &["--goals"],
         is_beside_etcd: true,
     },
-    Part {
+    BenchSection {
         heading: "Change streams",
         arguments: &["--watch", "--value", "64"],
         is_beside_etcd: false,
     },
-    Part {
+    BenchSection {
         heading: "Watchers that never read",
         arguments: &["--stalled", "200"],
         is_beside_etcd: false,

@@ -156,7 +156,7 @@ impl Pages {
 }
 
 /// What a run of test files found, and in which of them a test failed.
-struct Run {
+struct BrowserRun {
     tally: Tally,
     files: Vec<String>,
 }
@@ -166,7 +166,7 @@ fn run_files(
     workspace: &Workspace,
     at_once: &str,
     files: &[String],
-) -> Result<Run> {
+) -> Result<BrowserRun> {
     let failed = workspace.target().join("browser-failed-files");
     node.args(["--test", at_once, TIMEOUT]);
     node.args(["--test-reporter=spec", "--test-reporter-destination=stdout"]);
@@ -183,7 +183,7 @@ fn run_files(
         .lines()
         .map(str::to_owned)
         .collect();
-    Ok(Run { tally, files })
+    Ok(BrowserRun { tally, files })
 }
 
 fn folder(workspace: &Workspace) -> PathBuf {

@@ -10,22 +10,22 @@ use std::{fs, process::Command, thread, time::Instant};
 use anyhow::{Context, Result, bail};
 
 use crate::{
-    ahead::Ahead,
+    ahead::BackgroundJobs,
     browser, dashboard, debian,
     lints::{compile, linting_cargo},
     package,
     process::{run as run_it, run_reading},
     program::{PACKAGE, PROFILE},
-    report::{Report, Tally},
+    report::{StepReport, Tally},
     tools::WASM,
     workspace::Workspace,
 };
 
 /// A step: its name for `--only`, what it checks, and how.
-type Step = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
+type GateStep = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
 
 /// The steps. The dashboard comes before everything that compiles the server, which embeds it.
-const STEPS: [Step; 12] = [
+const STEPS: [GateStep; 12] = [
     ("fmt", "formatting", fmt),
     ("lock", "Cargo.lock is complete", lock),
     (DASHBOARD, "dashboard: build and size", build_dashboard),
@@ -49,14 +49,14 @@ const CLUSTERS: &str = "test";
 /// # Errors
 ///
 /// When `only` names an unknown step or the lock cannot be read. A failed step is in the report.
-pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<Report> {
+pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
     let has = |wanted: &String| STEPS.iter().any(|(name, ..)| name == wanted);
     if let Some(unknown) = only.iter().find(|name| !has(name)) {
         let names: Vec<_> = STEPS.iter().map(|(name, ..)| *name).collect();
         bail!("no step `{unknown}`; there are {}", names.join(", "));
     }
     let whole = Instant::now();
-    let mut report = Report::default();
+    let mut report = StepReport::default();
     let mut ahead = None;
     for (name, title, check) in STEPS {
         if !only.is_empty() && only.iter().all(|wanted| wanted != name) {
@@ -66,13 +66,14 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<Report> {
         let begin = Instant::now();
         let found = match name {
             DASHBOARD if only.is_empty() => {
-                let simulation = Ahead::start(vec![only_compiled(simulated_clusters(workspace))]);
+                let simulation =
+                    BackgroundJobs::start(vec![only_compiled(simulated_clusters(workspace))]);
                 let built = check(workspace);
                 simulation.wait();
                 built
             }
             CLUSTERS if only.is_empty() => test_beside(workspace, || {
-                ahead = Some(Ahead::start(later_builds(workspace)));
+                ahead = Some(BackgroundJobs::start(later_builds(workspace)));
             }),
             _ => check(workspace),
         };

@@ -64,7 +64,7 @@ pub(crate) fn read_lines(mut command: Command, mut reader: impl FnMut(&str)) -> 
 
 /// How a program ended that was given a limited time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum ExitKind {
     Well,
     Badly,
     /// It was killed, with all that it had started.
@@ -76,7 +76,7 @@ pub(crate) enum Ended {
 /// # Errors
 ///
 /// When it cannot be started or watched, or the file cannot be made.
-pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -> Result<Ended> {
+pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -> Result<ExitKind> {
     println!("    $ {} > {}", shown(&command), output.display());
     let file = File::create(output).with_context(|| output.display().to_string())?;
     let copy = file.try_clone().context("a second handle of a file")?;
@@ -91,14 +91,18 @@ pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -
     loop {
         if let Some(status) = child.try_wait().context("waiting for a program")? {
             let well = status.success();
-            return Ok(if well { Ended::Well } else { Ended::Badly });
+            return Ok(if well {
+                ExitKind::Well
+            } else {
+                ExitKind::Badly
+            });
         }
         if Instant::now() >= end {
             let mut kill = Command::new("kill");
             kill.args(["-KILL", "--", &format!("-{}", child.id())]);
             kill.status().context("cannot kill a program")?;
             child.wait().context("waiting for a program")?;
-            return Ok(Ended::Late);
+            return Ok(ExitKind::Late);
         }
         thread::sleep(LOOK);
     }

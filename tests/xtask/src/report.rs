@@ -78,13 +78,13 @@ impl Tally {
 
 /// The steps that ran, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Report {
+pub(crate) struct StepReport {
     steps: Vec<(String, Tally, Duration)>,
     /// How long all of them took.
     whole: Duration,
 }
 
-impl Report {
+impl StepReport {
     /// Notes a step that has ended.
     pub(crate) fn note(&mut self, step: &str, tally: Tally, took: Duration) {
         self.steps.push((step.to_owned(), tally, took));
@@ -111,7 +111,7 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for StepReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (step, tally, took) in &self.steps {
             let verdict = if tally.failed == 0 { "ok  " } else { "FAIL" };
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn the_last_line_stands_alone() {
-        let mut report = Report::default();
+        let mut report = StepReport::default();
         report.note("fmt", Tally::PASS, Duration::from_millis(1_500));
         report.note(
             "test",
@@ -223,6 +223,6 @@ mod tests {
 
     #[test]
     fn a_report_of_nothing_is_not_green() {
-        assert!(!Report::default().is_green());
+        assert!(!StepReport::default().is_green());
     }
 }

@@ -1,4 +1,4 @@
-//! This tab's lock claims, which persist across screens. [`Hold`] decides, and this module sends its requests.
+//! This tab's lock claims, which persist across screens. [`TabClaim`] decides, and this module sends its requests.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -12,19 +12,19 @@ use wasm_bindgen::{JsCast, JsValue};
 
 use super::{
     Live,
-    http::Request,
-    write::{Write, new_id},
+    http::FetchRequest,
+    write::{ApiWrite, new_id},
 };
 use crate::{
     dom::{every, listen, monotonic_ms, now_ms, spawn_apart},
     model::{
         address::escape,
-        failure::Failure,
+        failure::ApiError,
         locks::{
             clock::Clock,
-            hold::{Ask, Hold, Said},
+            hold::{ClaimCall, ClaimReply, TabClaim},
         },
-        news::News,
+        news::LiveEvent,
     },
 };
 
@@ -36,7 +36,7 @@ const MOST: usize = 32;
 /// The tab's claims. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Claims {
-    pub(crate) all: RwSignal<Vec<Hold>>,
+    pub(crate) all: RwSignal<Vec<TabClaim>>,
     /// The tab's clock, milliseconds; ticks while there are claims.
     pub(crate) now: RwSignal<u64>,
     clock: StoredValue<Rc<RefCell<(Clock, u64)>>, LocalStorage>,
@@ -91,11 +91,11 @@ impl Claims {
             clock.1
         };
         let now = self.clock();
-        let hold = Hold::new(number, name.to_owned(), owner, ttl_ms, new_id(), now);
+        let hold = TabClaim::new(number, name.to_owned(), owner, ttl_ms, new_id(), now);
         self.all.update(|all| {
             all.retain(|hold| hold.is_open() || hold.name != name);
             if all.len() == MOST {
-                all.retain(Hold::is_open);
+                all.retain(TabClaim::is_open);
             }
             all.push(hold);
         });
@@ -118,7 +118,7 @@ impl Claims {
     /// Releases the session on the node and records the result.
     fn release(self, number: u64, name: String, session: String) {
         spawn_apart(async move {
-            let write = Write::of(Method::DELETE, target(&name, &session));
+            let write = ApiWrite::of(Method::DELETE, target(&name, &session));
             let problem = match write.send(|_| ()).await {
                 Ok(_) => None,
                 // It has ended by itself.
@@ -153,13 +153,15 @@ impl Claims {
         }
     }
 
-    async fn ask(self, ask: Ask) {
+    async fn ask(self, ask: ClaimCall) {
         let said = said(&ask).await;
         let now = self.clock();
         // If the user dismissed the claim, no `Hold` handles the response and the session must be released.
         let mut unwanted = match &said {
-            Said::Granted { session, .. } | Said::Queued { session, .. } => Some(session.clone()),
-            Said::Lost { .. } | Said::Nothing(_) | Said::Refused(_) => None,
+            ClaimReply::Granted { session, .. } | ClaimReply::Queued { session, .. } => {
+                Some(session.clone())
+            }
+            ClaimReply::Lost { .. } | ClaimReply::Nothing(_) | ClaimReply::Refused(_) => None,
         };
         self.change(ask.number, |hold| {
             unwanted = hold.answered(said.clone(), now)
@@ -170,16 +172,16 @@ impl Claims {
         self.tick();
     }
 
-    fn apply_events(self, batch: &[News]) {
+    fn apply_events(self, batch: &[LiveEvent]) {
         if self.all.with_untracked(Vec::is_empty) {
             return;
         }
         let now = self.clock();
         for news in batch {
             match news {
-                News::Lock(change) => self.change_all(|hold| hold.heard(change, now)),
-                News::Gap { .. } => self.change_all(|hold| hold.missed(now)),
-                News::Key(..) | News::Member(_) | News::Leader(_) => {}
+                LiveEvent::Lock(change) => self.change_all(|hold| hold.heard(change, now)),
+                LiveEvent::Gap { .. } => self.change_all(|hold| hold.missed(now)),
+                LiveEvent::Key(..) | LiveEvent::Member(_) | LiveEvent::Leader(_) => {}
             }
         }
         self.tick();
@@ -209,7 +211,7 @@ impl Claims {
         }
     }
 
-    fn change(self, number: u64, mut change: impl FnMut(&mut Hold)) {
+    fn change(self, number: u64, mut change: impl FnMut(&mut TabClaim)) {
         self.change_all(|hold| {
             if hold.number == number {
                 change(hold);
@@ -218,7 +220,7 @@ impl Claims {
     }
 
     /// Updates the claims and notifies the page only if something changed.
-    fn change_all(self, mut change: impl FnMut(&mut Hold)) {
+    fn change_all(self, mut change: impl FnMut(&mut TabClaim)) {
         let before = self.all.get_untracked();
         let mut all = before.clone();
         all.iter_mut().for_each(&mut change);
@@ -237,7 +239,7 @@ fn target(name: &str, session: &str) -> String {
 }
 
 /// Sends a claim or a renewal.
-async fn said(ask: &Ask) -> Said {
+async fn said(ask: &ClaimCall) -> ClaimReply {
     let wanted = AcquireLock {
         owner: Some(ask.owner.clone()),
         ttl_ms: Some(ask.ttl_ms),
@@ -246,7 +248,7 @@ async fn said(ask: &Ask) -> Said {
         session: ask.session.clone(),
     };
     let body = serde_json::to_string(&wanted).unwrap_or_default();
-    let mut request = Request::new(
+    let mut request = FetchRequest::new(
         Method::POST,
         format!("/api/locks?name={}", escape(&ask.name)),
     )
@@ -263,7 +265,7 @@ async fn said(ask: &Ask) -> Said {
         .await
         .and_then(|answer| answer.json::<LockGrant>())
     {
-        Ok(grant) => Said::Granted {
+        Ok(grant) => ClaimReply::Granted {
             session: grant.session,
             token: grant.token,
             ttl_ms: grant.ttl_ms,
@@ -272,28 +274,28 @@ async fn said(ask: &Ask) -> Said {
     }
 }
 
-fn refused(failure: Failure, session: Option<&String>) -> Said {
+fn refused(failure: ApiError, session: Option<&String>) -> ClaimReply {
     let words = failure.sentence();
     let may_be_applied = failure.may_be_applied();
-    let Failure::Refused {
+    let ApiError::Refused {
         problem: Some(problem),
         ..
     } = failure
     else {
-        return Said::Nothing(words);
+        return ClaimReply::Nothing(words);
     };
     match (problem.code, &problem.lock) {
         (ErrorCode::LockHeld, Some(lock)) => match lock.session.as_ref().or(session) {
-            Some(session) => Said::Queued {
+            Some(session) => ClaimReply::Queued {
                 session: session.clone(),
                 place: lock.position,
             },
-            None => Said::Refused(words),
+            None => ClaimReply::Refused(words),
         },
-        (ErrorCode::LockLost, _) => Said::Lost {
+        (ErrorCode::LockLost, _) => ClaimReply::Lost {
             newer: problem.token,
         },
-        (code, _) if code.is_retryable() || may_be_applied => Said::Nothing(words),
-        _ => Said::Refused(words),
+        (code, _) if code.is_retryable() || may_be_applied => ClaimReply::Nothing(words),
+        _ => ClaimReply::Refused(words),
     }
 }

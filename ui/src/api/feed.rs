@@ -9,17 +9,17 @@ use leptos::prelude::{
 };
 use web_sys::AbortController;
 
-use super::{Live, http::Request, stream};
+use super::{Live, http::FetchRequest, stream};
 use crate::{
     dom::{effect, monotonic_ms, spawn_apart},
     model::{
         address::escape,
         events::{
-            ring::Ring,
-            span::{Heard, Missed},
+            ring::RowRing,
+            span::{FeedCoverage, MissedSpan},
         },
-        live::{resume::change, sse::Message},
-        news::{Interest, News},
+        live::{resume::change, sse::SseMessage},
+        news::{Interest, LiveEvent},
     },
 };
 
@@ -31,7 +31,7 @@ const TOGETHER_MS: u32 = 100;
 pub(crate) struct Feed {
     /// Rises when there is something new, at most ten times a second.
     pub(crate) version: RwSignal<u64>,
-    ring: StoredValue<Rc<RefCell<Ring>>, LocalStorage>,
+    ring: StoredValue<Rc<RefCell<RowRing>>, LocalStorage>,
     is_due: StoredValue<bool>,
 }
 
@@ -45,7 +45,7 @@ impl Feed {
         };
         provide_context(feed);
         live.on_news(move |batch| feed.record(live, batch));
-        let heard = RefCell::new(Heard::default());
+        let heard = RefCell::new(FeedCoverage::default());
         effect(move || {
             let (interest, told) = live.told.get();
             let missed = heard.borrow_mut().want(&interest, told);
@@ -65,11 +65,11 @@ impl Feed {
     }
 
     /// Looks at the kept rows; not tracked.
-    pub(crate) fn look<R>(self, look: impl FnOnce(&Ring) -> R) -> R {
+    pub(crate) fn look<R>(self, look: impl FnOnce(&RowRing) -> R) -> R {
         look(&self.ring.get_value().borrow())
     }
 
-    fn record(self, live: Live, batch: &[News]) {
+    fn record(self, live: Live, batch: &[LiveEvent]) {
         let (now_ms, heard_ms) = (live.now.get_untracked(), monotonic_ms());
         let ring = self.ring.get_value();
         for news in batch {
@@ -93,7 +93,7 @@ impl Feed {
     }
 
     /// Backfills the events that were missed while a different filter was active.
-    async fn backfill(self, live: Live, interest: Interest, missed: Missed, until: u64) {
+    async fn backfill(self, live: Live, interest: Interest, missed: MissedSpan, until: u64) {
         let mut target = format!("/api/events?values=false&since={}", missed.after);
         for prefix in &interest.prefixes {
             target.push_str("&prefix=");
@@ -106,7 +106,7 @@ impl Feed {
         let Ok(controller) = AbortController::new() else {
             return;
         };
-        let request = Request::get(target).header("accept", "text/event-stream");
+        let request = FetchRequest::get(target).header("accept", "text/event-stream");
         let Ok(response) = request.start(&controller.signal()).await else {
             return self.fill(live, missed.after, until, &[lost(missed.after, until)]);
         };
@@ -123,7 +123,7 @@ impl Feed {
         }
         // Events are buffered until their revision is complete.
         let read = RefCell::new((missed.after, Vec::new()));
-        let take = |messages: Vec<Message>| {
+        let take = |messages: Vec<SseMessage>| {
             let (after, waiting) = &mut *read.borrow_mut();
             for message in messages {
                 waiting.extend(change(&message));
@@ -143,7 +143,7 @@ impl Feed {
         controller.abort();
     }
 
-    fn fill(self, live: Live, after: u64, until: u64, told: &[News]) {
+    fn fill(self, live: Live, after: u64, until: u64, told: &[LiveEvent]) {
         let (now_ms, ring) = (live.now.get_untracked(), self.ring.get_value());
         // Backfilled events do not count towards the rate.
         ring.borrow_mut().fill(after, until, told, now_ms, 0.0);
@@ -152,6 +152,6 @@ impl Feed {
 }
 
 /// Says that changes are missing.
-const fn lost(after: u64, oldest: u64) -> News {
-    News::Gap { after, oldest }
+const fn lost(after: u64, oldest: u64) -> LiveEvent {
+    LiveEvent::Gap { after, oldest }
 }

@@ -8,17 +8,17 @@ use serde::de::DeserializeOwned;
 use wasm_bindgen::JsValue;
 use web_sys::{AbortController, AbortSignal};
 
-use crate::model::failure::Failure;
+use crate::model::failure::ApiError;
 
 /// Longest wait for an answer when a request names none. A node answers a write within an election
 /// timeout and a lease, or says that it cannot.
 const TIMEOUT_MS: u32 = 10_000;
 
 /// A pending response. Boxed to keep the callers' futures small.
-pub(crate) type Pending = Pin<Box<dyn Future<Output = Result<Answer, Failure>>>>;
+pub(crate) type PendingReply = Pin<Box<dyn Future<Output = Result<HttpReply, ApiError>>>>;
 
 /// A request that is being made.
-pub(crate) struct Request {
+pub(crate) struct FetchRequest {
     method: Method,
     url: String,
     headers: Vec<(&'static str, String)>,
@@ -27,7 +27,7 @@ pub(crate) struct Request {
     abort: Option<AbortSignal>,
 }
 
-impl Request {
+impl FetchRequest {
     /// A request to the serving node; `target` is a path with its query, such as `/api/status`.
     pub(crate) fn new(method: Method, target: impl Into<String>) -> Self {
         Self {
@@ -81,7 +81,7 @@ impl Request {
     /// # Errors
     ///
     /// If there is no response, or its status is not 2xx.
-    pub(crate) fn send(self) -> Pending {
+    pub(crate) fn send(self) -> PendingReply {
         Box::pin(async move {
             let answer = self.exchange().await?;
             match answer.status {
@@ -96,11 +96,11 @@ impl Request {
     /// # Errors
     ///
     /// When there is no answer.
-    pub(crate) fn exchange(self) -> Pending {
+    pub(crate) fn exchange(self) -> PendingReply {
         Box::pin(self.exchange_now())
     }
 
-    async fn exchange_now(self) -> Result<Answer, Failure> {
+    async fn exchange_now(self) -> Result<HttpReply, ApiError> {
         let timeout_ms = self.timeout_ms;
         let clock = AbortSignal::timeout_with_u32(timeout_ms);
         let signal = match &self.abort {
@@ -109,15 +109,15 @@ impl Request {
         };
         let failed = |error: gloo_net::Error| {
             if clock.aborted() {
-                Failure::TimedOut(timeout_ms)
+                ApiError::TimedOut(timeout_ms)
             } else {
-                Failure::Unreachable(error.to_string())
+                ApiError::Unreachable(error.to_string())
             }
         };
         let response = self.start(&signal).await.map_err(failed)?;
         let (status, headers) = (response.status(), response.headers());
         let body = response.binary().await.map_err(failed)?;
-        Ok(Answer {
+        Ok(HttpReply {
             status,
             headers,
             body,
@@ -128,8 +128,8 @@ impl Request {
     ///
     /// # Errors
     ///
-    /// As [`Request::send`], or if the body does not parse as `T`.
-    pub(crate) fn json<T: DeserializeOwned>(self) -> impl Future<Output = Result<T, Failure>> {
+    /// As [`FetchRequest::send`], or if the body does not parse as `T`.
+    pub(crate) fn json<T: DeserializeOwned>(self) -> impl Future<Output = Result<T, ApiError>> {
         let sent = self.header("accept", "application/json").send();
         async move { sent.await?.json() }
     }
@@ -150,16 +150,16 @@ impl Request {
 }
 
 /// A whole answer.
-pub(crate) struct Answer {
+pub(crate) struct HttpReply {
     pub(crate) status: u16,
     pub(crate) headers: Headers,
     pub(crate) body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpReply {
     /// Returns what an answer with a status other than 2xx says.
-    pub(crate) fn refusal(&self) -> Failure {
-        Failure::Refused {
+    pub(crate) fn refusal(&self) -> ApiError {
+        ApiError::Refused {
             status: self.status,
             problem: serde_json::from_slice::<Problem>(&self.body)
                 .ok()
@@ -183,12 +183,12 @@ impl Answer {
     /// # Errors
     ///
     /// If the body does not parse as `T`.
-    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         serde_json::from_slice(&self.body).map_err(malformed)
     }
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the form that map_err wants")]
-fn malformed(error: serde_json::Error) -> Failure {
-    Failure::Malformed(error.to_string())
+fn malformed(error: serde_json::Error) -> ApiError {
+    ApiError::Malformed(error.to_string())
 }

@@ -1,7 +1,7 @@
 //! Listings of keys, as the serving node has them.
 
-use super::http::Request;
-use crate::model::{address::escape, failure::Failure, keys::tree::Wanted};
+use super::http::FetchRequest;
+use crate::model::{address::escape, failure::ApiError, keys::tree::PageRequest};
 use conclave_shared::KeyPage;
 
 /// Entries of a level's first page: enough for any window, and soon there.
@@ -10,7 +10,7 @@ const FIRST_ENTRIES: usize = 500;
 const ENTRIES: usize = 1_000;
 
 /// Reads a page of a level from the serving node's local state, which matches its events and needs no leader.
-pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<KeyPage, Failure> {
+pub(crate) async fn page(wanted: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
     let limit = if wanted.is_first {
         FIRST_ENTRIES
     } else {
@@ -18,7 +18,7 @@ pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<KeyPage, Fa
     };
     let count = if wanted.is_first { "&count=true" } else { "" };
     let (prefix, start) = (escape(&wanted.level), escape(&wanted.start));
-    Request::get(format!(
+    FetchRequest::get(format!(
         "/api/keys?stale&keys=true&prefix={prefix}&delimiter={}&start={start}&limit={limit}{count}",
         escape(delimiter)
     ))
@@ -27,8 +27,12 @@ pub(crate) async fn page(wanted: &Wanted, delimiter: &str) -> Result<KeyPage, Fa
 }
 
 /// Reads the first keys, in folders or not, that start with a prefix, and counts all of them.
-pub(crate) async fn first(prefix: &str, delimiter: &str, limit: usize) -> Result<KeyPage, Failure> {
-    Request::get(format!(
+pub(crate) async fn first(
+    prefix: &str,
+    delimiter: &str,
+    limit: usize,
+) -> Result<KeyPage, ApiError> {
+    FetchRequest::get(format!(
         "/api/keys?stale&keys=true&count=true&prefix={}&delimiter={}&limit={limit}",
         escape(prefix),
         escape(delimiter)
@@ -38,8 +42,8 @@ pub(crate) async fn first(prefix: &str, delimiter: &str, limit: usize) -> Result
 }
 
 /// Reads keys from a name on, in no folders, as the leader has them.
-pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, Failure> {
-    Request::get(format!(
+pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, ApiError> {
+    FetchRequest::get(format!(
         "/api/keys?keys=true&prefix={}&start={}&limit={ENTRIES}",
         escape(prefix),
         escape(start)

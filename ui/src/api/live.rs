@@ -9,17 +9,17 @@ use leptos::prelude::{
 };
 use web_sys::{AbortController, Event};
 
-use super::{http::Request, stream};
+use super::{http::FetchRequest, stream};
 use crate::{
-    dom::{Part, every, listen, monotonic_ms, pause, spawn_apart},
+    dom::{PageScope, every, listen, monotonic_ms, pause, spawn_apart},
     model::{
-        connection::Connection,
+        connection::StreamStatus,
         live::{
-            resume::{Action, Brought, End, Resume},
-            sse::Message,
+            resume::{Action, Hangup, Inbox, Resume},
+            sse::SseMessage,
             status::{as_told, writes_off},
         },
-        news::{Interest, News},
+        news::{Interest, LiveEvent},
     },
 };
 
@@ -31,7 +31,7 @@ const SILENT_FROM_MS: f64 = 2_000.0;
 /// An offset change this large counts as a jump of the node's clock, not as network delay.
 const CLOCK_JUMP_MS: f64 = 1_000.0;
 
-type Listener = Rc<dyn Fn(&[News])>;
+type LiveListener = Rc<dyn Fn(&[LiveEvent])>;
 
 /// What the page knows of its node. Cheap to copy: all parts are signals.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ pub(crate) struct Live {
     /// The node's latest view of all members; `None` until the first arrives.
     pub(crate) cluster: RwSignal<Option<Arc<ClusterStatus>>>,
     /// The state of the connection to the node.
-    pub(crate) connection: RwSignal<Connection>,
+    pub(crate) connection: RwSignal<StreamStatus>,
     /// The node's wall clock, milliseconds since 1970; ticks once a second. Ages are counted from it.
     pub(crate) now: RwSignal<u64>,
     /// Time since the last contact, in milliseconds; 0 while heartbeats arrive.
@@ -52,19 +52,19 @@ pub(crate) struct Live {
     pub(crate) writes_off: Memo<Option<String>>,
     /// The active event filter, and the revision after which it applies.
     pub(crate) told: RwSignal<(Interest, u64)>,
-    inner: StoredValue<Rc<RefCell<Inner>>, LocalStorage>,
+    inner: StoredValue<Rc<RefCell<LiveInner>>, LocalStorage>,
 }
 
 /// The non-reactive state.
-struct Inner {
+struct LiveInner {
     resume: Resume,
     connection: Option<AbortController>,
     /// Events that wait for the next frame.
-    queue: Vec<News>,
+    queue: Vec<LiveEvent>,
     /// The node's wall clock minus this browser's monotonic one, milliseconds.
     clock_ms: f64,
     next: u64,
-    listeners: BTreeMap<u64, Listener>,
+    listeners: BTreeMap<u64, LiveListener>,
     interests: BTreeMap<u64, Interest>,
 }
 
@@ -72,8 +72,8 @@ impl Live {
     /// Begins to listen to the serving node; to be called once, by the shell.
     pub(crate) fn start() -> Self {
         let status = RwSignal::new(None::<Arc<NodeStatus>>);
-        let connection = RwSignal::new(Connection::Reconnecting(0));
-        let inner = Inner {
+        let connection = RwSignal::new(StreamStatus::Reconnecting(0));
+        let inner = LiveInner {
             resume: Resume::new(monotonic_ms()),
             connection: None,
             queue: Vec::new(),
@@ -115,9 +115,9 @@ impl Live {
     }
 
     /// Calls `listener` with each batch of events, under the current owner and until that is cleaned up.
-    pub(crate) fn on_news(self, listener: impl Fn(&[News]) + 'static) {
-        let part = Part::here();
-        let acting = move |news: &[News]| part.act(|| listener(news));
+    pub(crate) fn on_news(self, listener: impl Fn(&[LiveEvent]) + 'static) {
+        let part = PageScope::here();
+        let acting = move |news: &[LiveEvent]| part.act(|| listener(news));
         let number = self.with_inner(|inner| {
             inner.next += 1;
             inner.listeners.insert(inner.next, Rc::new(acting));
@@ -150,7 +150,7 @@ impl Live {
     }
 
     /// Handles what a connection brought.
-    pub(super) fn received(self, number: u64, messages: Vec<Message>) {
+    pub(super) fn received(self, number: u64, messages: Vec<SseMessage>) {
         let brought =
             self.with_inner(|inner| inner.resume.receive(monotonic_ms(), number, messages));
         self.take(brought);
@@ -158,20 +158,20 @@ impl Live {
     }
 
     /// Handles the end of a connection.
-    pub(super) fn ended(self, number: u64, end: End) {
+    pub(super) fn ended(self, number: u64, end: Hangup) {
         let brought =
             self.with_inner(|inner| inner.resume.ended(monotonic_ms(), chance(), number, end));
         self.take(brought);
         self.act();
     }
 
-    fn with_inner<T>(self, use_it: impl FnOnce(&mut Inner) -> T) -> T {
+    fn with_inner<T>(self, use_it: impl FnOnce(&mut LiveInner) -> T) -> T {
         use_it(&mut self.inner.get_value().borrow_mut())
     }
 
     /// Fetches the status once, so the page need not wait for the first heartbeat.
     async fn fetch_status(self) {
-        let status = Request::get("/api/status").json::<NodeStatus>().await;
+        let status = FetchRequest::get("/api/status").json::<NodeStatus>().await;
         if let Ok(status) = status {
             self.with_inner(|inner| inner.resume.begin_at(monotonic_ms(), status.revision));
             self.act();
@@ -272,7 +272,7 @@ impl Live {
         });
     }
 
-    fn take(self, brought: Brought) {
+    fn take(self, brought: Inbox) {
         if let Some(heartbeat) = brought.heartbeat {
             self.cluster.set(Some(Arc::new(heartbeat.cluster)));
             self.set_status(heartbeat.status);
@@ -312,14 +312,14 @@ impl Live {
     /// Tells the pages what came since the last frame.
     fn flush(self) {
         let (news, listeners) = self.with_inner(|inner| {
-            let listeners: Vec<Listener> = inner.listeners.values().cloned().collect();
+            let listeners: Vec<LiveListener> = inner.listeners.values().cloned().collect();
             (std::mem::take(&mut inner.queue), listeners)
         });
         if news.is_empty() {
             return;
         }
         let leader = news.iter().rev().find_map(|news| match news {
-            News::Leader(change) => Some(change),
+            LiveEvent::Leader(change) => Some(change),
             _ => None,
         });
         if let Some(change) = leader {

@@ -12,14 +12,14 @@ use conclave_shared::{
 use gloo_net::http::Method;
 use serde::Serialize;
 
-use super::http::Request;
+use super::http::FetchRequest;
 use crate::{
     dom::{monotonic_ms, now_ms},
     model::{
         address::escape,
-        failure::Failure,
+        failure::ApiError,
         nodes::{
-            Action, Probe, Word,
+            MemberCommand, Probe, ProbeResult,
             probe::{LIMIT_MS, micros},
         },
     },
@@ -31,7 +31,7 @@ const CHANGE_MS: u32 = 25_000;
 /// Asks a member for its own view; one without address is the serving node.
 pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() -> u64) -> Probe {
     let (begun, begun_wall) = (monotonic_ms(), now_ms());
-    let answer = to(Request::get("/api/status"), address)
+    let answer = to(FetchRequest::get("/api/status"), address)
         .timeout(LIMIT_MS)
         .send()
         .await;
@@ -45,13 +45,13 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
     let word = match read {
         Ok(status) if status.node == name => {
             offset_ms = offset(status.now_ms, begun_wall + took_ms / 2.0);
-            Word::Answered(Arc::new(status))
+            ProbeResult::Answered(Arc::new(status))
         }
-        Ok(status) => Word::Silent(format!("Address used by {}", status.node)),
-        Err(failure) => Word::Silent(silence(&failure)),
+        Ok(status) => ProbeResult::Silent(format!("Address used by {}", status.node)),
+        Err(failure) => ProbeResult::Silent(silence(&failure)),
     };
     Probe {
-        misses: u32::from(matches!(word, Word::Silent(_))),
+        misses: u32::from(matches!(word, ProbeResult::Silent(_))),
         word,
         at_ms: page_ms(),
         took_us: micros(took_ms),
@@ -65,9 +65,9 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
 /// # Errors
 ///
 /// If the request fails.
-pub(crate) async fn marks(address: Option<&str>) -> Result<MetricsSeries, Failure> {
+pub(crate) async fn marks(address: Option<&str>) -> Result<MetricsSeries, ApiError> {
     let target = "/api/metrics/series?range=15m&step=60s";
-    to(Request::get(target), address)
+    to(FetchRequest::get(target), address)
         .timeout(LIMIT_MS)
         .json()
         .await
@@ -78,7 +78,7 @@ pub(crate) async fn marks(address: Option<&str>) -> Result<MetricsSeries, Failur
 /// # Errors
 ///
 /// When it cannot be planned: there is no such member, or no leader.
-pub(crate) async fn plan(action: Action, node: &str) -> Result<MemberPlan, Failure> {
+pub(crate) async fn plan(action: MemberCommand, node: &str) -> Result<MemberPlan, ApiError> {
     change_request(action, node, "?dry_run=true").json().await
 }
 
@@ -86,8 +86,8 @@ pub(crate) async fn plan(action: Action, node: &str) -> Result<MemberPlan, Failu
 ///
 /// # Errors
 ///
-/// The leader's refusal; or an unknown outcome, where [`Failure::may_be_applied`] says so.
-pub(crate) async fn change(action: Action, node: &str) -> Result<MemberPlan, Failure> {
+/// The leader's refusal; or an unknown outcome, where [`ApiError::may_be_applied`] says so.
+pub(crate) async fn change(action: MemberCommand, node: &str) -> Result<MemberPlan, ApiError> {
     change_request(action, node, "").json().await
 }
 
@@ -96,8 +96,8 @@ pub(crate) async fn change(action: Action, node: &str) -> Result<MemberPlan, Fai
 /// # Errors
 ///
 /// As [`change`].
-pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, Failure> {
-    change_request(Action::Remove, node, "?force=true")
+pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, ApiError> {
+    change_request(MemberCommand::Remove, node, "?force=true")
         .json()
         .await
 }
@@ -107,11 +107,11 @@ pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, Failure> {
 /// # Errors
 ///
 /// When nobody takes over.
-pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, Failure> {
+pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, ApiError> {
     let body = to_json(&TransferRequest {
         to: to.map(str::to_owned),
     });
-    let request = Request::new(Method::POST, "/api/cluster/transfer").timeout(CHANGE_MS);
+    let request = FetchRequest::new(Method::POST, "/api/cluster/transfer").timeout(CHANGE_MS);
     let answer = request.text(&body).send().await?;
     Ok(answer.json::<TransferResult>()?.leader)
 }
@@ -121,26 +121,27 @@ pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, Failure> {
 /// # Errors
 ///
 /// When it does not wait, or its name is in use.
-pub(crate) async fn add(name: &str, http: &str, raft: &str) -> Result<(), Failure> {
+pub(crate) async fn add(name: &str, http: &str, raft: &str) -> Result<(), ApiError> {
     let body = to_json(&NewMember {
         name: name.to_owned(),
         http: http.to_owned(),
         raft: raft.to_owned(),
     });
-    let request = Request::new(Method::POST, "/api/cluster/members").timeout(CHANGE_MS);
+    let request = FetchRequest::new(Method::POST, "/api/cluster/members").timeout(CHANGE_MS);
     request.text(&body).send().await.map(drop)
 }
 
-fn change_request(action: Action, node: &str, query: &str) -> Request {
+fn change_request(action: MemberCommand, node: &str, query: &str) -> FetchRequest {
     let node = escape(node);
     let (method, rest) = match action {
-        Action::Promote => (Method::POST, "/promote"),
+        MemberCommand::Promote => (Method::POST, "/promote"),
         _ => (Method::DELETE, ""),
     };
-    Request::new(method, format!("/api/cluster/members/{node}{rest}{query}")).timeout(CHANGE_MS)
+    FetchRequest::new(method, format!("/api/cluster/members/{node}{rest}{query}"))
+        .timeout(CHANGE_MS)
 }
 
-fn to(request: Request, address: Option<&str>) -> Request {
+fn to(request: FetchRequest, address: Option<&str>) -> FetchRequest {
     match address {
         Some(address) => request.at(address),
         None => request,
@@ -148,11 +149,11 @@ fn to(request: Request, address: Option<&str>) -> Request {
 }
 
 /// Describes a failed probe briefly, for a table cell.
-fn silence(failure: &Failure) -> String {
+fn silence(failure: &ApiError) -> String {
     match failure {
-        Failure::TimedOut(_) => "No response in 2 s".to_owned(),
-        Failure::Refused { status, .. } => format!("HTTP {status}"),
-        Failure::Malformed(_) => "Invalid response".to_owned(),
+        ApiError::TimedOut(_) => "No response in 2 s".to_owned(),
+        ApiError::Refused { status, .. } => format!("HTTP {status}"),
+        ApiError::Malformed(_) => "Invalid response".to_owned(),
         _ => "Unreachable".to_owned(),
     }
 }

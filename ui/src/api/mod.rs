@@ -15,4 +15,4 @@ pub(crate) mod write;
 pub(crate) use claims::Claims;
 pub(crate) use feed::Feed;
 pub(crate) use live::Live;
-pub(crate) use observed::Observed;
+pub(crate) use observed::HistorySignal;

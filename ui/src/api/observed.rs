@@ -7,19 +7,19 @@ use super::Live;
 use crate::{
     dom::effect,
     model::{
-        news::News,
-        nodes::{Probe, Story},
+        news::LiveEvent,
+        nodes::{ClusterHistory, Probe},
     },
 };
 
 /// The page's memory of the members.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Observed(RwSignal<Story>);
+pub(crate) struct HistorySignal(RwSignal<ClusterHistory>);
 
-impl Observed {
+impl HistorySignal {
     /// Begins to remember; to be called once, by the shell.
     pub(crate) fn start(live: Live) {
-        let observed = Self(RwSignal::new(Story::default()));
+        let observed = Self(RwSignal::new(ClusterHistory::default()));
         provide_context(observed);
         effect(move || {
             live.cluster.with(|cluster| {
@@ -32,7 +32,7 @@ impl Observed {
         });
         live.on_news(move |batch| {
             let members = batch.iter().filter_map(|news| match news {
-                News::Member(change) => Some(change),
+                LiveEvent::Member(change) => Some(change),
                 _ => None,
             });
             for change in members {
@@ -51,7 +51,7 @@ impl Observed {
     }
 
     /// Reads it, tracked.
-    pub(crate) fn with<T>(self, read: impl FnOnce(&Story) -> T) -> T {
+    pub(crate) fn with<T>(self, read: impl FnOnce(&ClusterHistory) -> T) -> T {
         self.0.with(read)
     }
 

@@ -4,13 +4,13 @@ use conclave_shared::ReadLevel;
 use gloo_net::http::Method;
 use web_sys::AbortController;
 
-use super::http::{Answer, Request};
+use super::http::{FetchRequest, HttpReply};
 use crate::{
     dom::monotonic_ms,
     model::{
         address::escape,
-        failure::Failure,
-        lab::{ANSWER_LIMIT_MS, Cell, REACH_LIMIT_MS, Read, cell::chip, cell::short},
+        failure::ApiError,
+        lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS, cell::chip, cell::short},
         nodes::probe::micros,
     },
 };
@@ -24,9 +24,9 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    fn request(&self, level: ReadLevel) -> Request {
+    fn request(&self, level: ReadLevel) -> FetchRequest {
         let target = format!("/api/keys?key={}&level={level}", escape(&self.key));
-        let request = Request::new(Method::GET, target);
+        let request = FetchRequest::new(Method::GET, target);
         match &self.address {
             Some(address) => request.at(address),
             None => request,
@@ -46,7 +46,7 @@ impl Replica {
     }
 
     /// Returns the member's local value; `Err` if the read fails.
-    pub(crate) async fn value(&self) -> Result<Option<String>, Failure> {
+    pub(crate) async fn value(&self) -> Result<Option<String>, ApiError> {
         let request = self.request(ReadLevel::Stale).timeout(REACH_LIMIT_MS);
         value_of(&request.exchange().await?).map(|(value, _)| value)
     }
@@ -56,12 +56,12 @@ impl Replica {
     /// # Errors
     ///
     /// When no quorum answers.
-    pub(crate) async fn newest(&self) -> Result<(Option<String>, u64), Failure> {
+    pub(crate) async fn newest(&self) -> Result<(Option<String>, u64), ApiError> {
         value_of(&self.request(ReadLevel::Consistent).exchange().await?)
     }
 }
 
-fn value_of(answer: &Answer) -> Result<(Option<String>, u64), Failure> {
+fn value_of(answer: &HttpReply) -> Result<(Option<String>, u64), ApiError> {
     match answer.status {
         200..=299 => {
             let revision = etag(answer).unwrap_or_default();
@@ -75,7 +75,7 @@ fn value_of(answer: &Answer) -> Result<(Option<String>, u64), Failure> {
     }
 }
 
-async fn cell(request: Request) -> Cell {
+async fn cell(request: FetchRequest) -> Cell {
     let begun = monotonic_ms();
     let answer = request.exchange().await;
     let took_us = micros(monotonic_ms() - begun);
@@ -91,7 +91,7 @@ async fn cell(request: Request) -> Cell {
                 took_us,
             }
         }
-        Err(Failure::TimedOut(ms)) => Cell::OutOfReach {
+        Err(ApiError::TimedOut(ms)) => Cell::OutOfReach {
             reason: format!("No response within {} s.", ms / 1_000),
         },
         Err(_) => Cell::OutOfReach {
@@ -100,14 +100,14 @@ async fn cell(request: Request) -> Cell {
     }
 }
 
-fn read(answer: &Answer, took_us: u64) -> Read {
+fn read(answer: &HttpReply, took_us: u64) -> LabRead {
     let is_there = answer.status != 404;
     let (letters, hue) = if is_there {
         chip(&answer.body)
     } else {
         (String::new(), 0)
     };
-    Read {
+    LabRead {
         value: is_there.then(|| short(&answer.body)),
         letters,
         hue,
@@ -123,6 +123,6 @@ fn read(answer: &Answer, took_us: u64) -> Read {
     }
 }
 
-fn etag(answer: &Answer) -> Option<u64> {
+fn etag(answer: &HttpReply) -> Option<u64> {
     answer.header("etag")?.trim_matches('"').parse().ok()
 }

@@ -5,10 +5,10 @@ use gloo_net::http::Response;
 use wasm_bindgen::JsCast;
 use web_sys::{AbortSignal, ReadableStreamDefaultReader};
 
-use super::{Live, http::Request};
+use super::{Live, http::FetchRequest};
 use crate::model::live::{
-    resume::End,
-    sse::{Message, Parser},
+    resume::Hangup,
+    sse::{SseMessage, SseParser},
 };
 
 /// Status of an answer to a resume point that is too old.
@@ -16,7 +16,7 @@ pub(super) const GONE: u16 = 410;
 
 /// Opens the stream at a target and reads it until it ends or the signal ends it.
 pub(crate) async fn listen(live: Live, number: u64, target: String, signal: AbortSignal) {
-    let request = Request::get(target).header("accept", "text/event-stream");
+    let request = FetchRequest::get(target).header("accept", "text/event-stream");
     let end = match request.start(&signal).await {
         Ok(response) if is_stream(&response) => {
             let take = |messages| {
@@ -24,15 +24,15 @@ pub(crate) async fn listen(live: Live, number: u64, target: String, signal: Abor
                 true
             };
             read(&response, &take).await;
-            End::Broken
+            Hangup::Broken
         }
         Ok(response) if response.status() == GONE => {
             let body = response.binary().await.unwrap_or_default();
             let problem = serde_json::from_slice::<Problem>(&body);
-            End::Gone(problem.ok().and_then(|problem| problem.oldest))
+            Hangup::Gone(problem.ok().and_then(|problem| problem.oldest))
         }
-        Ok(response) => End::Refused(response.status()),
-        Err(_) => End::Broken,
+        Ok(response) => Hangup::Refused(response.status()),
+        Err(_) => Hangup::Broken,
     };
     live.ended(number, end);
 }
@@ -43,10 +43,10 @@ pub(super) fn is_stream(response: &Response) -> bool {
 }
 
 /// Passes messages to `take` until it returns false or the stream ends, breaks or is malformed.
-pub(super) async fn read(response: &Response, take: &dyn Fn(Vec<Message>) -> bool) {
+pub(super) async fn read(response: &Response, take: &dyn Fn(Vec<SseMessage>) -> bool) {
     let Some(body) = response.body() else { return };
     let reader: ReadableStreamDefaultReader = body.get_reader().unchecked_into();
-    let mut parser = Parser::default();
+    let mut parser = SseParser::default();
     while let Ok(piece) = reader.read().await {
         let Some(bytes) = bytes_of(&piece) else {
             return;

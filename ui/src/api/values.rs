@@ -4,42 +4,42 @@ use std::sync::Arc;
 
 use conclave_shared::{ErrorCode, KeyHistory, LockInfo, limits};
 
-use super::http::{Answer, Request};
+use super::http::{FetchRequest, HttpReply};
 use crate::{
     dom::monotonic_ms,
     model::{
         address::escape,
-        failure::Failure,
-        value::record::{CopyAge, Record, Stamps},
+        failure::ApiError,
+        value::record::{CopyAge, KeyRecord, RecordStamps},
     },
 };
 
 /// A value; or the revision at which there was none.
-pub(crate) type Read = Result<Arc<Record>, u64>;
+pub(crate) type ValueRead = Result<Arc<KeyRecord>, u64>;
 
 /// Reads a value as the leader has it; when there is no leader, the serving node's own copy.
 ///
 /// # Errors
 ///
 /// When not even the node itself answers.
-pub(crate) async fn value(key: &str) -> Result<Read, Failure> {
+pub(crate) async fn value(key: &str) -> Result<ValueRead, ApiError> {
     let target = format!("/api/keys?key={}", escape(key));
-    match found(Request::get(target.clone()).send().await) {
+    match found(FetchRequest::get(target.clone()).send().await) {
         Err(why) if is_leaderless(&why) => {
-            found(Request::get(target + "&level=stale").send().await)
+            found(FetchRequest::get(target + "&level=stale").send().await)
         }
         other => other,
     }
 }
 
-fn is_leaderless(why: &Failure) -> bool {
-    matches!(why, Failure::TimedOut(_)) || matches!(why.status(), 429 | 503 | 504)
+fn is_leaderless(why: &ApiError) -> bool {
+    matches!(why, ApiError::TimedOut(_)) || matches!(why.status(), 429 | 503 | 504)
 }
 
-fn found(answer: Result<Answer, Failure>) -> Result<Read, Failure> {
+fn found(answer: Result<HttpReply, ApiError>) -> Result<ValueRead, ApiError> {
     match answer {
         Ok(answer) => Ok(Ok(Arc::new(record(answer)))),
-        Err(Failure::Refused {
+        Err(ApiError::Refused {
             problem: Some(problem),
             ..
         }) if problem.code == ErrorCode::KeyNotFound => Ok(Err(problem.revision.unwrap_or(0))),
@@ -52,12 +52,12 @@ fn found(answer: Result<Answer, Failure>) -> Result<Read, Failure> {
     clippy::cast_sign_loss,
     reason = "a clock that starts at 0 with the page"
 )]
-fn record(answer: Answer) -> Record {
+fn record(answer: HttpReply) -> KeyRecord {
     let number = |name| answer.number(name);
     let is_copy = answer
         .header("conclave-consistency")
         .is_some_and(|level| level == "stale");
-    let stamps = Stamps {
+    let stamps = RecordStamps {
         revision: etag(&answer).unwrap_or(0),
         create_revision: number("conclave-create-revision").unwrap_or(0),
         version: number("conclave-version").unwrap_or(0),
@@ -67,11 +67,11 @@ fn record(answer: Answer) -> Record {
             .then(|| number("conclave-last-contact").map_or(CopyAge::Unknown, CopyAge::Ms)),
     };
     let content_type = answer.header("content-type").unwrap_or_default();
-    Record::new(answer.body, content_type, stamps)
+    KeyRecord::new(answer.body, content_type, stamps)
 }
 
 /// The revision that an answer's entity tag names.
-pub(crate) fn etag(answer: &Answer) -> Option<u64> {
+pub(crate) fn etag(answer: &HttpReply) -> Option<u64> {
     answer.header("etag")?.trim_matches('"').parse().ok()
 }
 
@@ -84,14 +84,14 @@ pub(crate) async fn history(
     key: &str,
     before: Option<u64>,
     limit: usize,
-) -> Result<KeyHistory, Failure> {
+) -> Result<KeyHistory, ApiError> {
     let before = before.map_or_else(String::new, |before| format!("&before={before}"));
     let target = format!(
         "/api/keys?key={}&history=true&limit={limit}{before}",
         escape(key)
     );
-    match Request::get(target.clone()).json().await {
-        Err(why) if is_leaderless(&why) => Request::get(target + "&level=stale").json().await,
+    match FetchRequest::get(target.clone()).json().await {
+        Err(why) if is_leaderless(&why) => FetchRequest::get(target + "&level=stale").json().await,
         other => other,
     }
 }
@@ -100,8 +100,8 @@ pub(crate) async fn history(
 /// compacted or the request fails.
 pub(crate) async fn oldest(key: &str) -> Option<u64> {
     let target = format!("/api/keys?key={}&revision=1", escape(key));
-    match Request::get(target).send().await {
-        Err(Failure::Refused {
+    match FetchRequest::get(target).send().await {
+        Err(ApiError::Refused {
             problem: Some(problem),
             ..
         }) => problem.oldest,
@@ -117,7 +117,7 @@ pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
     }
     // As a parameter and never in the path: a browser takes the segments `.` and `..` away.
     let target = format!("/api/locks?name={}", escape(name));
-    let info: LockInfo = Request::get(target).json().await.ok()?;
+    let info: LockInfo = FetchRequest::get(target).json().await.ok()?;
     let holder = info.holder?;
     Some((holder.owner, holder.token))
 }

@@ -4,17 +4,17 @@ use conclave_shared::{FirstOutcome, RequestOutcome};
 use gloo_net::http::{Headers, Method};
 use wasm_bindgen::JsValue;
 
-use super::http::{Answer, Request};
+use super::http::{FetchRequest, HttpReply};
 use crate::{
     dom::{monotonic_ms, pause},
     model::{
         address::escape,
-        failure::Failure,
-        live::fate::{Fate, Step},
+        failure::ApiError,
+        live::fate::{WriteStep, WriteTracker},
     },
 };
 
-pub(crate) use crate::model::live::fate::Phase;
+pub(crate) use crate::model::live::fate::WritePhase;
 
 /// Longest wait for one answer: a node knows within an election timeout and a lease.
 const ATTEMPT_MS: u32 = 8_000;
@@ -22,7 +22,7 @@ const ATTEMPT_MS: u32 = 8_000;
 const LOOK_UP_MS: u32 = 2_000;
 
 /// A change that is being made.
-pub(crate) struct Write {
+pub(crate) struct ApiWrite {
     method: Method,
     target: String,
     headers: Vec<(&'static str, String)>,
@@ -30,7 +30,7 @@ pub(crate) struct Write {
     id: String,
 }
 
-impl Write {
+impl ApiWrite {
     /// A change by any method at a path with its query, such as `/api/locks/a/renew`.
     pub(crate) fn of(method: Method, target: impl Into<String>) -> Self {
         Self {
@@ -94,17 +94,20 @@ impl Write {
     ///
     /// # Errors
     ///
-    /// A definite refusal, or an unknown outcome ([`Failure::is_unknown`]).
-    pub(crate) async fn send(self, phase: impl Fn(Phase) + 'static) -> Result<Answer, Failure> {
-        let phase: Box<dyn Fn(Phase)> = Box::new(phase);
-        let mut fate = Fate::default();
+    /// A definite refusal, or an unknown outcome ([`ApiError::is_unknown`]).
+    pub(crate) async fn send(
+        self,
+        phase: impl Fn(WritePhase) + 'static,
+    ) -> Result<HttpReply, ApiError> {
+        let phase: Box<dyn Fn(WritePhase)> = Box::new(phase);
+        let mut fate = WriteTracker::default();
         let mut told = fate.phase();
         phase(told);
-        let mut step = Step::Send { after_ms: 0 };
-        let mut failure = Failure::Unknown(self.id.clone());
+        let mut step = WriteStep::Send { after_ms: 0 };
+        let mut failure = ApiError::Unknown(self.id.clone());
         loop {
             step = match step {
-                Step::Send { after_ms } => {
+                WriteStep::Send { after_ms } => {
                     wait(after_ms).await;
                     match self.attempt().await {
                         Ok(answer) => return Ok(answer),
@@ -115,19 +118,19 @@ impl Write {
                         }
                     }
                 }
-                Step::Ask => {
+                WriteStep::Ask => {
                     let said = self.outcome(Method::GET).await;
                     fate.looked_up(monotonic_ms(), said)
                 }
-                Step::Settle { after_ms } => {
+                WriteStep::Settle { after_ms } => {
                     wait(after_ms).await;
                     let said = self.outcome(Method::DELETE).await;
                     fate.settled(monotonic_ms(), said)
                 }
-                Step::Applied(outcome) => return Ok(repeated(&outcome)),
-                Step::Refused if failure.may_be_applied() => return Err(Failure::Withdrawn),
-                Step::Refused => return Err(failure.of_write()),
-                Step::Unknown => return Err(Failure::Unknown(self.id)),
+                WriteStep::Applied(outcome) => return Ok(repeated(&outcome)),
+                WriteStep::Refused if failure.may_be_applied() => return Err(ApiError::Withdrawn),
+                WriteStep::Refused => return Err(failure.of_write()),
+                WriteStep::Unknown => return Err(ApiError::Unknown(self.id)),
             };
             if told != fate.phase() {
                 told = fate.phase();
@@ -136,8 +139,8 @@ impl Write {
         }
     }
 
-    async fn attempt(&self) -> Result<Answer, Failure> {
-        let mut request = Request::new(self.method.clone(), self.target.clone())
+    async fn attempt(&self) -> Result<HttpReply, ApiError> {
+        let mut request = FetchRequest::new(self.method.clone(), self.target.clone())
             .timeout(ATTEMPT_MS)
             .header("accept", "application/json")
             .header("idempotency-key", self.id.clone());
@@ -152,7 +155,7 @@ impl Write {
 
     /// Looks up the request's outcome or, with DELETE, makes it final. `None` if that fails.
     async fn outcome(&self, method: Method) -> Option<RequestOutcome> {
-        Request::new(method, format!("/api/requests/{}", self.id))
+        FetchRequest::new(method, format!("/api/requests/{}", self.id))
             .timeout(LOOK_UP_MS)
             .json()
             .await
@@ -167,14 +170,14 @@ async fn wait(ms: u32) {
 }
 
 /// Rebuilds a lost response from its recorded outcome.
-fn repeated(outcome: &FirstOutcome) -> Answer {
+fn repeated(outcome: &FirstOutcome) -> HttpReply {
     let headers = Headers::new();
     let mut body = b"{}".to_vec();
     if let Some(revision) = outcome.revision {
         headers.set("conclave-revision", &revision.to_string());
         body = format!(r#"{{"revision":{revision}}}"#).into_bytes();
     }
-    Answer {
+    HttpReply {
         status: outcome.status,
         headers,
         body,

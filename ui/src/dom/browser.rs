@@ -13,7 +13,7 @@ use web_sys::{
     KeyboardEvent, ResizeObserver, Url,
 };
 
-use super::part::{Part, Task, spawn};
+use super::part::{LocalTask, PageScope, spawn};
 
 /// Monotonic milliseconds since the page was opened; 0 without the Performance API.
 pub(crate) fn monotonic_ms() -> f64 {
@@ -26,7 +26,7 @@ pub(crate) fn now_ms() -> f64 {
 }
 
 /// Runs tasks concurrently until all are done.
-pub(crate) async fn all(mut tasks: Vec<Task>) {
+pub(crate) async fn all(mut tasks: Vec<LocalTask>) {
     poll_fn(move |context| {
         tasks.retain_mut(|task| task.as_mut().poll(context).is_pending());
         match tasks.is_empty() {
@@ -60,7 +60,7 @@ pub(crate) fn every(ms: u32, run: impl FnMut() + 'static) {
 }
 
 fn every_boxed(ms: u32, mut run: Box<dyn FnMut()>) {
-    let part = Part::here();
+    let part = PageScope::here();
     StoredValue::new_local(Interval::new(ms, move || part.act(&mut run)));
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn listen_here(
     event: &'static str,
     mut listener: Box<dyn FnMut(Event)>,
 ) {
-    let part = Part::here();
+    let part = PageScope::here();
     let acting: Box<dyn FnMut(Event)> = Box::new(move |event| part.act(|| listener(event)));
     let closure = Closure::wrap(acting);
     // Fails only for an invalid listener.
@@ -187,21 +187,21 @@ pub(crate) fn copy(text: &str) -> bool {
 }
 
 /// A file that the user chose.
-pub(crate) struct Chosen {
+pub(crate) struct ChosenFile {
     pub(crate) name: String,
     pub(crate) content_type: String,
     pub(crate) bytes: Vec<u8>,
 }
 
 /// Reads up to `most` bytes of the file selected in a file input's `change` event.
-pub(crate) async fn chosen_file(event: Event, most: u32) -> Option<Chosen> {
+pub(crate) async fn chosen_file(event: Event, most: u32) -> Option<ChosenFile> {
     let input: HtmlInputElement = event.target()?.dyn_into().ok()?;
     let file = input.files()?.get(0)?;
     let blob = file.slice_with_i32_and_i32(0, i32::try_from(most).unwrap_or(i32::MAX));
     let buffer = JsFuture::from(blob.ok()?.array_buffer()).await.ok()?;
     // The same file can be chosen again.
     input.set_value("");
-    Some(Chosen {
+    Some(ChosenFile {
         name: file.name(),
         content_type: file.type_(),
         bytes: js_sys::Uint8Array::new(&buffer).to_vec(),

@@ -45,15 +45,15 @@ where
 /// Updates a row with the item at this index.
 type Update = Box<dyn Fn(usize)>;
 /// Creates the row for the item at this index.
-type Make = Box<dyn Fn(usize) -> (El, Update)>;
+type RowFactory = Box<dyn Fn(usize) -> (El, Update)>;
 
-struct Row {
+struct ListRow {
     node: Node,
     owner: Owner,
     update: Update,
 }
 
-impl Row {
+impl ListRow {
     fn end(self) {
         self.owner.cleanup();
         if let Some(parent) = self.node.parent_node() {
@@ -63,10 +63,10 @@ impl Row {
     }
 }
 
-fn rows(keys: Box<dyn Fn() -> Vec<String>>, make: Make) -> View {
+fn rows(keys: Box<dyn Fn() -> Vec<String>>, make: RowFactory) -> View {
     let (all, begin, end) = place();
     let parent = Owner::current().unwrap_or_default();
-    let rows: RefCell<HashMap<String, Row>> = RefCell::default();
+    let rows: RefCell<HashMap<String, ListRow>> = RefCell::default();
     effect(move || {
         let keys = keys();
         let mut old = rows.take();
@@ -83,7 +83,7 @@ fn rows(keys: Box<dyn Fn() -> Vec<String>>, make: Make) -> View {
                 let owner = parent.child();
                 let (element, update) = owner.with(|| untrack(|| make(place)));
                 let node = element.element().into();
-                Row {
+                ListRow {
                     node,
                     owner,
                     update,

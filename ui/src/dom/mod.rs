@@ -29,7 +29,7 @@ pub(crate) use browser::{
     monotonic_ms, now_ms, pause, store, stored, target_value, width_of,
 };
 pub(crate) use list::each;
-pub(crate) use part::{Part, Task, spawn, spawn_apart};
+pub(crate) use part::{LocalTask, PageScope, spawn, spawn_apart};
 
 const SVG: &str = "http://www.w3.org/2000/svg";
 

@@ -16,9 +16,9 @@ use leptos::{
 
 /// A handle for re-entering a reactive scope. Timer and event stream callbacks start outside any scope.
 #[derive(Clone)]
-pub(crate) struct Part(Option<WeakOwner>);
+pub(crate) struct PageScope(Option<WeakOwner>);
 
-impl Part {
+impl PageScope {
     /// The current scope. Outside any scope, returns a handle that never expires.
     pub(crate) fn here() -> Self {
         Self(Owner::current().map(|owner| owner.downgrade()))
@@ -35,14 +35,14 @@ impl Part {
 }
 
 /// A boxed local future.
-pub(crate) type Task = Pin<Box<dyn Future<Output = ()>>>;
+pub(crate) type LocalTask = Pin<Box<dyn Future<Output = ()>>>;
 
 /// Runs a task until it completes or the current scope ends. Outside any scope, acts like [`spawn_apart`].
 pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) {
     spawn_boxed(Box::pin(task));
 }
 
-fn spawn_boxed(task: Task) {
+fn spawn_boxed(task: LocalTask) {
     let Some(part) = Owner::current() else {
         spawn_apart(task);
         return;
@@ -63,7 +63,7 @@ fn spawn_boxed(task: Task) {
 
 /// Runs a task that belongs to no part of the page, wherever it is started.
 pub(crate) fn spawn_apart(task: impl Future<Output = ()> + 'static) {
-    let task: Task = Box::pin(task);
+    let task: LocalTask = Box::pin(task);
     leptos::task::spawn_local(task);
 }
 
@@ -72,13 +72,13 @@ pub(crate) fn spawn_apart(task: impl Future<Output = ()> + 'static) {
 struct Tasks {
     /// Distinguishes this scope from its ancestors, whose contexts it inherits.
     part: usize,
-    running: StoredValue<Running, LocalStorage>,
+    running: StoredValue<TaskTable, LocalStorage>,
 }
 
 #[derive(Default)]
-struct Running {
+struct TaskTable {
     last: u64,
-    tasks: BTreeMap<u64, Task>,
+    tasks: BTreeMap<u64, LocalTask>,
 }
 
 impl Tasks {
@@ -89,14 +89,14 @@ impl Tasks {
         // A scope keeps its contexts after cleanup, which happens before each run of an effect.
         let known = known.filter(|tasks| tasks.part == part && !tasks.running.is_disposed());
         known.unwrap_or_else(|| {
-            let running = StoredValue::new_local(Running::default());
+            let running = StoredValue::new_local(TaskTable::default());
             let tasks = Self { part, running };
             provide_context(tasks);
             tasks
         })
     }
 
-    fn keep(self, task: Task) -> u64 {
+    fn keep(self, task: LocalTask) -> u64 {
         let number = self.running.try_update_value(|running| {
             running.last += 1;
             running.tasks.insert(running.last, task);
@@ -106,13 +106,13 @@ impl Tasks {
     }
 
     /// None: the part has ended.
-    fn take(self, number: u64) -> Option<Task> {
+    fn take(self, number: u64) -> Option<LocalTask> {
         self.running
             .try_update_value(|running| running.tasks.remove(&number))?
     }
 
     /// False: the part has ended meanwhile, and the task with it.
-    fn put_back(self, number: u64, task: Task) -> bool {
+    fn put_back(self, number: u64, task: LocalTask) -> bool {
         self.running
             .try_update_value(|running| running.tasks.insert(number, task))
             .is_some()

@@ -2,7 +2,7 @@
 
 /// State of the tab's event stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Connection {
+pub enum StreamStatus {
     Live,
     /// The stream broke or timed out. Holds the number of attempts since.
     Reconnecting(u32),
@@ -12,7 +12,7 @@ pub enum Connection {
     Offline,
 }
 
-impl Connection {
+impl StreamStatus {
     /// Returns the value of `body[data-stream]`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

@@ -4,7 +4,7 @@ use conclave_shared::{Applied, ErrorCode, Problem};
 
 /// What became of a request that did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Failure {
+pub enum ApiError {
     /// The node answered, with an error.
     Refused {
         status: u16,
@@ -27,7 +27,7 @@ pub enum Failure {
     NotLoaded,
 }
 
-impl Failure {
+impl ApiError {
     /// Returns the stable code of the node's refusal.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
@@ -183,8 +183,8 @@ pub(crate) mod tests {
     use super::*;
 
     /// A node's refusal with this code.
-    pub(crate) fn refused(code: ErrorCode) -> Failure {
-        Failure::Refused {
+    pub(crate) fn refused(code: ErrorCode) -> ApiError {
+        ApiError::Refused {
             status: code.status(),
             problem: Some(Box::new(Problem {
                 kind: format!("urn:conclave:error:{code}"),
@@ -232,7 +232,7 @@ pub(crate) mod tests {
     #[test]
     fn a_refusal_says_when_to_try_again_and_under_which_id_to_ask() {
         let with = |code, change: fn(&mut Problem)| {
-            let Failure::Refused {
+            let ApiError::Refused {
                 status,
                 mut problem,
                 body,
@@ -241,7 +241,7 @@ pub(crate) mod tests {
                 unreachable!()
             };
             change(problem.as_mut().unwrap());
-            let failure = Failure::Refused {
+            let failure = ApiError::Refused {
                 status,
                 problem,
                 body,
@@ -287,7 +287,7 @@ pub(crate) mod tests {
 
     #[test]
     fn what_is_no_problem_document_is_shown_as_it_begins() {
-        let failure = Failure::Refused {
+        let failure = ApiError::Refused {
             status: 502,
             problem: None,
             body: "<html>Bad gateway\nfrom a proxy".to_owned(),

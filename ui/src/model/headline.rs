@@ -7,8 +7,8 @@ use conclave_shared::{
 
 use super::{
     order::sort,
-    room::{Room, room},
-    seats::{Seat, UNREACHABLE_AFTER_MS, own_seat, rows},
+    room::{DiskWarning, room},
+    seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat, rows},
     text::age,
 };
 
@@ -94,7 +94,7 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
         warn(format!(
             "No leader: {healthy} of {all} voters are electing one. Writes wait."
         ))
-    } else if own_seat(status) == Seat::Unconfirmed {
+    } else if own_seat(status) == NodeRole::Unconfirmed {
         danger(format!(
             "Leader {node} cannot reach a majority. Writes wait."
         ))
@@ -116,11 +116,11 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
 }
 
 /// Adds the disk space warning, unless the headline already reports something worse.
-fn with_room(mut said: Headline, room: Option<Room>) -> Headline {
+fn with_room(mut said: Headline, room: Option<DiskWarning>) -> Headline {
     match room {
         _ if said.tone == Tone::Danger => {}
-        Some(Room::Refused(text)) => return danger(text),
-        Some(Room::Scarce(text)) => {
+        Some(DiskWarning::Refused(text)) => return danger(text),
+        Some(DiskWarning::Scarce(text)) => {
             said.tone = Tone::Warn;
             said.text = format!("{} {text}", said.text);
         }
@@ -181,12 +181,12 @@ fn as_leader(status: &NodeStatus) -> Headline {
     let members = rows(status);
     let down: Vec<&str> = members
         .iter()
-        .filter(|row| row.address.voter && row.seat == Seat::Unreachable)
+        .filter(|row| row.address.voter && row.seat == NodeRole::Unreachable)
         .map(|row| row.address.node.as_str())
         .collect();
     let healthy = voters - down.len();
     let majority = voters / 2 + 1;
-    if voters > 1 && (healthy < majority || own_seat(status) == Seat::Unconfirmed) {
+    if voters > 1 && (healthy < majority || own_seat(status) == NodeRole::Unconfirmed) {
         return danger(format!(
             "No quorum: {healthy} of {voters} voters reachable. Writes wait."
         ));

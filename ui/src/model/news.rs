@@ -22,9 +22,9 @@ impl KeyEvent {
     }
 }
 
-/// One event. Each change arrives once and in revision order, across reconnects, or a [`News::Gap`] reports the loss.
+/// One event. Each change arrives once and in revision order, across reconnects, or a [`LiveEvent::Gap`] reports the loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum News {
+pub enum LiveEvent {
     Key(KeyEvent, KeyChange),
     Lock(LockChange),
     Member(MemberChange),
@@ -37,7 +37,7 @@ pub enum News {
     },
 }
 
-impl News {
+impl LiveEvent {
     /// Returns the revision of a change.
     #[must_use]
     pub const fn revision(&self) -> Option<u64> {

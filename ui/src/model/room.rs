@@ -7,7 +7,7 @@ use conclave_shared::{
 
 /// What full disks mean for the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Room {
+pub enum DiskWarning {
     /// Nothing can be written.
     Refused(String),
     /// Writes go on.
@@ -16,7 +16,7 @@ pub enum Room {
 
 /// Says which voters' disks are full or nearly full; none when all have room, as far as the serving node knows.
 #[must_use]
-pub fn room(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> Option<Room> {
+pub fn room(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> Option<DiskWarning> {
     let others = cluster.into_iter().flat_map(|cluster| &cluster.members);
     let others = others.filter(|member| member.address.voter);
     let others = others.filter_map(|member| member.status.as_ref());
@@ -39,10 +39,10 @@ pub fn room(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> Option<Room
     let is_refused =
         lacking.iter().any(|node| node.role == Role::Leader) || full > (voters - 1) / 2;
     Some(match is_refused {
-        true => Room::Refused(format!("Writes are refused: {disks}. Reads work.")),
+        true => DiskWarning::Refused(format!("Writes are refused: {disks}. Reads work.")),
         false => {
             let names: Vec<_> = lacking.iter().map(|node| node.node.as_str()).collect();
-            Room::Scarce(format!("Disk full on {}.", names.join(", ")))
+            DiskWarning::Scarce(format!("Disk full on {}.", names.join(", ")))
         }
     })
 }
@@ -59,7 +59,7 @@ mod tests {
     use crate::model::{overview::seen::tests::cluster, seats::tests::status};
 
     /// Says what a cluster led by `node0` means whose first nodes have these disks.
-    fn said(disks: &[DiskState]) -> Option<Room> {
+    fn said(disks: &[DiskState]) -> Option<DiskWarning> {
         let disk = |state| DiskStatus {
             state,
             free_bytes: 0,
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn a_leader_or_a_majority_without_room_stops_writes() {
         use DiskState::{Full, Low, Ok};
-        let refused = |text: &str| Some(Room::Refused(text.to_owned()));
+        let refused = |text: &str| Some(DiskWarning::Refused(text.to_owned()));
         assert_eq!(said(&[Ok, Ok, Ok]), None);
         assert_eq!(
             said(&[Full, Full, Full]),
@@ -92,10 +92,13 @@ mod tests {
             said(&[Low, Ok, Ok]),
             refused("Writes are refused: the disk of node0 is full. Reads work.")
         );
-        assert!(matches!(said(&[Ok, Full, Full]), Some(Room::Refused(_))));
+        assert!(matches!(
+            said(&[Ok, Full, Full]),
+            Some(DiskWarning::Refused(_))
+        ));
         assert_eq!(
             said(&[Ok, Low, Full]),
-            Some(Room::Scarce("Disk full on node1, node2.".to_owned()))
+            Some(DiskWarning::Scarce("Disk full on node1, node2.".to_owned()))
         );
     }
 }

@@ -1,7 +1,7 @@
 //! The members as one node sees them: a row per member, in the order of the names.
 //!
 //! A node's status is authoritative for its own role and for which leader it follows. Anything that it does not cover
-//! stays [`Seat::Unknown`].
+//! stays [`NodeRole::Unknown`].
 
 use conclave_shared::api::cluster::{MemberAddress, NodeStatus, Role};
 
@@ -12,7 +12,7 @@ pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
 
 /// A member's state from the serving node's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Seat {
+pub enum NodeRole {
     Leader,
     /// A leader without a recent quorum acknowledgement.
     Unconfirmed,
@@ -24,7 +24,7 @@ pub enum Seat {
     Removed,
 }
 
-impl Seat {
+impl NodeRole {
     /// Returns the name of the mark and of `data-role`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -68,9 +68,9 @@ impl Seat {
 
 /// One row of the members table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct MemberRow {
     pub address: MemberAddress,
-    pub seat: Seat,
+    pub seat: NodeRole,
     /// True for the node that serves this page.
     pub serving: bool,
     /// Last log index known to be on the member's disk.
@@ -81,21 +81,21 @@ pub struct Row {
 
 /// Returns the state of the node that reported this status.
 #[must_use]
-pub fn own_seat(status: &NodeStatus) -> Seat {
+pub fn own_seat(status: &NodeStatus) -> NodeRole {
     match status.role {
-        Role::Leader if leads_unconfirmed(status) => Seat::Unconfirmed,
-        Role::Leader => Seat::Leader,
-        Role::Follower => Seat::Follower,
-        Role::Candidate => Seat::Candidate,
-        Role::Learner => Seat::Learner,
-        Role::Removed => Seat::Removed,
+        Role::Leader if leads_unconfirmed(status) => NodeRole::Unconfirmed,
+        Role::Leader => NodeRole::Leader,
+        Role::Follower => NodeRole::Follower,
+        Role::Candidate => NodeRole::Candidate,
+        Role::Learner => NodeRole::Learner,
+        Role::Removed => NodeRole::Removed,
     }
 }
 
 /// Returns the rows of the members table.
 #[must_use]
-pub fn rows(status: &NodeStatus) -> Vec<Row> {
-    let mut rows: Vec<Row> = status
+pub fn rows(status: &NodeStatus) -> Vec<MemberRow> {
+    let mut rows: Vec<MemberRow> = status
         .members
         .iter()
         .map(|member| row(status, member))
@@ -109,7 +109,7 @@ fn leads_unconfirmed(status: &NodeStatus) -> bool {
     !alone && !status.has_quorum()
 }
 
-fn row(status: &NodeStatus, member: &MemberAddress) -> Row {
+fn row(status: &NodeStatus, member: &MemberAddress) -> MemberRow {
     let serving = member.node == status.node;
     let leader = status.leader.as_deref() == Some(member.node.as_str());
     let progress = status
@@ -122,17 +122,17 @@ fn row(status: &NodeStatus, member: &MemberAddress) -> Row {
         let heard = progress.and_then(|follower| follower.last_ack_ms);
         let here = heard.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);
         let seat = match (here, member.voter) {
-            (false, _) => Seat::Unreachable,
-            (true, true) => Seat::Follower,
-            (true, false) => Seat::Learner,
+            (false, _) => NodeRole::Unreachable,
+            (true, true) => NodeRole::Follower,
+            (true, false) => NodeRole::Learner,
         };
         (seat, progress.map(|follower| follower.match_index), heard)
     } else if leader {
-        (Seat::Leader, None, status.leader_contact_age_ms)
+        (NodeRole::Leader, None, status.leader_contact_age_ms)
     } else {
-        (Seat::Unknown, None, None)
+        (NodeRole::Unknown, None, None)
     };
-    Row {
+    MemberRow {
         address: member.clone(),
         seat,
         serving,
@@ -210,7 +210,7 @@ pub(crate) mod tests {
         }
     }
 
-    fn seats(status: &NodeStatus) -> Vec<Seat> {
+    fn seats(status: &NodeStatus) -> Vec<NodeRole> {
         rows(status).into_iter().map(|row| row.seat).collect()
     }
 
@@ -220,7 +220,7 @@ pub(crate) mod tests {
         status.followers[1].last_ack_ms = Some(UNREACHABLE_AFTER_MS + 1);
         assert_eq!(
             seats(&status),
-            [Seat::Leader, Seat::Follower, Seat::Unreachable]
+            [NodeRole::Leader, NodeRole::Follower, NodeRole::Unreachable]
         );
     }
 
@@ -228,14 +228,14 @@ pub(crate) mod tests {
     fn a_leader_without_a_recent_quorum_is_unconfirmed() {
         let mut status = status(Role::Leader, 3);
         status.quorum_ack_age_ms = Some(1_000);
-        assert_eq!(own_seat(&status), Seat::Unconfirmed);
+        assert_eq!(own_seat(&status), NodeRole::Unconfirmed);
     }
 
     #[test]
     fn a_single_node_needs_nobody_to_confirm_it() {
         let mut status = status(Role::Leader, 1);
         status.quorum_ack_age_ms = None;
-        assert_eq!(own_seat(&status), Seat::Leader);
+        assert_eq!(own_seat(&status), NodeRole::Leader);
     }
 
     #[test]
@@ -245,7 +245,7 @@ pub(crate) mod tests {
         status.leader_contact_age_ms = Some(50);
         assert_eq!(
             seats(&status),
-            [Seat::Follower, Seat::Leader, Seat::Unknown]
+            [NodeRole::Follower, NodeRole::Leader, NodeRole::Unknown]
         );
         assert_eq!(rows(&status)[1].heard_ms, Some(50));
     }

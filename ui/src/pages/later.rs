@@ -11,7 +11,7 @@ use leptos::prelude::{Get, Owner, RwSignal, Set, document, untrack};
 use super::{events, keys, lab, locks, metrics, nodes, overview};
 use crate::{
     dom::{El, View, after, el, focus, pause, spawn, spawn_apart, switch},
-    model::{address::Screen, failure::Failure},
+    model::{address::Screen, failure::ApiError},
     parts::{problem, title},
 };
 
@@ -32,7 +32,7 @@ pub(crate) fn fetch_ahead() {
 
 /// Shows a screen as soon as its code is loaded.
 pub(super) fn show(screen: Screen) -> View {
-    let opening = Rc::new(Opening {
+    let opening = Rc::new(LazyScreen {
         screen,
         owner: Owner::current().unwrap_or_default(),
         title: title(screen.word()),
@@ -54,19 +54,19 @@ pub(super) fn show(screen: Screen) -> View {
 }
 
 /// A screen that is loading.
-struct Opening {
+struct LazyScreen {
     screen: Screen,
     /// The part of the page that the screen belongs to.
     owner: Owner,
     /// Placeholder for the screen's title.
     title: El,
     is_here: RwSignal<bool>,
-    failure: RwSignal<Option<Failure>>,
+    failure: RwSignal<Option<ApiError>>,
     /// The loaded screen, until it is mounted.
     page: RefCell<Option<View>>,
 }
 
-impl Opening {
+impl LazyScreen {
     /// Asks for the screen.
     fn begin(self: &Rc<Self>) {
         let opening = Rc::clone(self);
@@ -123,14 +123,14 @@ fn page(screen: Screen) -> View {
 mod file {
     use wasm_split_helpers::{SplitLoaderError, wasm_split};
 
-    use crate::{dom::View, model::address::Screen, model::failure::Failure};
+    use crate::{dom::View, model::address::Screen, model::failure::ApiError};
 
     #[wasm_split(screens, fallible, preload(fetch))]
-    pub(super) fn page(screen: Screen) -> Result<View, Failure> {
+    pub(super) fn page(screen: Screen) -> Result<View, ApiError> {
         Ok(super::page(screen))
     }
 
-    impl From<SplitLoaderError> for Failure {
+    impl From<SplitLoaderError> for ApiError {
         fn from(_: SplitLoaderError) -> Self {
             Self::NotLoaded
         }
@@ -141,13 +141,13 @@ mod file {
 mod file {
     use std::future::{Ready, ready};
 
-    use crate::{dom::View, model::address::Screen, model::failure::Failure};
+    use crate::{dom::View, model::address::Screen, model::failure::ApiError};
 
-    pub(super) fn page(screen: Screen) -> Ready<Result<View, Failure>> {
+    pub(super) fn page(screen: Screen) -> Ready<Result<View, ApiError>> {
         ready(Ok(super::page(screen)))
     }
 
-    pub(super) fn fetch() -> Ready<Result<(), Failure>> {
+    pub(super) fn fetch() -> Ready<Result<(), ApiError>> {
         ready(Ok(()))
     }
 }

@@ -13,18 +13,18 @@ use leptos::prelude::{
 
 use crate::model::order::sort;
 use crate::{
-    api::{Live, http::Request},
+    api::{Live, http::FetchRequest},
     dom::{View, button, each, effect, el, icon, monotonic_ms, pause, spawn_apart, when},
     model::{
-        connection::Connection,
+        connection::StreamStatus,
         live::{
-            recovery::{Look, Recovery},
+            recovery::{HealthSample, Recovery},
             status::is_cut_off,
             trouble::{
-                Probe, Trouble, announced, caught_up, copy_age_ms, leads, sentence, trouble,
+                StatusProbe, Trouble, announced, caught_up, copy_age_ms, leads, sentence, trouble,
             },
         },
-        room::{Room, room},
+        room::{DiskWarning, room},
     },
     route::Route,
 };
@@ -38,14 +38,14 @@ const NOTICE_MS: u32 = 8_000;
 
 /// State of the bar.
 #[derive(Clone, Copy)]
-struct Course {
+struct BarState {
     live: Live,
     route: Route,
     /// Moment of the node's clock up to which its copy is known to have been current.
     fresh: RwSignal<Option<u64>>,
     /// Since when the node has been without a majority, by its clock.
     ill: RwSignal<Option<u64>>,
-    probes: RwSignal<Vec<Probe>>,
+    probes: RwSignal<Vec<StatusProbe>>,
     /// Counts the outages, so that probe responses from an earlier one are ignored.
     trouble_number: RwSignal<u64>,
     trouble: Memo<Option<Trouble>>,
@@ -55,12 +55,12 @@ struct Course {
 
 /// What is wrong with the page's node, and what the other members say; for all screens.
 #[derive(Clone, Copy)]
-pub(crate) struct Elsewhere {
+pub(crate) struct OutageInfo {
     pub(crate) trouble: Memo<Option<Trouble>>,
-    pub(crate) probes: RwSignal<Vec<Probe>>,
+    pub(crate) probes: RwSignal<Vec<StatusProbe>>,
 }
 
-impl Elsewhere {
+impl OutageInfo {
     /// Returns the page's one.
     ///
     /// # Panics
@@ -86,7 +86,7 @@ pub(crate) fn bar() -> View {
             probes.with(|probes| trouble(status, connection, is_online, refused, ill_ms, probes))
         })
     });
-    let course = Course {
+    let course = BarState {
         live,
         route: Route::here(),
         fresh,
@@ -96,7 +96,7 @@ pub(crate) fn bar() -> View {
         trouble: found,
         caught_up: RwSignal::new(String::new()),
     };
-    provide_context(Elsewhere {
+    provide_context(OutageInfo {
         trouble: found,
         probes,
     });
@@ -114,7 +114,7 @@ pub(crate) fn bar() -> View {
     ])
 }
 
-impl Course {
+impl BarState {
     /// Notes since when the node's copy is old.
     fn note_health(self) {
         self.live.status.with(|status| {
@@ -145,10 +145,10 @@ impl Course {
                 return;
             };
             let mut followed = recovery.get();
-            let recovered = followed.look(Look {
+            let recovered = followed.look(HealthSample {
                 at_ms: monotonic_ms(),
                 is_ill: trouble.is_some(),
-                is_heard: connection == Connection::Live,
+                is_heard: connection == StreamStatus::Live,
                 said_ms: status.now_ms,
                 applied: status.applied_index,
                 goal: self.goal(&status),
@@ -221,7 +221,7 @@ impl Course {
 
     /// The members that this browser reaches: each a link to the same page there.
     fn members(self) -> View {
-        let row = move |probe: RwSignal<Probe>| {
+        let row = move |probe: RwSignal<StatusProbe>| {
             let is_reached = move || probe.with(|probe| probe.status.is_some());
             let address = move || {
                 let page = self.route.address().href();
@@ -238,7 +238,7 @@ impl Course {
             el("li").child(link).text(" ").child(
                 el("span")
                     .class("quiet")
-                    .text_of(move || probe.with(Probe::word)),
+                    .text_of(move || probe.with(StatusProbe::word)),
             )
         };
         let probes = self.probes;
@@ -271,14 +271,14 @@ impl Course {
             self.trouble.get_untracked().is_some() && self.trouble_number.get_untracked() == number
         };
         while is_wanted() {
-            let request = Request::get("/api/status")
+            let request = FetchRequest::get("/api/status")
                 .at(&member.http)
                 .timeout(PROBE_MS);
             let status = request.json::<NodeStatus>().await.ok();
             if !is_wanted() {
                 return;
             }
-            let probe = Probe {
+            let probe = StatusProbe {
                 node: member.node.clone(),
                 http: member.http.clone(),
                 status: status.map(Arc::new),
@@ -309,7 +309,7 @@ fn no_room(live: Live) -> View {
     let refused = Memo::new(move |_| {
         let (status, cluster) = (live.status.get()?, live.cluster.get());
         match room(&status, cluster.as_deref()) {
-            Some(Room::Refused(text)) => Some(text),
+            Some(DiskWarning::Refused(text)) => Some(text),
             _ => None,
         }
     });
@@ -360,7 +360,7 @@ fn newer(live: Live) -> View {
 }
 
 /// Announces leader changes and problems to screen readers.
-fn announcer(course: Course) -> View {
+fn announcer(course: BarState) -> View {
     let said = RwSignal::new(String::new());
     let last = RefCell::new(None::<String>);
     let live = course.live;

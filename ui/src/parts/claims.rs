@@ -7,7 +7,7 @@ use crate::{
     dom::{El, View, button, each, el, icon},
     model::{
         locks::{
-            hold::{Hold, Standing},
+            hold::{HoldState, TabClaim},
             words,
         },
         text::age,
@@ -19,7 +19,7 @@ pub(crate) fn lost_claims() -> View {
     let claims = Claims::here();
     let lost = move || {
         let mut all = claims.all.get();
-        all.retain(|hold| matches!(hold.standing, Standing::Lost(_)));
+        all.retain(|hold| matches!(hold.standing, HoldState::Lost(_)));
         all
     };
     el("div")
@@ -33,7 +33,7 @@ pub(crate) fn lost_claims() -> View {
         .into()
 }
 
-fn one(claims: Claims, hold: RwSignal<Hold>) -> El {
+fn one(claims: Claims, hold: RwSignal<TabClaim>) -> El {
     let (number, name, owner, ttl_ms) = hold.with(|hold| {
         (
             hold.number,
@@ -45,14 +45,14 @@ fn one(claims: Claims, hold: RwSignal<Hold>) -> El {
     let lock = name.clone();
     let words = move || {
         hold.with(|hold| match &hold.standing {
-            Standing::Lost(lost) => words::lost(&hold.name, lost),
+            HoldState::Lost(lost) => words::lost(&hold.name, lost),
             _ => Default::default(),
         })
     };
     let ago = move || {
         let now = claims.now.get();
         hold.with(|hold| match &hold.standing {
-            Standing::Lost(lost) => age(now.saturating_sub(lost.at)),
+            HoldState::Lost(lost) => age(now.saturating_sub(lost.at)),
             _ => String::new(),
         })
     };

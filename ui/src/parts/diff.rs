@@ -2,7 +2,7 @@
 
 use crate::{
     dom::{El, View, el},
-    model::value::diff::{Kind, Piece, Row, rows},
+    model::value::diff::{DiffOp, DiffRow, Token, rows},
 };
 
 /// Equal lines around a change.
@@ -15,7 +15,7 @@ pub(crate) fn diff(old: &str, new: &str) -> View {
     let rows = rows(old, new, CONTEXT);
     if rows
         .iter()
-        .all(|row| matches!(row.kind, Kind::Same | Kind::Skipped(_)))
+        .all(|row| matches!(row.kind, DiffOp::Same | DiffOp::Skipped(_)))
     {
         return el("p").class("quiet").text("No differences.").into();
     }
@@ -38,12 +38,12 @@ pub(crate) fn diff(old: &str, new: &str) -> View {
     ])
 }
 
-fn line(row: &Row) -> El {
+fn line(row: &DiffRow) -> El {
     let (name, sign) = match row.kind {
-        Kind::Same => ("same", " "),
-        Kind::Old => ("old", "-"),
-        Kind::New => ("new", "+"),
-        Kind::Skipped(count) => {
+        DiffOp::Same => ("same", " "),
+        DiffOp::Old => ("old", "-"),
+        DiffOp::New => ("new", "+"),
+        DiffOp::Skipped(count) => {
             let lines = if count == 1 { "line" } else { "lines" };
             return el("div")
                 .class("diff-line")
@@ -68,7 +68,7 @@ fn line(row: &Row) -> El {
 }
 
 /// The text of one line, with its changed words marked. Without its end.
-pub(crate) fn pieces(pieces: &[Piece]) -> El {
+pub(crate) fn pieces(pieces: &[Token]) -> El {
     el("span")
         .class("diff-text")
         .children(pieces.iter().map(|piece| {

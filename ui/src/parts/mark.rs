@@ -2,11 +2,11 @@
 
 use crate::{
     dom::{El, svg},
-    model::seats::Seat,
+    model::seats::NodeRole,
 };
 
 /// Draws the icon. Hidden from screen readers, because it has a label beside it.
-pub(crate) fn mark(seat: impl Fn() -> Seat + Clone + 'static) -> El {
+pub(crate) fn mark(seat: impl Fn() -> NodeRole + Clone + 'static) -> El {
     let shape = seat.clone();
     svg("svg")
         .class("mark")

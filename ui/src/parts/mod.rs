@@ -13,7 +13,7 @@ mod status_line;
 mod toast;
 
 pub(crate) use age::{age_of, time_of};
-pub(crate) use bar::{Elsewhere, bar};
+pub(crate) use bar::{OutageInfo, bar};
 pub(crate) use claims::lost_claims;
 pub(crate) use copy::copy_button;
 pub(crate) use dialog::dialog;

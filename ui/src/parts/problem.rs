@@ -6,11 +6,11 @@ use leptos::prelude::{Get, Owner, RwSignal};
 
 use crate::{
     dom::{View, button, el, icon, switch},
-    model::failure::Failure,
+    model::failure::ApiError,
 };
 
 /// Shows a read's failure while there is one. `retry` runs in the part of the page that asked for this.
-pub(crate) fn problem(failure: RwSignal<Option<Failure>>, retry: impl Fn() + 'static) -> View {
+pub(crate) fn problem(failure: RwSignal<Option<ApiError>>, retry: impl Fn() + 'static) -> View {
     let owner = Owner::current().unwrap_or_default();
     let retry = Rc::new(move || owner.with(&retry));
     let sentence = move || failure.get().map(|failure| failure.sentence());

@@ -6,9 +6,9 @@ use crate::{
     api::Live,
     dom::{El, View, el},
     model::{
-        connection::Connection,
+        connection::StreamStatus,
         live::{status::is_cut_off, trouble::copy_age_ms},
-        seats::{Seat, own_seat, rows},
+        seats::{NodeRole, own_seat, rows},
         text::{age, grouped},
     },
     parts::mark,
@@ -75,11 +75,11 @@ fn served(live: Live) -> El {
 fn leader(live: Live) -> El {
     let seat = move || {
         live.status
-            .with(|status| status.as_deref().map_or(Seat::Unknown, leading))
+            .with(|status| status.as_deref().map_or(NodeRole::Unknown, leading))
     };
     let name = |status: &NodeStatus| status.leader.clone().unwrap_or_else(|| "none".to_owned());
     let doubt = move |status: &NodeStatus| match leading(status) {
-        Seat::Unconfirmed => {
+        NodeRole::Unconfirmed => {
             let ago = status.quorum_ack_age_ms;
             ago.map_or_else(
                 || "unconfirmed".to_owned(),
@@ -102,16 +102,16 @@ fn leader(live: Live) -> El {
 }
 
 /// The leader's seat as the node knows it.
-fn leading(status: &NodeStatus) -> Seat {
+fn leading(status: &NodeStatus) -> NodeRole {
     if status.leader.as_deref() == Some(status.node.as_str()) {
         return own_seat(status);
     }
     let rows = rows(status);
-    let row = rows.iter().find(|row| row.seat == Seat::Leader);
+    let row = rows.iter().find(|row| row.seat == NodeRole::Leader);
     match row {
-        Some(_) if is_cut_off(status) => Seat::Unconfirmed,
-        Some(_) => Seat::Leader,
-        None => Seat::Unknown,
+        Some(_) if is_cut_off(status) => NodeRole::Unconfirmed,
+        Some(_) => NodeRole::Leader,
+        None => NodeRole::Unknown,
     }
 }
 
@@ -134,14 +134,14 @@ fn commit(live: Live) -> El {
 /// The stream's state and the time since the last contact.
 fn connection(live: Live) -> View {
     let word = move || match live.connection.get() {
-        Connection::Live => live
+        StreamStatus::Live => live
             .status
             .with(|status| status.as_deref().and_then(stale))
             .unwrap_or_else(|| "Live".to_owned()),
-        Connection::Reconnecting(0) => "Connecting".to_owned(),
-        Connection::Reconnecting(attempts) => format!("Reconnecting ({attempts})"),
-        Connection::Paused => "Paused".to_owned(),
-        Connection::Offline => "Offline".to_owned(),
+        StreamStatus::Reconnecting(0) => "Connecting".to_owned(),
+        StreamStatus::Reconnecting(attempts) => format!("Reconnecting ({attempts})"),
+        StreamStatus::Paused => "Paused".to_owned(),
+        StreamStatus::Offline => "Offline".to_owned(),
     };
     let silence = move || match live.silence.get() {
         0 => String::new(),

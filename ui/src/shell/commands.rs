@@ -4,7 +4,7 @@ use leptos::prelude::{With, document, window};
 use wasm_bindgen::JsCast;
 use web_sys::HtmlElement;
 
-use super::{keyboard::letter, layers::Layers, theme::Theme};
+use super::{keyboard::letter, layers::Overlays, theme::Theme};
 use crate::{
     api::Live,
     dom::{copy, pause, spawn},
@@ -29,15 +29,15 @@ const LOOK_MS: u32 = 100;
 
 /// One line of the palette.
 #[derive(Debug, Clone)]
-pub(super) struct Command {
+pub(super) struct PaletteItem {
     pub(super) word: String,
     pub(super) icon: &'static str,
     pub(super) keys: String,
-    act: Act,
+    act: PaletteAction,
 }
 
 #[derive(Debug, Clone)]
-enum Act {
+enum PaletteAction {
     Go(Address),
     /// Lets the user type the name of a key.
     AskKey,
@@ -49,8 +49,8 @@ enum Act {
     TurnKeys,
 }
 
-impl Command {
-    fn new(word: impl Into<String>, icon: &'static str, act: Act) -> Self {
+impl PaletteItem {
+    fn new(word: impl Into<String>, icon: &'static str, act: PaletteAction) -> Self {
         Self {
             word: word.into(),
             icon,
@@ -66,16 +66,16 @@ impl Command {
 
     /// What stays in the palette when this is chosen; none when it closes.
     pub(super) fn next(&self) -> Option<String> {
-        matches!(self.act, Act::AskKey).then(|| KEY.to_owned())
+        matches!(self.act, PaletteAction::AskKey).then(|| KEY.to_owned())
     }
 
     /// Runs the command. Call it after the palette has closed, so that the page can take the focus.
-    pub(super) fn run(self, layers: Layers) {
+    pub(super) fn run(self, layers: Overlays) {
         match self.act {
-            Act::Go(address) => Route::here().go(address),
-            Act::AskKey => (),
-            Act::Theme(word) => Theme::here().choose(word),
-            Act::CopyLink => {
+            PaletteAction::Go(address) => Route::here().go(address),
+            PaletteAction::AskKey => (),
+            PaletteAction::Theme(word) => Theme::here().choose(word),
+            PaletteAction::CopyLink => {
                 let link = window().location().href().unwrap_or_default();
                 toast(if copy(&link) {
                     "Link copied."
@@ -83,10 +83,10 @@ impl Command {
                     "Link not copied: the browser denied clipboard access."
                 });
             }
-            Act::Probe => spawn(write_probe(Route::here())),
-            Act::Press(button) => button.click(),
-            Act::Shortcuts => layers.open_shortcuts(),
-            Act::TurnKeys => layers.turn_keys(),
+            PaletteAction::Probe => spawn(write_probe(Route::here())),
+            PaletteAction::Press(button) => button.click(),
+            PaletteAction::Shortcuts => layers.open_shortcuts(),
+            PaletteAction::TurnKeys => layers.turn_keys(),
         }
     }
 }
@@ -107,32 +107,44 @@ async fn write_probe(route: Route) {
 }
 
 /// Returns what fits a query, the best first.
-pub(super) fn find(query: &str, live: Live, layers: Layers) -> Vec<Command> {
+pub(super) fn find(query: &str, live: Live, layers: Overlays) -> Vec<PaletteItem> {
     if let Some(key) = query.strip_prefix(KEY) {
         return open_key(key.trim()).into_iter().collect();
     }
     let all = all(live, layers);
     let words: Vec<String> = all.iter().map(|command| command.word.clone()).collect();
     let ranked = rank(query, &words).into_iter();
-    let mut found: Vec<Command> = ranked.map(|place| all[place].clone()).collect();
+    let mut found: Vec<PaletteItem> = ranked.map(|place| all[place].clone()).collect();
     found.extend(open_key(query.trim()));
     found
 }
 
-fn open_key(name: &str) -> Option<Command> {
+fn open_key(name: &str) -> Option<PaletteItem> {
     let address = Address::of(Screen::Keys).with("key", Some(name));
-    let command = Command::new(format!("Open the key {name}"), "keys", Act::Go(address));
+    let command = PaletteItem::new(
+        format!("Open the key {name}"),
+        "keys",
+        PaletteAction::Go(address),
+    );
     (!name.is_empty()).then_some(command)
 }
 
-fn all(live: Live, layers: Layers) -> Vec<Command> {
+fn all(live: Live, layers: Overlays) -> Vec<PaletteItem> {
     let mut all = actions();
     all.extend(Screen::ALL.map(|screen| {
         let word = format!("Go to {}", screen.word());
-        Command::new(word, screen.as_str(), Act::Go(Address::of(screen)))
-            .keys(&format!("g {}", letter(screen)))
+        PaletteItem::new(
+            word,
+            screen.as_str(),
+            PaletteAction::Go(Address::of(screen)),
+        )
+        .keys(&format!("g {}", letter(screen)))
     }));
-    all.push(Command::new("Go to key…", "keys", Act::AskKey));
+    all.push(PaletteItem::new(
+        "Go to key…",
+        "keys",
+        PaletteAction::AskKey,
+    ));
     let members = live.cluster.with(|cluster| {
         let members = cluster.iter().flat_map(|cluster| &cluster.members);
         let names = members.map(|member| member.address.node.clone());
@@ -140,13 +152,21 @@ fn all(live: Live, layers: Layers) -> Vec<Command> {
     });
     all.extend(members.into_iter().map(|name| {
         let address = Address::of(Screen::Nodes).with("node", Some(&name));
-        Command::new(format!("Show node {name}"), "nodes", Act::Go(address))
+        PaletteItem::new(
+            format!("Show node {name}"),
+            "nodes",
+            PaletteAction::Go(address),
+        )
     }));
-    all.push(Command::new("Write a test value", "lab", Act::Probe));
-    all.push(Command::new(
+    all.push(PaletteItem::new(
+        "Write a test value",
+        "lab",
+        PaletteAction::Probe,
+    ));
+    all.push(PaletteItem::new(
         "Copy a link to this view",
         "link",
-        Act::CopyLink,
+        PaletteAction::CopyLink,
     ));
     all.extend(["system", "light", "dark"].map(|theme| {
         let (word, icon) = match theme {
@@ -154,20 +174,27 @@ fn all(live: Live, layers: Layers) -> Vec<Command> {
             "dark" => ("Use the dark theme", "theme-dark"),
             _ => ("Use the system theme", "theme-system"),
         };
-        Command::new(word, icon, Act::Theme(theme))
+        PaletteItem::new(word, icon, PaletteAction::Theme(theme))
     }));
-    all.push(Command::new("List keyboard shortcuts", "keyboard", Act::Shortcuts).keys("?"));
+    all.push(
+        PaletteItem::new(
+            "List keyboard shortcuts",
+            "keyboard",
+            PaletteAction::Shortcuts,
+        )
+        .keys("?"),
+    );
     let turn = if layers.are_keys_on() {
         "Turn single-key shortcuts off"
     } else {
         "Turn single-key shortcuts on"
     };
-    all.push(Command::new(turn, "keyboard", Act::TurnKeys));
+    all.push(PaletteItem::new(turn, "keyboard", PaletteAction::TurnKeys));
     all
 }
 
 /// The screen's own actions: those it names for the palette, and its primary buttons.
-fn actions() -> Vec<Command> {
+fn actions() -> Vec<PaletteItem> {
     let Ok(buttons) = document().query_selector_all(ACTIONS) else {
         return Vec::new();
     };
@@ -177,7 +204,7 @@ fn actions() -> Vec<Command> {
         let word = named.filter(|word| !word.is_empty());
         let word = word.or_else(|| button.text_content())?;
         let is_seen = button.offset_width() > 0 && !word.is_empty();
-        is_seen.then(|| Command::new(word, "chevron-right", Act::Press(button)))
+        is_seen.then(|| PaletteItem::new(word, "chevron-right", PaletteAction::Press(button)))
     };
     (0..buttons.length()).filter_map(action).collect()
 }

@@ -7,7 +7,7 @@ use leptos::prelude::{GetUntracked, document, untrack};
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, KeyboardEvent};
 
-use super::layers::Layers;
+use super::layers::Overlays;
 use crate::{
     dom::{focus, listen, monotonic_ms},
     model::address::{Address, Screen},
@@ -33,7 +33,7 @@ pub(super) const fn letter(screen: Screen) -> &'static str {
 }
 
 /// Listens to the keyboard from now on.
-pub(super) fn listen_to_keys(layers: Layers) {
+pub(super) fn listen_to_keys(layers: Overlays) {
     let route = Route::here();
     let pending = Cell::new(f64::NEG_INFINITY);
     let press = move |event: web_sys::Event| {

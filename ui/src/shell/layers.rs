@@ -10,7 +10,7 @@ const OFF: &str = "off";
 
 /// The layers' state. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Layers {
+pub(super) struct Overlays {
     /// The palette, with the text that it opens with.
     pub(super) palette: RwSignal<Option<String>>,
     /// The list of shortcuts.
@@ -18,7 +18,7 @@ pub(super) struct Layers {
     are_keys_on: RwSignal<bool>,
 }
 
-impl Layers {
+impl Overlays {
     pub(super) fn new() -> Self {
         Self {
             palette: RwSignal::new(None),

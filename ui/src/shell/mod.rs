@@ -21,7 +21,7 @@ use crate::{
     route::Route,
 };
 
-use layers::Layers;
+use layers::Overlays;
 use theme::Theme;
 
 /// Shows the frame with the current screen. `status` is the status line's content, `bar` holds the page-wide
@@ -29,7 +29,7 @@ use theme::Theme;
 pub(crate) fn frame(status: View, bar: View) -> View {
     let route = Route::here();
     Theme::start();
-    let layers = Layers::new();
+    let layers = Overlays::new();
     keyboard::listen_to_keys(layers);
     follow_screen(route);
     let main = el("main")

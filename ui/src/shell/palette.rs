@@ -5,8 +5,8 @@ use std::rc::Rc;
 use leptos::prelude::{Get, GetUntracked, Owner, RwSignal, Set, document};
 
 use super::{
-    commands::{Command, find},
-    layers::Layers,
+    commands::{PaletteItem, find},
+    layers::Overlays,
     shortcuts::hint,
 };
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Shows the palette while it is open.
-pub(super) fn palette(layers: Layers) -> View {
+pub(super) fn palette(layers: Overlays) -> View {
     let owner = Owner::current().unwrap_or_default();
     dialog("Commands", layers.palette, move |text| {
         Palette {
@@ -33,7 +33,7 @@ pub(super) fn palette(layers: Layers) -> View {
 /// The open palette.
 #[derive(Clone)]
 struct Palette {
-    layers: Layers,
+    layers: Overlays,
     live: Live,
     query: RwSignal<String>,
     /// Index of the selected line.
@@ -111,7 +111,7 @@ impl Palette {
             .into()
     }
 
-    fn line(self: &Rc<Self>, place: u64, command: Command) -> El {
+    fn line(self: &Rc<Self>, place: u64, command: PaletteItem) -> El {
         let (chosen, this) = (self.chosen, Rc::clone(self));
         let line = el("li")
             .class("palette-line")
@@ -157,7 +157,7 @@ impl Palette {
     }
 
     /// Closes the palette and runs the command, unless the command needs more input.
-    fn run(&self, command: Command) {
+    fn run(&self, command: PaletteItem) {
         if let Some(next) = command.next() {
             self.chosen.set(0);
             self.query.set(next);

@@ -3,7 +3,7 @@
 use leptos::prelude::{Get, RwSignal, Set, Update};
 
 use super::{
-    layers::Layers,
+    layers::Overlays,
     shortcuts::{hint, palette_keys},
     theme::Theme,
 };
@@ -17,7 +17,7 @@ use crate::{
 const IN_BAR: usize = 4;
 
 /// Shows the rail.
-pub(super) fn rail(layers: Layers) -> View {
+pub(super) fn rail(layers: Overlays) -> View {
     let route = Route::here();
     let open = RwSignal::new(false);
     let (bar, rest) = Screen::ALL.split_at(IN_BAR);
@@ -85,7 +85,7 @@ fn more(route: Route, open: RwSignal<bool>) -> El {
         .child(word("More"))
 }
 
-fn tools(layers: Layers) -> El {
+fn tools(layers: Overlays) -> El {
     let theme = Theme::here();
     let choice = item(el("button").attr("type", "button"), "")
         .testid("theme")

@@ -1,6 +1,6 @@
 //! The list of shortcuts, and the switch that turns single keys off.
 
-use super::{keyboard::letter, layers::Layers};
+use super::{keyboard::letter, layers::Overlays};
 use crate::{
     dom::{El, View, button, el},
     model::address::Screen,
@@ -8,13 +8,13 @@ use crate::{
 };
 
 /// Shows the list while it is open.
-pub(super) fn list(layers: Layers) -> View {
+pub(super) fn list(layers: Overlays) -> View {
     dialog("Keyboard shortcuts", layers.shortcuts, move |_| {
         body(layers)
     })
 }
 
-fn body(layers: Layers) -> View {
+fn body(layers: Overlays) -> View {
     let screens = Screen::ALL.map(|screen| {
         (
             format!("g {}", letter(screen)),

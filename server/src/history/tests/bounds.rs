@@ -1,13 +1,13 @@
 //! The page limit of queries, and the cleanup of orphaned index entries.
 
-use super::{ALL, Place, World};
-use crate::events::Kind;
+use super::{ALL, HistoryDir, HistoryModel};
+use crate::events::ChangeKind;
 use crate::history::page;
 use crate::history::{History, HistoryError, Version};
 
 #[test]
 fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
-    let (mut world, history) = (World::new(), History::in_memory(ALL));
+    let (mut world, history) = (HistoryModel::new(), History::in_memory(ALL));
     world.puts("other", 20_000, 1);
     // A page each, of revisions 2 to 41.
     world.puts("a", 20_000, 40);
@@ -47,11 +47,11 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
 
 #[test]
 fn ends_that_a_crash_left_go_when_history_starts_over() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     for _ in 0..20 {
         world.puts("a", 10, 1);
-        world.change(|world| world.remove("a", Kind::Delete).into_iter().collect());
+        world.change(|world| world.remove("a", ChangeKind::Delete).into_iter().collect());
     }
     let history = place.open(ALL);
     history.0.take(0, &world.entries(0));

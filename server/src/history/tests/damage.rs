@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::{ALL, OWNER, Place, Random, World, assert_answers, taken};
+use super::{ALL, HistoryDir, HistoryModel, OWNER, Xorshift, assert_answers, taken};
 use crate::events::Archive;
 use crate::history::{History, HistoryError, Limits, page};
 
 #[test]
 fn another_cluster_and_another_format_are_set_aside() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     world.puts("a", 500, 20);
     for (owner, format) in [("one", None), ("two", None), ("three", Some(9))] {
         let history = History::open(&place.path(), owner, ALL);
@@ -32,7 +32,7 @@ fn another_cluster_and_another_format_are_set_aside() {
 }
 
 /// Damages the files of a closed history; returns what was done.
-fn damage(folder: &Path, random: &mut Random) -> String {
+fn damage(folder: &Path, random: &mut Xorshift) -> String {
     let folders = [folder.to_owned(), folder.join("pages")];
     let entries = folders.iter().flat_map(|it| fs::read_dir(it).unwrap());
     let mut files: Vec<_> = entries
@@ -73,9 +73,9 @@ fn damage(folder: &Path, random: &mut Random) -> String {
 
 #[test]
 fn damage_is_never_served_and_ends_with_a_usable_history() {
-    let mut random = Random::from_environment("CONCLAVE_HISTORY_SEED");
-    let place = Place::new();
-    let mut world = World::new();
+    let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     for _ in 0..1_500 {
         world.random_change(&mut random);
     }
@@ -127,8 +127,8 @@ fn damage_is_never_served_and_ends_with_a_usable_history() {
 
 #[test]
 fn pages_that_are_lost_are_damage() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     world.puts("a", 500, 500);
     let history = place.open(Limits {
         bytes: 1 << 20,
@@ -150,7 +150,7 @@ fn pages_that_are_lost_are_damage() {
     let history = place.open(ALL);
     assert_eq!(place.set_aside(), [""; 0]);
     assert!(history.floor() > 0 && taken(&history) == world.revision);
-    assert_answers(&world, &history, &mut Random::new(1));
+    assert_answers(&world, &history, &mut Xorshift::new(1));
     drop(history);
     // Nothing else ever goes.
     fs::remove_file(&paths[2]).unwrap();
@@ -160,8 +160,8 @@ fn pages_that_are_lost_are_damage() {
 
 #[test]
 fn a_history_that_was_given_up_takes_and_answers_nothing() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     world.puts("a", 500, 20);
     let history = place.open(ALL);
     history.0.take(0, &world.entries(0));
@@ -182,7 +182,7 @@ fn a_history_that_was_given_up_takes_and_answers_nothing() {
 
 #[test]
 fn a_place_that_cannot_be_written_is_no_reason_to_stop() {
-    let place = Place::new();
+    let place = HistoryDir::new();
     fs::write(place.path(), "a file").unwrap();
     let history = place.open(ALL);
     assert_eq!(history.taken(), Some(0), "the file is set aside");

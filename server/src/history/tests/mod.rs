@@ -13,10 +13,10 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use super::{History, HistoryError, Limits, Version};
-use crate::events::{Archive, Events, Kind, Taken};
+use crate::events::{Archive, ChangeKind, EventBatch, Events};
 use crate::state::ChangeSet;
-use crate::testing::Random;
-use world::World;
+use crate::testing::Xorshift;
+use world::HistoryModel;
 
 const OWNER: &str = "cluster";
 const ALL: Limits = Limits {
@@ -26,9 +26,9 @@ const ALL: Limits = Limits {
 };
 
 /// A directory with a history in it.
-struct Place(TempDir);
+struct HistoryDir(TempDir);
 
-impl Place {
+impl HistoryDir {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -88,7 +88,7 @@ fn read_all(history: &History, bytes: usize) -> Vec<ChangeSet> {
 }
 
 /// Compares every answer with the list.
-fn assert_answers(world: &World, history: &History, random: &mut Random) {
+fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift) {
     let floor = history.floor();
     let kept: Vec<_> = world
         .sets
@@ -146,11 +146,11 @@ fn assert_answers(world: &World, history: &History, random: &mut Random) {
 }
 
 fn assert_values(
-    world: &World,
+    world: &HistoryModel,
     history: &History,
     key: &str,
     versions: &[Version],
-    random: &mut Random,
+    random: &mut Xorshift,
 ) {
     let (floor, current) = (history.floor(), world.keys.get(key));
     let somewhere = (0..200).map(|_| random.below(world.revision as usize + 5) as u64);
@@ -174,14 +174,14 @@ fn assert_values(
 
 #[test]
 fn random_changes_read_back_through_restarts_and_crashes() {
-    let mut random = Random::from_environment("CONCLAVE_HISTORY_SEED");
+    let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
     let tight = Limits {
         revisions: 150,
         ..ALL
     };
     for limits in [ALL, tight] {
-        let mut world = World::new();
-        let mut place = Place::new();
+        let mut world = HistoryModel::new();
+        let mut place = HistoryDir::new();
         let mut history = place.open(limits);
         for _ in 0..40 {
             for _ in 0..random.below(30) {
@@ -228,12 +228,12 @@ fn random_changes_read_back_through_restarts_and_crashes() {
 
 #[test]
 fn memory_answers_like_the_disk() {
-    let mut random = Random::from_environment("CONCLAVE_HISTORY_SEED");
+    let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
     let limits = Limits {
         bytes: 300_000,
         ..ALL
     };
-    let (mut world, history) = (World::new(), History::in_memory(limits));
+    let (mut world, history) = (HistoryModel::new(), History::in_memory(limits));
     for _ in 0..600 {
         world.random_change(&mut random);
         history.0.take(0, &world.entries(taken(&history)));
@@ -246,8 +246,8 @@ fn memory_answers_like_the_disk() {
 
 #[test]
 fn sets_above_a_page_and_of_many_keys_read_back() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     let history = place.open(ALL);
     for size in [
         1,
@@ -270,7 +270,7 @@ fn sets_above_a_page_and_of_many_keys_read_back() {
             .collect()
     });
     world.change(|world| {
-        let removed = (0..10_000).map(|i| world.remove(&format!("b/{i}"), Kind::Delete));
+        let removed = (0..10_000).map(|i| world.remove(&format!("b/{i}"), ChangeKind::Delete));
         removed.map(Option::unwrap).collect()
     });
     world.puts("b/77", 3, 1);
@@ -291,7 +291,7 @@ fn sets_above_a_page_and_of_many_keys_read_back() {
 
 #[test]
 fn an_answer_of_large_values_is_cut() {
-    let (mut world, history) = (World::new(), History::in_memory(ALL));
+    let (mut world, history) = (HistoryModel::new(), History::in_memory(ALL));
     world.puts("a", 1 << 20, 20);
     history.0.take(0, &world.entries(0));
     let current = world.keys["a"].clone();
@@ -305,8 +305,8 @@ fn an_answer_of_large_values_is_cut() {
 
 #[test]
 fn a_gap_drops_what_is_older_for_good() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     world.puts("a", 500, 100);
     let history = place.open(ALL);
     history.0.take(0, &world.entries(0));
@@ -318,7 +318,7 @@ fn a_gap_drops_what_is_older_for_good() {
     history.0.take(floor, &world.entries(floor));
     let check = |history: &History| {
         assert_eq!((history.floor(), taken(history)), (floor, world.revision));
-        let mut random = Random::new(1);
+        let mut random = Xorshift::new(1);
         assert_answers(&world, history, &mut random);
         assert!(history.read(floor - 1, 1 << 20).unwrap().is_empty());
         assert_eq!(history.stats().unwrap().revisions, 10);
@@ -335,23 +335,23 @@ fn a_gap_drops_what_is_older_for_good() {
 }
 
 /// Opens a history again.
-fn place_closed(history: History, place: &Place) -> History {
+fn place_closed(history: History, place: &HistoryDir) -> History {
     drop(history);
     place.open(ALL)
 }
 
 #[test]
 fn what_is_too_old_or_too_much_goes() {
-    let mut world = World::new();
+    let mut world = HistoryModel::new();
     world.puts("a", 500, 100);
     world.wall_ms += 8 * 24 * 3600 * 1000;
     world.puts("a", 500, 50);
-    world.change(|world| world.remove("a", Kind::Delete).into_iter().collect());
+    world.change(|world| world.remove("a", ChangeKind::Delete).into_iter().collect());
     let history = History::in_memory(Limits::default());
     history.0.take(0, &world.entries(0));
     history.0.save();
     assert!((90..=100).contains(&history.floor()), "{history:?}");
-    assert_answers(&world, &history, &mut Random::new(1));
+    assert_answers(&world, &history, &mut Xorshift::new(1));
 
     world.wall_ms += 8 * 24 * 3600 * 1000;
     world.puts("b", 500, 50);
@@ -371,12 +371,12 @@ fn what_is_too_old_or_too_much_goes() {
 
 #[test]
 fn the_disk_holds_little_more_than_what_is_kept() {
-    let place = Place::new();
+    let place = HistoryDir::new();
     let limits = Limits {
         bytes: 1 << 20,
         ..ALL
     };
-    let (mut world, history) = (World::new(), place.open(limits));
+    let (mut world, history) = (HistoryModel::new(), place.open(limits));
     for _ in 0..40 {
         world.puts("a", 1_000, 100);
         history.0.take(0, &world.entries(taken(&history)));
@@ -384,13 +384,13 @@ fn the_disk_holds_little_more_than_what_is_kept() {
         assert!(size <= (1 << 20) + 2 * limits.segment_bytes(), "{size}");
     }
     assert!(history.floor() > 2_000, "{history:?}");
-    assert_answers(&world, &history, &mut Random::new(1));
+    assert_answers(&world, &history, &mut Xorshift::new(1));
 }
 
 #[test]
 fn a_crash_keeps_what_was_made_durable() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     let history = place.open(ALL);
     for _ in 0..3 {
         world.puts("a", 1_000, 100);
@@ -405,14 +405,14 @@ fn a_crash_keeps_what_was_made_durable() {
         assert_eq!((again.floor(), taken(&again)), (0, durable));
         // The log brings the rest.
         again.0.take(0, &world.entries(durable - 10));
-        assert_answers(&world, &again, &mut Random::new(1));
+        assert_answers(&world, &again, &mut Xorshift::new(1));
     }
 }
 
 #[tokio::test]
 async fn it_takes_what_the_ring_lets_go_of_and_stops() {
-    let place = Place::new();
-    let mut world = World::new();
+    let place = HistoryDir::new();
+    let mut world = HistoryModel::new();
     let (events, history) = (Events::default(), place.open(ALL));
     let task = history.start(events.clone(), || true);
     for _ in 0..40 {
@@ -426,7 +426,7 @@ async fn it_takes_what_the_ring_lets_go_of_and_stops() {
     let mut after = 0;
     while after < world.revision {
         match events.take(after, 10, 1 << 20).await.unwrap() {
-            Taken::Changes(entries) => {
+            EventBatch::Changes(entries) => {
                 assert_eq!(entries[0].revision(), after + 1);
                 after = entries.last().unwrap().revision();
             }
@@ -439,7 +439,7 @@ async fn it_takes_what_the_ring_lets_go_of_and_stops() {
     history.reached(100).await;
     assert_eq!((history.floor(), events.oldest()), (100, 101));
     let gone = events.take(50, 10, 1 << 20).await.unwrap();
-    assert!(matches!(gone, Taken::Gone { oldest: 101 }), "{gone:?}");
+    assert!(matches!(gone, EventBatch::Gone { oldest: 101 }), "{gone:?}");
 
     drop(task);
     history.close().await;

@@ -6,21 +6,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_shared::MemberAddress;
 
-use crate::events::{Entry, Kind};
+use crate::events::{ChangeKind, RingEntry};
 use crate::history::Version;
-use crate::state::{Change, ChangeSet, Key, LockChange, LockChangeKind, LockName, Record};
-use crate::testing::Random;
+use crate::state::{Change, ChangeSet, ClaimChange, Key, LockChangeKind, LockName, Record};
+use crate::testing::Xorshift;
 
 /// What a state machine would have changed, from the beginning.
 #[derive(Default)]
-pub(super) struct World {
+pub(super) struct HistoryModel {
     pub(super) keys: BTreeMap<String, Arc<Record>>,
     pub(super) sets: Vec<ChangeSet>,
     pub(super) revision: u64,
     pub(super) wall_ms: u64,
 }
 
-impl World {
+impl HistoryModel {
     pub(super) fn new() -> Self {
         Self {
             wall_ms: 1_700_000_000_000,
@@ -49,11 +49,11 @@ impl World {
         }
     }
 
-    pub(super) fn remove(&mut self, key: &str, kind: Kind) -> Option<Change> {
+    pub(super) fn remove(&mut self, key: &str, kind: ChangeKind) -> Option<Change> {
         let previous = self.keys.remove(key)?;
         let key = Key::try_from(key).unwrap();
         Some(match kind {
-            Kind::Expire => Change::Expire { key, previous },
+            ChangeKind::Expire => Change::Expire { key, previous },
             _ => Change::Delete { key, previous },
         })
     }
@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    pub(super) fn random_change(&mut self, random: &mut Random) {
+    pub(super) fn random_change(&mut self, random: &mut Xorshift) {
         self.revision += random.below(3) as u64;
         match random.below(40) {
             0 => self.wall_ms -= random.below(20_000) as u64,
@@ -100,17 +100,22 @@ impl World {
             0..11 => names.iter().map(|key| world.put(key, size)).collect(),
             11..16 => names
                 .iter()
-                .filter_map(|key| world.remove(key, Kind::Delete))
+                .filter_map(|key| world.remove(key, ChangeKind::Delete))
                 .collect(),
-            16..18 => world.remove(names[0], Kind::Expire).into_iter().collect(),
+            16..18 => world
+                .remove(names[0], ChangeKind::Expire)
+                .into_iter()
+                .collect(),
             18 => vec![lock()],
             _ => vec![members()],
         });
     }
 
-    pub(super) fn entries(&self, after: u64) -> Vec<Arc<Entry>> {
+    pub(super) fn entries(&self, after: u64) -> Vec<Arc<RingEntry>> {
         let after = self.sets.iter().filter(|set| set.revision > after);
-        after.map(|set| Arc::new(Entry::new(set.clone()))).collect()
+        after
+            .map(|set| Arc::new(RingEntry::new(set.clone())))
+            .collect()
     }
 
     /// Returns all changes of a key, newest first, with their records.
@@ -122,7 +127,7 @@ impl World {
                 wall_time_ms: set.wall_time_ms,
                 origin: set.origin.clone(),
                 client: set.client.clone(),
-                kind: Kind::of(change),
+                kind: ChangeKind::of(change),
                 record,
             };
             set.changes.iter().find_map(|change| match change {
@@ -149,7 +154,7 @@ impl World {
 }
 
 fn lock() -> Change {
-    Change::Lock(LockChange {
+    Change::Lock(ClaimChange {
         lock: LockName::try_from("l").unwrap(),
         kind: LockChangeKind::Granted,
         session: crate::state::SessionId(7),

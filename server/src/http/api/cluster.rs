@@ -14,7 +14,7 @@ use crate::http::error::Failure;
 use crate::http::request::body;
 use crate::http::request::params::{Params, decode_path};
 use crate::http::{members, wire};
-use crate::node::{ChangeRequest, JoinRequest, Target};
+use crate::node::{ChangeRequest, JoinRequest, MemberRef};
 
 /// Prefix of the routes that have a member's name in the path.
 const MEMBERS: &str = "/api/cluster/members/";
@@ -82,7 +82,7 @@ async fn change(edge: &Edge, uri: &Uri, action: MemberAction) -> Result<Response
     // `force` does not apply to a promotion.
     let force = action == MemberAction::Remove && params.is_on("force")?;
     params.finish()?;
-    let target = Target::Name(member_name(uri.path())?);
+    let target = MemberRef::Name(member_name(uri.path())?);
     let request = ChangeRequest {
         action,
         target,

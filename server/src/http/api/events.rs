@@ -9,17 +9,17 @@ use bytes::BytesMut;
 use conclave_shared::api::events;
 use conclave_shared::{MemberAddress, limits};
 
-use crate::events::{Filter, Kind, Rendering};
+use crate::events::{ChangeKind, Filter, Rendering};
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::sse;
-use crate::http::waiting::Patience;
-use crate::http::wire::{Show, envelope_ref};
+use crate::http::waiting::WaitPolicy;
+use crate::http::wire::{ListDetail, envelope_ref};
 use crate::node::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
-use crate::state::{Change, ChangeSet, Lock, LockChange, LockChangeKind, LockName};
+use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockName};
 
 /// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;
@@ -31,14 +31,14 @@ pub(crate) async fn events(
     State(edge): State<Edge>,
     request: Request,
 ) -> Result<Response, Failure> {
-    let patience = Patience::of(request.headers());
+    let patience = WaitPolicy::of(request.headers());
     let (request, shape) = watch_request(&request)?;
     let open = sse::open(edge.clone(), patience, request, shape);
     patience.answer(edge, open).await
 }
 
 /// Parses the watch options and the event format.
-fn watch_request(request: &Request) -> Result<(WatchRequest, Native), Failure> {
+fn watch_request(request: &Request) -> Result<(WatchRequest, NativeFormat), Failure> {
     let mut params = Params::parse(request.uri().query())?;
     let (kinds, leader) = types(params.take("types")?.as_deref())?;
     let prefixes = prefixes(&mut params)?;
@@ -68,20 +68,23 @@ fn watch_request(request: &Request) -> Result<(WatchRequest, Native), Failure> {
         heartbeat,
     };
     let show = if with_values {
-        Show::Values
+        ListDetail::Values
     } else {
-        Show::KeysOnly
+        ListDetail::KeysOnly
     };
-    Ok((request, Native { show }))
+    Ok((request, NativeFormat { show }))
 }
 
-fn types(text: Option<&str>) -> Result<(Vec<Kind>, bool), Failure> {
+fn types(text: Option<&str>) -> Result<(Vec<ChangeKind>, bool), Failure> {
     let Some(text) = text else {
-        return Ok((Kind::ALL.to_vec(), true));
+        return Ok((ChangeKind::ALL.to_vec(), true));
     };
     let (mut kinds, mut leader) = (Vec::new(), false);
     for word in text.split(',') {
-        match Kind::ALL.into_iter().find(|kind| kind.as_str() == word) {
+        match ChangeKind::ALL
+            .into_iter()
+            .find(|kind| kind.as_str() == word)
+        {
             Some(kind) => kinds.push(kind),
             None if word == "leader" => leader = true,
             None => {
@@ -132,20 +135,20 @@ fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
 
 /// How the native API shows changes.
 #[derive(Debug, Clone, Copy)]
-struct Native {
-    show: Show,
+struct NativeFormat {
+    show: ListDetail,
 }
 
-impl sse::Shape for Native {
+impl sse::EventFormat for NativeFormat {
     fn form(&self) -> Rendering {
         match self.show {
-            Show::Values => Rendering::WithValues,
-            Show::KeysOnly => Rendering::WithoutValues,
+            ListDetail::Values => Rendering::WithValues,
+            ListDetail::KeysOnly => Rendering::WithoutValues,
         }
     }
 
     fn write_change(&self, out: &mut BytesMut, set: &ChangeSet, change: &Change, id: Option<u64>) {
-        let name = Kind::of(change).as_str();
+        let name = ChangeKind::of(change).as_str();
         let (key, record, previous) = match change {
             Change::Put {
                 key,
@@ -176,10 +179,10 @@ impl sse::Shape for Native {
             previous_bytes: previous.map(|record| record.value.len() as u64),
             previous_revision: previous.map(|record| record.mod_revision),
         };
-        if self.show == Show::KeysOnly {
+        if self.show == ListDetail::KeysOnly {
             return sse::event(out, name, id, &change);
         }
-        let envelope = |record| envelope_ref(key, record, Show::Values, set.log_time_ms);
+        let envelope = |record| envelope_ref(key, record, ListDetail::Values, set.log_time_ms);
         let data = events::KeyChangeWithValues {
             change,
             record: record.map(envelope),
@@ -236,7 +239,7 @@ impl sse::Shape for Native {
     }
 }
 
-fn write_state(out: &mut BytesMut, part: &StatePart, show: Show) {
+fn write_state(out: &mut BytesMut, part: &StatePart, show: ListDetail) {
     for (key, record) in &part.keys {
         let data = events::SnapshotKey::<&str> {
             key,
@@ -245,18 +248,18 @@ fn write_state(out: &mut BytesMut, part: &StatePart, show: Show) {
             snapshot: true,
             record: envelope_ref(key, record, show, part.log_time_ms),
         };
-        sse::event(out, Kind::Put.as_str(), None, &data);
+        sse::event(out, ChangeKind::Put.as_str(), None, &data);
     }
     for (name, lock) in &part.locks {
         let data = events::SnapshotLock {
             event: held_lock(name, lock),
             snapshot: true,
         };
-        sse::event(out, Kind::Lock.as_str(), None, &data);
+        sse::event(out, ChangeKind::Lock.as_str(), None, &data);
     }
 }
 
-fn lock_event(change: &LockChange, set: &ChangeSet) -> events::LockChange {
+fn lock_event(change: &ClaimChange, set: &ChangeSet) -> events::LockChange {
     let kind = match change.kind {
         LockChangeKind::Granted => "granted",
         LockChangeKind::Queued => "queued",
@@ -295,9 +298,9 @@ fn held_lock(name: &LockName, lock: &Lock) -> events::LockChange {
 fn member_changes<'a>(
     before: &'a [MemberAddress],
     after: &'a [MemberAddress],
-) -> Vec<events::OneMember> {
+) -> Vec<events::MemberUpdate> {
     let find = |all: &'a [MemberAddress], id| all.iter().find(|member| member.id == id);
-    let change = |member: &'a MemberAddress, change: &str| events::OneMember {
+    let change = |member: &'a MemberAddress, change: &str| events::MemberUpdate {
         node: member.node.clone(),
         id: member.id,
         change: change.to_owned(),
@@ -328,9 +331,9 @@ mod tests {
 
     #[test]
     fn types_are_words_and_all_without_any() {
-        assert_eq!(types(None).unwrap(), (Kind::ALL.to_vec(), true));
+        assert_eq!(types(None).unwrap(), (ChangeKind::ALL.to_vec(), true));
         let some = types(Some("put,leader")).unwrap();
-        assert_eq!(some, (vec![Kind::Put], true));
+        assert_eq!(some, (vec![ChangeKind::Put], true));
         for wrong in ["", "set", "put,,delete", "PUT"] {
             assert!(types(Some(wrong)).is_err(), "{wrong}");
         }

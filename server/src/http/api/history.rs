@@ -11,7 +11,7 @@ use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
 use crate::http::wire;
 use crate::node::ReadOptions;
-use crate::node::past::Past;
+use crate::node::past::HistoryPoint;
 use crate::state::{Key, Put};
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
@@ -50,13 +50,13 @@ pub(super) async fn history(
 }
 
 /// Consumes `?revision=` or `?at=`, which select an earlier version.
-pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<Past>, Failure> {
+pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<HistoryPoint>, Failure> {
     let revision = params.take_number("revision")?;
     let at = params.take("at")?;
     match (revision, at) {
         (None, None) => Ok(None),
-        (Some(revision), None) => Ok(Some(Past::Revision(revision))),
-        (None, Some(text)) => wall_time(&text).map(|ms| Some(Past::WallTime(ms))),
+        (Some(revision), None) => Ok(Some(HistoryPoint::Revision(revision))),
+        (None, Some(text)) => wall_time(&text).map(|ms| Some(HistoryPoint::WallTime(ms))),
         (Some(_), Some(_)) => Err(Failure::invalid(
             "`revision` and `at` contradict each other; give one",
         )),
@@ -82,7 +82,7 @@ fn wall_time(text: &str) -> Result<u64, Failure> {
 pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result<Put, Failure> {
     let revision = number("restore", revision)?;
     let options = ReadOptions::level(ReadLevel::Consistent);
-    let past = Past::Revision(revision);
+    let past = HistoryPoint::Revision(revision);
     let answer = edge.node()?.get_past(&options, key, past).await?;
     match answer.value {
         Some(record) => Ok(Put {
@@ -106,8 +106,11 @@ mod tests {
     fn a_moment_is_a_revision_or_a_time() {
         let moment = |query| moment(&mut Params::parse(Some(query)).unwrap());
         assert_eq!(moment("").unwrap(), None);
-        assert_eq!(moment("revision=7").unwrap(), Some(Past::Revision(7)));
-        let time = Some(Past::WallTime(1_767_225_600_500));
+        assert_eq!(
+            moment("revision=7").unwrap(),
+            Some(HistoryPoint::Revision(7))
+        );
+        let time = Some(HistoryPoint::WallTime(1_767_225_600_500));
         assert_eq!(moment("at=2026-01-01T00:00:00.5Z").unwrap(), time);
         assert_eq!(moment("at=2026-01-01T01:00:00.5+01:00").unwrap(), time);
         assert_eq!(moment("at=2026-01-01T01:00:00.5%2B01:00").unwrap(), time);

@@ -10,7 +10,7 @@ use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::http::wire::{self, Show, envelope_ref};
+use crate::http::wire::{self, ListDetail, envelope_ref};
 use crate::state::Key;
 
 /// `GET|HEAD /api/keys/{key}`, or `?key=`; without either a listing.
@@ -36,8 +36,8 @@ async fn read_key(
         return history::history(edge, key, params).await;
     }
     let moment = history::moment(&mut params)?;
-    let shape = Shape::parse(&mut params)?;
-    if shape == Shape::Children {
+    let shape = ReadFormat::parse(&mut params)?;
+    if shape == ReadFormat::Children {
         if moment.is_some() {
             return Err(Failure::invalid(
                 "`children=true` cannot be combined with `revision` or `at`",
@@ -56,22 +56,22 @@ async fn read_key(
     if let Some(unmet) = wire::unmet(headers, key, &record, &answer.meta) {
         return unmet;
     }
-    if shape == Shape::Raw {
+    if shape == ReadFormat::Raw {
         return Ok(wire::raw_value(&record, &answer.meta));
     }
-    let envelope = envelope_ref(key, &record, Show::Values, answer.meta.log_time_ms);
+    let envelope = envelope_ref(key, &record, ListDetail::Values, answer.meta.log_time_ms);
     wire::json_with_stamps(StatusCode::OK, &envelope, &answer.meta, record.stamps())
 }
 
 /// The response format for a read of one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Shape {
+enum ReadFormat {
     Raw,
     Envelope,
     Children,
 }
 
-impl Shape {
+impl ReadFormat {
     fn parse(params: &mut Params<'_>) -> Result<Self, Failure> {
         let format = params.take("format")?;
         let is_children = params.is_on("children")?;
@@ -93,10 +93,10 @@ mod tests {
 
     #[test]
     fn the_shape_of_an_answer_is_asked_for_by_name() {
-        let shape = |query| Shape::parse(&mut Params::parse(Some(query)).unwrap());
-        assert_eq!(shape("").unwrap(), Shape::Raw);
-        assert_eq!(shape("format=json").unwrap(), Shape::Envelope);
-        assert_eq!(shape("children").unwrap(), Shape::Children);
+        let shape = |query| ReadFormat::parse(&mut Params::parse(Some(query)).unwrap());
+        assert_eq!(shape("").unwrap(), ReadFormat::Raw);
+        assert_eq!(shape("format=json").unwrap(), ReadFormat::Envelope);
+        assert_eq!(shape("children").unwrap(), ReadFormat::Children);
         for query in ["format=xml", "format=raw&children=true"] {
             assert!(shape(query).is_err(), "{query}");
         }

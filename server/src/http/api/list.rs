@@ -22,11 +22,11 @@ use crate::http::error::Failure;
 use crate::http::headers;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::http::wire::{self, Show, envelope_ref};
+use crate::http::wire::{self, ListDetail, envelope_ref};
 use crate::node::listing::Cursor;
-use crate::node::{Answer, ReadOptions, ServiceError, View};
+use crate::node::{Answer, ReadOptions, ServiceError, StateView};
 use crate::state::Key;
-use crate::state::listing::{self, Entry, Listing, Page};
+use crate::state::listing::{self, ListEntry, Listing, Page};
 
 /// Most bytes of keys and values of a page.
 const PAGE_BYTES: usize = 8 << 20;
@@ -93,10 +93,9 @@ pub(crate) async fn children(
             return Ok(None);
         }
         let mut body = page_body(&view, &page, &page_query);
-        body.record = Some(
-            record
-                .map(|record| envelope_ref(&name, record, Show::Values, view.state.log_time_ms())),
-        );
+        body.record = Some(record.map(|record| {
+            envelope_ref(&name, record, ListDetail::Values, view.state.log_time_ms())
+        }));
         encode(&body).map(|bytes| Some((bytes, body.next)))
     });
     match rendered
@@ -125,7 +124,7 @@ struct Query {
     start: String,
     limit: Option<usize>,
     cursor: Option<Cursor>,
-    show: Show,
+    show: ListDetail,
     is_counted: bool,
 }
 
@@ -137,7 +136,7 @@ impl Query {
             start: String::new(),
             limit: None,
             cursor: None,
-            show: Show::Values,
+            show: ListDetail::Values,
             is_counted: false,
         }
     }
@@ -149,9 +148,9 @@ impl Query {
         query.delimiter = query.delimiter.filter(|text| !text.is_empty());
         query.limit = extract::limit(params)?;
         query.show = if params.is_on("keys")? {
-            Show::KeysOnly
+            ListDetail::KeysOnly
         } else {
-            Show::Values
+            ListDetail::Values
         };
         query.is_counted = params.is_on("count")?;
         let start = bounded("start", params.take("start")?)?;
@@ -186,11 +185,11 @@ impl Query {
         Ok(())
     }
 
-    fn page(&self, view: &View) -> Page {
+    fn page(&self, view: &StateView) -> Page {
         let bytes = match self.show {
-            Show::Values => PAGE_BYTES,
+            ListDetail::Values => PAGE_BYTES,
             // Without values, the entry limit already keeps a page small.
-            Show::KeysOnly => usize::MAX / 2,
+            ListDetail::KeysOnly => usize::MAX / 2,
         };
         let limit = self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
         let (prefix, start) = (&*self.prefix, &*self.start);
@@ -218,7 +217,7 @@ impl Query {
         if let Some(limit) = self.limit {
             link.push_str(&format!("&limit={limit}"));
         }
-        if self.show == Show::KeysOnly {
+        if self.show == ListDetail::KeysOnly {
             link.push_str("&keys=true");
         }
         link.push_str("&cursor=");
@@ -245,7 +244,7 @@ async fn view(
     edge: &Edge,
     query: &Query,
     options: &ReadOptions,
-) -> Result<Answer<Arc<View>>, Failure> {
+) -> Result<Answer<Arc<StateView>>, Failure> {
     let node = edge.node()?;
     let Some(cursor) = &query.cursor else {
         return Ok(node.view(options).await?);
@@ -274,13 +273,13 @@ async fn view(
     Err(Failure::from(error).with_meta(current.meta))
 }
 
-fn page_body<'a>(view: &View, page: &'a Page, query: &Query) -> KeyPage<&'a str> {
+fn page_body<'a>(view: &StateView, page: &'a Page, query: &Query) -> KeyPage<&'a str> {
     let (revision, now_ms) = (view.state.revision(), view.state.log_time_ms());
     let (mut keys, mut folders) = (Vec::new(), Vec::new());
     for entry in &page.entries {
         match entry {
-            Entry::Key(key, record) => keys.push(envelope_ref(key, record, query.show, now_ms)),
-            Entry::Folder {
+            ListEntry::Key(key, record) => keys.push(envelope_ref(key, record, query.show, now_ms)),
+            ListEntry::Folder {
                 prefix,
                 count,
                 capped,
@@ -310,7 +309,7 @@ fn page_body<'a>(view: &View, page: &'a Page, query: &Query) -> KeyPage<&'a str>
     }
 }
 
-fn render_page(view: &View, query: &Query) -> Result<(Bytes, Option<String>), Failure> {
+fn render_page(view: &StateView, query: &Query) -> Result<(Bytes, Option<String>), Failure> {
     let page = query.page(view);
     let body = page_body(view, &page, query);
     encode(&body).map(|bytes| (bytes, body.next))
@@ -323,7 +322,7 @@ fn encode(body: &KeyPage<&str>) -> Result<Bytes, Failure> {
     }
 }
 
-fn page_response(body: Bytes, link: Option<String>, answer: &Answer<Arc<View>>) -> Response {
+fn page_response(body: Bytes, link: Option<String>, answer: &Answer<Arc<StateView>>) -> Response {
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = StatusCode::OK;
     let head = response.headers_mut();
@@ -348,7 +347,7 @@ fn accepts_lines(headers: &HeaderMap) -> bool {
 
 /// Streams the prefix from one frozen view. A chunk is made when the client has taken the one
 /// before, so a slow client costs the view and one chunk.
-fn stream_lines(answer: Answer<Arc<View>>, query: Query) -> Response {
+fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     let Answer { value: view, meta } = answer;
     let start = Some(query.start.clone());
     let lines = stream::unfold((view, query, start), |(view, query, start)| async move {
@@ -365,7 +364,7 @@ fn stream_lines(answer: Answer<Arc<View>>, query: Query) -> Response {
     response
 }
 
-fn chunk_of_lines(view: &View, query: &Query, start: &str) -> (Bytes, Option<String>) {
+fn chunk_of_lines(view: &StateView, query: &Query, start: &str) -> (Bytes, Option<String>) {
     let mut chunk = Vec::with_capacity(CHUNK_BYTES);
     let from = start.max(&query.prefix);
     for (key, record) in view
@@ -392,17 +391,17 @@ mod tests {
     use crate::http::wire::tests::{meta, record};
     use crate::state::State;
 
-    fn view(keys: usize, value: &[u8]) -> Arc<View> {
+    fn view(keys: usize, value: &[u8]) -> Arc<StateView> {
         let mut state = State::restore(7, 0, 0);
         for i in 0..keys {
             let key = Key::try_from(&*format!("a/{i:05}")).unwrap();
             state.restore_key(&key, Arc::new(record(value, "text/plain")));
         }
-        Arc::new(View {
+        Arc::new(StateView {
             state,
             applied_index: 7,
             applied_term: 1,
-            ..View::default()
+            ..StateView::default()
         })
     }
 

@@ -18,17 +18,17 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 
 use crate::http::browser::cross_site;
 use crate::http::browser::origin::is_from_a_browser;
-use crate::http::connection::stream::Wishes;
+use crate::http::connection::stream::ConnectionFlags;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path, number};
-use crate::http::waiting::{self, Patience};
+use crate::http::waiting::{self, WaitPolicy};
 use crate::http::{headers, sse, wire};
-use crate::node::locks::{ClaimRequest, Hold, Standing};
+use crate::node::locks::{ClaimRequest, ClaimState, Hold};
 use crate::node::{Answer, ServiceError};
-use crate::state::{HeldBy, Lock, LockName, Op, Outcome, Release, SessionId, View};
+use crate::state::{HolderInfo, Lock, LockName, Op, Outcome, Release, SessionId, StateView};
 
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
@@ -117,7 +117,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     rendered.map_err(|error| Failure::internal(&error))?
 }
 
-fn page(view: &View, prefix: &str, start: &str, limit: usize) -> LockList {
+fn page(view: &StateView, prefix: &str, start: &str, limit: usize) -> LockList {
     let state = &view.state;
     let mut list = LockList {
         revision: state.revision(),
@@ -312,14 +312,14 @@ async fn hold(
     params.finish()?;
     let label = extract::header(&request.headers, &headers::CLIENT)?;
     let owner = checked_owner(owner.as_deref().or(label.as_deref()))?;
-    if let Some(socket_options) = request.extensions.get::<Wishes>() {
+    if let Some(socket_options) = request.extensions.get::<ConnectionFlags>() {
         socket_options.detect_dead_client();
     }
     edge.check_changes()?;
     if edge.node().is_ok_and(|node| node.is_removed()) {
         return Err(ServiceError::Removed.into());
     }
-    let patience = Patience::of(&request.headers);
+    let patience = WaitPolicy::of(&request.headers);
     let open = open(edge.clone(), patience, name, owner);
     patience.answer(edge.clone(), open).await
 }
@@ -327,25 +327,25 @@ async fn hold(
 /// Waits for the node, requests the lock and streams the session's events.
 async fn open(
     edge: Edge,
-    patience: Patience,
+    patience: WaitPolicy,
     name: LockName,
     owner: Arc<str>,
 ) -> Result<Response, Failure> {
     let hold = match patience {
-        Patience::Short => {
+        WaitPolicy::Short => {
             edge.node_for_stream().await?;
             edge.node_for_write()?.hold(name.clone(), owner).await?
         }
-        Patience::Long => {
+        WaitPolicy::Long => {
             edge.attached().await;
             let node = edge.node_for_write()?;
             node.hold_once_led(name.clone(), owner).await?
         }
     };
-    let connection = Connection {
+    let connection = HoldConnection {
         edge,
         name,
-        last_sent: Told::Nothing,
+        last_sent: SentState::Nothing,
         hold,
     };
     Ok(sse::response(stream::unfold(
@@ -358,31 +358,31 @@ async fn open(
 }
 
 /// An open connection and its lock session. The session ends when the connection closes.
-struct Connection {
+struct HoldConnection {
     edge: Edge,
     name: LockName,
-    last_sent: Told,
+    last_sent: SentState,
     hold: Hold,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum SentState {
     Nothing,
-    Standing(Standing),
+    Standing(ClaimState),
 }
 
-impl Connection {
+impl HoldConnection {
     async fn next(&mut self) -> Option<Bytes> {
         let mut out = BytesMut::new();
         let state = match self.last_sent {
-            Told::Nothing => {
+            SentState::Nothing => {
                 let state = self.write_first_event(&mut out);
-                self.last_sent = Told::Standing(state);
+                self.last_sent = SentState::Standing(state);
                 return Some(out.freeze());
             }
             // The session has ended, so close the stream.
-            Told::Standing(Standing::Lost) => return None,
-            Told::Standing(state) => state,
+            SentState::Standing(ClaimState::Lost) => return None,
+            SentState::Standing(state) => state,
         };
         let news = tokio::select! {
             news = self.hold.changed(state) => Some(news),
@@ -392,11 +392,11 @@ impl Connection {
         let session = self.hold.session().to_string();
         let name = &*self.name;
         match news {
-            None | Some(Standing::Waiting) => {
+            None | Some(ClaimState::Waiting) => {
                 let now_ms = crate::clock::wall_ms();
                 sse::event(&mut out, "ping", None, &HoldPing { now_ms });
             }
-            Some(Standing::Holds { token }) => {
+            Some(ClaimState::Holds { token }) => {
                 let granted = HoldGranted {
                     name,
                     session,
@@ -404,17 +404,17 @@ impl Connection {
                 };
                 sse::event(&mut out, "granted", None, &granted);
             }
-            Some(Standing::Lost) => {
+            Some(ClaimState::Lost) => {
                 sse::event(&mut out, "lost", None, &HoldLost { name, session });
             }
         }
         if let Some(news) = news {
-            self.last_sent = Told::Standing(news);
+            self.last_sent = SentState::Standing(news);
         }
         Some(out.freeze())
     }
 
-    fn write_first_event(&self, out: &mut BytesMut) -> Standing {
+    fn write_first_event(&self, out: &mut BytesMut) -> ClaimState {
         let session = self.hold.session().to_string();
         let name = &*self.name;
         match self.hold.first() {
@@ -426,22 +426,22 @@ impl Connection {
                     token,
                 };
                 sse::event(out, "granted", None, &granted);
-                Standing::Holds { token }
+                ClaimState::Holds { token }
             }
             Outcome::LockQueued {
                 position, holder, ..
             } => {
                 let not_granted = HoldQueued {
                     name,
-                    locked_by: holder.as_ref().map(|HeldBy { owner, .. }| &**owner),
+                    locked_by: holder.as_ref().map(|HolderInfo { owner, .. }| &**owner),
                     session,
                     position: *position,
                 };
                 sse::event(out, "not_granted", None, &not_granted);
-                Standing::Waiting
+                ClaimState::Waiting
             }
             // `hold` returns only the two outcomes above.
-            _ => Standing::Lost,
+            _ => ClaimState::Lost,
         }
     }
 }

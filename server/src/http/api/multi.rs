@@ -21,15 +21,15 @@ use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form};
 use crate::http::{multi, wire};
-use crate::multi::{Contact, Content, Error, Value, context, distinct};
+use crate::multi::{Content, Error, PeerContact, Sibling, context, distinct};
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/api/multi/keys/";
 /// Most bytes of keys and values of a page.
 const PAGE_BYTES: usize = 8 << 20;
 
-fn envelope<'a>(key: &'a str, values: &'a [Value]) -> MultiKey<&'a str> {
-    let value = |value: &'a Value| {
+fn envelope<'a>(key: &'a str, values: &'a [Sibling]) -> MultiKey<&'a str> {
+    let value = |value: &'a Sibling| {
         let text = std::str::from_utf8(&value.content.bytes).ok();
         MultiValue {
             value: text,
@@ -79,16 +79,16 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
 
 /// The options of a listing.
 #[derive(Debug)]
-struct Listing {
+struct MultiListing {
     prefix: String,
     after: String,
     limit: usize,
     is_of_conflicts: bool,
 }
 
-impl Listing {
+impl MultiListing {
     /// Renders a page; returns its last key, too, when there are more.
-    fn page(&self, state: &crate::multi::State) -> Result<(Vec<u8>, Option<String>), Failure> {
+    fn page(&self, state: &crate::multi::MultiState) -> Result<(Vec<u8>, Option<String>), Failure> {
         let from = match self.after.as_str() < self.prefix.as_str() {
             true => Bound::Included(self.prefix.as_str()),
             false => Bound::Excluded(self.after.as_str()),
@@ -100,7 +100,7 @@ impl Listing {
         let found =
             found.filter(|(_, values)| !self.is_of_conflicts || distinct(values).nth(1).is_some());
         for (key, values) in found {
-            let size = |value: &Value| value.content.bytes.len();
+            let size = |value: &Sibling| value.content.bytes.len();
             let size = key.len() + distinct(values).map(size).sum::<usize>();
             let is_full = page.len() >= self.limit || bytes + size > PAGE_BYTES;
             if is_full && !page.is_empty() {
@@ -132,7 +132,7 @@ impl Listing {
 
 async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> {
     let text = |text: Option<std::borrow::Cow<'_, str>>| text.unwrap_or_default().into_owned();
-    let listing = Listing {
+    let listing = MultiListing {
         prefix: text(params.take("prefix")?),
         after: text(params.take("after")?),
         limit: extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
@@ -217,7 +217,7 @@ pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Respons
         Err(error) => ("closed", Some(error.to_string())),
     };
     let known = found.unwrap_or_default();
-    let member = |contact: Contact| MultiPeer {
+    let member = |contact: PeerContact| MultiPeer {
         node: contact.node,
         last_contact_ms: contact.age.map(clock::millis),
     };
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_page_link_is_escaped() {
-        let listing = Listing {
+        let listing = MultiListing {
             prefix: "a b".to_owned(),
             after: String::new(),
             limit: 2,

@@ -10,7 +10,7 @@ use crate::http::error::Failure;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, decode_path};
 use crate::http::wire;
-use crate::state::{RequestId, Settled, SettledRequest};
+use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
 const REQUESTS: &str = "/api/requests/";
 
@@ -56,30 +56,29 @@ fn id(path: &str) -> Result<RequestId, Failure> {
 
 fn render(request: &SettledRequest) -> RequestOutcome {
     let (status, revision, keys) = match request.settled {
-        Settled::Put(stamps) => {
+        StoredOutcome::Put(stamps) => {
             let status = if stamps.version == 1 { 201 } else { 200 };
             (status, Some(stamps.mod_revision), None)
         }
-        Settled::PutMany { revision, keys } | Settled::DeletedPrefix { revision, keys } => {
-            (200, Some(revision), Some(keys))
-        }
-        Settled::Deleted { revision } => (200, Some(revision), None),
-        Settled::NodeAllocated { .. } => (200, None, None),
-        Settled::KeyNotFound => (404, None, None),
-        Settled::PreconditionFailed => (412, None, None),
-        Settled::TooManyKeys { keys } => (413, None, Some(keys)),
-        Settled::ResultsTooLong { .. } => (413, None, None),
-        Settled::Transaction { revision, .. } | Settled::LockReleased { revision } => {
+        StoredOutcome::PutMany { revision, keys }
+        | StoredOutcome::DeletedPrefix { revision, keys } => (200, Some(revision), Some(keys)),
+        StoredOutcome::Deleted { revision } => (200, Some(revision), None),
+        StoredOutcome::NodeAllocated { .. } => (200, None, None),
+        StoredOutcome::KeyNotFound => (404, None, None),
+        StoredOutcome::PreconditionFailed => (412, None, None),
+        StoredOutcome::TooManyKeys { keys } => (413, None, Some(keys)),
+        StoredOutcome::ResultsTooLong { .. } => (413, None, None),
+        StoredOutcome::Transaction { revision, .. } | StoredOutcome::LockReleased { revision } => {
             (200, Some(revision), None)
         }
-        Settled::LockGranted { token, .. } => (200, Some(token), None),
+        StoredOutcome::LockGranted { token, .. } => (200, Some(token), None),
         // Queueing counts as applied. The response was 423 unless the lock was granted during the wait.
-        Settled::LockQueued { session, .. } => (200, Some(session.0), None),
-        Settled::ConditionFailed { .. } | Settled::LockLost { .. } => (409, None, None),
-        Settled::TokenSuperseded { .. } => (412, None, None),
-        Settled::LockHeld { .. } | Settled::LockNotHeld => (423, None, None),
-        Settled::LockQueueFull => (429, None, None),
-        Settled::Withdrawn => {
+        StoredOutcome::LockQueued { session, .. } => (200, Some(session.0), None),
+        StoredOutcome::ConditionFailed { .. } | StoredOutcome::LockLost { .. } => (409, None, None),
+        StoredOutcome::TokenSuperseded { .. } => (412, None, None),
+        StoredOutcome::LockHeld { .. } | StoredOutcome::LockNotHeld => (423, None, None),
+        StoredOutcome::LockQueueFull => (429, None, None),
+        StoredOutcome::Withdrawn => {
             return RequestOutcome {
                 request_id: request.id.to_string(),
                 status: RequestStatus::NotApplied,

@@ -18,7 +18,7 @@ use crate::http::request::{body, conditions};
 use crate::http::wire;
 use crate::http::wire::{BINARY, PLAIN};
 use crate::node::{Answer, AnswerMeta};
-use crate::state::{Condition, Op, Outcome, Put, Transaction, TxnCondition, TxnOp, TxnResult};
+use crate::state::{KeyCondition, Op, Outcome, Put, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 /// Results with up to this many bytes of values are serialised on the connection thread. More would delay its other
 /// connections.
@@ -85,13 +85,13 @@ fn returned_bytes(result: &TxnResult) -> usize {
     record.as_ref().map_or(0, |record| record.value.len())
 }
 
-fn transaction(input: &txn::Transaction) -> Result<Transaction, Failure> {
+fn transaction(input: &txn::Transaction) -> Result<TxnCommand, Failure> {
     let or_else = input.or_else.as_deref();
     let ops = input.then.len() + or_else.map_or(0, <[_]>::len);
     bounded("conditions", input.conditions.len())?;
     bounded("operations", ops)?;
     let conditions = input.conditions.iter().map(condition);
-    Ok(Transaction {
+    Ok(TxnCommand {
         conditions: conditions.collect::<Result<_, _>>()?,
         then: operations(&input.then)?,
         or_else: or_else.map(operations).transpose()?,
@@ -132,7 +132,7 @@ fn condition(input: &txn::Condition) -> Result<TxnCondition, Failure> {
             }
             Ok(TxnCondition::Key {
                 key: extract::to_key(key)?,
-                condition: Condition {
+                condition: KeyCondition {
                     exists,
                     mod_revision,
                     value,
@@ -303,7 +303,7 @@ fn show(op: &Operation, result: &TxnResult, meta: &AnswerMeta) -> OperationResul
 mod tests {
     use super::*;
 
-    fn parse(json: &str) -> Result<Transaction, Failure> {
+    fn parse(json: &str) -> Result<TxnCommand, Failure> {
         transaction(&crate::http::request::json::parse_object(json.as_bytes())?)
     }
 
@@ -315,9 +315,9 @@ mod tests {
                 "else":[{"op":"delete","key":"b","prev":true},{"op":"delete_prefix","prefix":"c/"}]}"#,
         )
         .unwrap();
-        let absent = Condition {
+        let absent = KeyCondition {
             exists: Some(false),
-            ..Condition::default()
+            ..KeyCondition::default()
         };
         assert!(
             matches!(&parsed.conditions[0], TxnCondition::Key { condition, .. } if *condition == absent)

@@ -30,9 +30,9 @@ const MAX_AGE_S: &str = "60";
 
 /// The origin of an allowed cross-origin read or preflight.
 #[derive(Debug)]
-pub(crate) struct Reader(HeaderValue);
+pub(crate) struct MemberOrigin(HeaderValue);
 
-impl Reader {
+impl MemberOrigin {
     /// Returns `None` unless the request is an allowed read or preflight from a member's origin.
     pub(crate) fn of<B>(edge: &Edge, request: &Request<B>) -> Option<Self> {
         let headers = request.headers();
@@ -86,13 +86,13 @@ mod tests {
 
     const PAGE: &str = "http://node0.example:11000";
 
-    fn reader(method: &str, path: &str, headers: &[(&str, &str)]) -> Option<Reader> {
+    fn reader(method: &str, path: &str, headers: &[(&str, &str)]) -> Option<MemberOrigin> {
         let edge = Edge::new(HttpOptions::default(), "node0.example:11000");
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        Reader::of(&edge, &request.body(()).unwrap())
+        MemberOrigin::of(&edge, &request.body(()).unwrap())
     }
 
     #[test]
@@ -161,7 +161,7 @@ mod tests {
             let found = reader(method, "/api/keys/a", &headers).is_some();
             assert_eq!(found, is_read, "{method} {asks}");
         }
-        let told = Reader(HeaderValue::from_static(PAGE)).preflight();
+        let told = MemberOrigin(HeaderValue::from_static(PAGE)).preflight();
         assert_eq!(told.status(), StatusCode::NO_CONTENT);
         assert_eq!(told.headers()[ACCESS_CONTROL_ALLOW_ORIGIN], PAGE);
         assert_eq!(told.headers()[ACCESS_CONTROL_ALLOW_METHODS], "GET, HEAD");
@@ -172,7 +172,7 @@ mod tests {
     fn an_answer_keeps_what_it_varies_by() {
         let mut headers = HeaderMap::new();
         headers.insert(VARY, HeaderValue::from_static("accept"));
-        Reader(HeaderValue::from_static(PAGE)).admit(&mut headers);
+        MemberOrigin(HeaderValue::from_static(PAGE)).admit(&mut headers);
         assert_eq!(headers.get_all(VARY).iter().count(), 2);
         assert_eq!(headers[TIMING_ALLOW_ORIGIN], PAGE);
     }

@@ -43,7 +43,7 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     let mut params = Params::parse(uri.query())?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     let body = body::read(&edge, &headers, body).await?;
-    let form::Submitted {
+    let form::SubmittedValue {
         value,
         content_type,
     } = form::raw(&headers, body, &mut params)?;

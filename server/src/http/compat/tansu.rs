@@ -23,9 +23,9 @@ use crate::events::{Filter, Rendering};
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
-use crate::http::waiting::Patience;
+use crate::http::waiting::WaitPolicy;
 use crate::http::{sse, wire};
-use crate::node::watch::{Hello, WatchEvent, WatchRequest};
+use crate::node::watch::{WatchEvent, WatchRequest, WatchStart};
 use crate::state::{Change, ChangeSet, Key, Record};
 
 /// `GET /api/info`.
@@ -82,7 +82,7 @@ pub(crate) async fn stream(
         leader: false,
         heartbeat: None,
     };
-    let patience = Patience::of(headers);
+    let patience = WaitPolicy::of(headers);
     let open = sse::open(edge.clone(), patience, request, Tansu);
     patience.answer(edge.clone(), open).await
 }
@@ -91,7 +91,7 @@ pub(crate) async fn stream(
 #[derive(Debug, Clone, Copy)]
 struct Tansu;
 
-impl sse::Shape for Tansu {
+impl sse::EventFormat for Tansu {
     fn form(&self) -> Rendering {
         Rendering::Tansu
     }
@@ -124,7 +124,7 @@ impl sse::Shape for Tansu {
     fn write_event(&self, out: &mut BytesMut, event: &WatchEvent) {
         match event {
             // Tansu has no such events, but the client still needs the resume point.
-            WatchEvent::Hello(Hello { place, .. }) | WatchEvent::Progress(place) => {
+            WatchEvent::Hello(WatchStart { place, .. }) | WatchEvent::Progress(place) => {
                 sse::write_resume_point(out, *place);
             }
             WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
@@ -141,18 +141,18 @@ impl sse::Shape for Tansu {
 /// A value in Tansu's format: JSON as JSON, anything else as text.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Value<'a> {
+enum TansuValue<'a> {
     Json(serde_json::Value),
     Text(Cow<'a, str>),
 }
 
-fn value(record: &Record) -> Value<'_> {
+fn value(record: &Record) -> TansuValue<'_> {
     if &*record.content_type == "application/json"
         && let Ok(json) = serde_json::from_slice(&record.value)
     {
-        return Value::Json(json);
+        return TansuValue::Json(json);
     }
-    Value::Text(String::from_utf8_lossy(&record.value))
+    TansuValue::Text(String::from_utf8_lossy(&record.value))
 }
 
 fn version(text: &str) -> TansuVersion {

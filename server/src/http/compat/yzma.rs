@@ -21,7 +21,7 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form, json};
 use crate::http::{members, multi, wire};
 use crate::multi::{Content, context, distinct};
-use crate::node::Joined;
+use crate::node::JoinOutcome;
 use crate::state::shared;
 
 /// Peers in one request.
@@ -36,9 +36,9 @@ pub(crate) async fn read(State(edge): State<Edge>, uri: Uri) -> Response {
 }
 
 /// The response data, the key's context, and its number of values.
-type OfKey<T> = (T, String, usize);
+type YzmaKeyData<T> = (T, String, usize);
 
-async fn try_read(edge: &Edge, uri: &Uri) -> Result<OfKey<Value>, Failure> {
+async fn try_read(edge: &Edge, uri: &Uri) -> Result<YzmaKeyData<Value>, Failure> {
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEYS, &mut params)?;
     multi::finish(params)?;
@@ -59,7 +59,7 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Respons
     answered(&edge, try_write(&edge, request).await)
 }
 
-async fn try_write(edge: &Edge, request: Request) -> Result<OfKey<String>, Failure> {
+async fn try_write(edge: &Edge, request: Request) -> Result<YzmaKeyData<String>, Failure> {
     let (parts, body) = request.into_parts();
     let mut params = Params::parse(parts.uri.query())?;
     let key = extract::required_key(parts.uri.path(), KEYS, &mut params)?;
@@ -83,7 +83,7 @@ pub(crate) async fn delete(State(edge): State<Edge>, request: Request) -> Respon
     answered(&edge, try_delete(&edge, request).await)
 }
 
-async fn try_delete(edge: &Edge, request: Request) -> Result<OfKey<String>, Failure> {
+async fn try_delete(edge: &Edge, request: Request) -> Result<YzmaKeyData<String>, Failure> {
     let (parts, _) = request.into_parts();
     let mut params = Params::parse(parts.uri.query())?;
     let key = extract::required_key(parts.uri.path(), KEYS, &mut params)?;
@@ -98,7 +98,7 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<OfKey<String>, Fail
 }
 
 /// Wraps the result for a key in this API's envelope, and adds the key's headers.
-fn answered<T: Serialize>(edge: &Edge, answer: Result<OfKey<T>, Failure>) -> Response {
+fn answered<T: Serialize>(edge: &Edge, answer: Result<YzmaKeyData<T>, Failure>) -> Response {
     match answer {
         Ok((data, context, values)) => multi::put_headers(edge, framed(Ok(data)), &context, values),
         Err(failure) => {
@@ -117,7 +117,7 @@ pub(crate) async fn join(State(edge): State<Edge>, request: Request) -> Response
     framed(try_join(&edge, request).await.map(members::join_result))
 }
 
-async fn try_join(edge: &Edge, request: Request) -> Result<Joined, Failure> {
+async fn try_join(edge: &Edge, request: Request) -> Result<JoinOutcome, Failure> {
     let (parts, body) = request.into_parts();
     Params::parse(parts.uri.query())?.finish()?;
     let YzmaJoin { peers } = body::read_json(edge, &parts.headers, body).await?;

@@ -26,7 +26,7 @@ use super::options::HttpOptions;
 use super::stream::ClientStream;
 use super::threads::{Thread, Threads};
 use crate::http::edge::Edge;
-use crate::http::measure::Begun;
+use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service};
 use crate::metrics::Route;
 
@@ -48,7 +48,7 @@ pub async fn serve(
     stop: CancellationToken,
 ) {
     let options = edge.options().clone();
-    let server = Server {
+    let server = HttpServer {
         service: service(edge.clone()),
         slots: Arc::new(Semaphore::new(options.max_connections)),
         connections: TaskTracker::new(),
@@ -79,7 +79,7 @@ pub async fn serve(
     server.connections.wait().await;
 }
 
-struct Server {
+struct HttpServer {
     service: RequestService,
     slots: Arc<Semaphore>,
     connections: TaskTracker,
@@ -88,7 +88,7 @@ struct Server {
     stop: CancellationToken,
 }
 
-impl Server {
+impl HttpServer {
     /// Waits for a free slot and a connection. Cancellation loses neither.
     async fn accept(
         &self,
@@ -122,7 +122,7 @@ impl Server {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
         let thread = self.threads.next();
-        let connection = Connection {
+        let connection = HttpConnection {
             service: self.service.clone(),
             options: self.options.clone(),
             stop: self.stop.clone(),
@@ -140,7 +140,7 @@ impl Server {
 }
 
 /// What serves one connection.
-struct Connection {
+struct HttpConnection {
     service: RequestService,
     options: HttpOptions,
     stop: CancellationToken,
@@ -149,12 +149,12 @@ struct Connection {
     _slot: OwnedSemaphorePermit,
 }
 
-impl Connection {
+impl HttpConnection {
     async fn serve(self, stream: TcpStream) {
         let stream = ClientStream::new(stream, self.options.write_idle_timeout);
         let socket_options = stream.socket_options();
         let handler = hyper::service::service_fn(|mut request: Request<Incoming>| {
-            let begun = Begun::new(&request);
+            let begun = RequestTimer::new(&request);
             // A lock that is held by its connection tunes that connection's keep-alive.
             if begun.route == Route::Locks {
                 request.extensions_mut().insert(socket_options.clone());
@@ -187,7 +187,7 @@ impl Connection {
 async fn answer(
     mut service: RequestService,
     request: Request<Incoming>,
-    begun: Begun,
+    begun: RequestTimer,
 ) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
 {
     // Most requests have no body: then nothing is allocated for it.

@@ -42,9 +42,9 @@ impl Socket for TcpStream {
 
 /// Socket options that a request can set on its connection.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Wishes(Arc<AtomicBool>);
+pub(crate) struct ConnectionFlags(Arc<AtomicBool>);
 
-impl Wishes {
+impl ConnectionFlags {
     /// Closes the connection when sent data stays unacknowledged for 10 s (`TCP_USER_TIMEOUT`, RFC 5482).
     pub(crate) fn detect_dead_client(&self) {
         self.0.store(true, Ordering::Release);
@@ -60,12 +60,12 @@ pub(crate) struct ClientStream<S> {
     timer: Option<Pin<Box<Sleep>>>,
     /// Deadline of the pending write.
     waits_until: Option<Instant>,
-    ending: Ending,
-    socket_options: Wishes,
+    ending: CloseState,
+    socket_options: ConnectionFlags,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Ending {
+enum CloseState {
     NotYet,
     /// The write side is closed, and `thrown` bytes of input were discarded.
     Lingering {
@@ -82,13 +82,13 @@ impl<S> ClientStream<S> {
             timeout,
             timer: None,
             waits_until: None,
-            ending: Ending::NotYet,
-            socket_options: Wishes::default(),
+            ending: CloseState::NotYet,
+            socket_options: ConnectionFlags::default(),
         }
     }
 
     /// Returns the handle through which requests set socket options.
-    pub(crate) fn socket_options(&self) -> Wishes {
+    pub(crate) fn socket_options(&self) -> ConnectionFlags {
         self.socket_options.clone()
     }
 
@@ -130,7 +130,7 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() && thrown < LINGER_BYTES => {
                     thrown += buffer.filled().len();
-                    self.ending = Ending::Lingering { thrown, until };
+                    self.ending = CloseState::Lingering { thrown, until };
                 }
                 Poll::Ready(_) => return Poll::Ready(()),
                 // There is no unread input, so closing causes no reset.
@@ -193,17 +193,17 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if matches!(self.ending, Ending::NotYet) {
+        if matches!(self.ending, CloseState::NotYet) {
             let done = Pin::new(&mut self.stream).poll_shutdown(cx);
             ready!(self.progressed(cx, done))?;
-            self.ending = Ending::Lingering {
+            self.ending = CloseState::Lingering {
                 thrown: 0,
                 until: Instant::from_std(crate::clock::now()) + LINGER,
             };
         }
-        if let Ending::Lingering { thrown, until } = self.ending {
+        if let CloseState::Lingering { thrown, until } = self.ending {
             ready!(self.poll_linger(cx, thrown, until));
-            self.ending = Ending::Done;
+            self.ending = CloseState::Done;
         }
         Poll::Ready(Ok(()))
     }

@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName};
 use super::params::{Params, number};
 use crate::http::error::Failure;
 use crate::node::RevisionList;
-use crate::state::Condition;
+use crate::state::KeyCondition;
 
 /// Most entity tags in one header of a write.
 const TAGS: usize = 64;
@@ -22,7 +22,7 @@ const SUFFIXES: [&str; 4] = ["-gzip", "-br", "-deflate", "-zstd"];
 pub(crate) fn of_write(
     headers: &HeaderMap,
     params: &mut Params<'_>,
-) -> Result<(Condition, Option<RevisionList>), Failure> {
+) -> Result<(KeyCondition, Option<RevisionList>), Failure> {
     let mut builder = ConditionBuilder::default();
     let (mut one_of, mut none_of) = (None, Vec::new());
     match Tags::of_write(headers, &IF_MATCH)? {
@@ -62,14 +62,14 @@ pub(crate) fn of_write(
 
 /// Refuses conditions where a route cannot honour them: ignoring one could overwrite data.
 pub(crate) fn refuse(headers: &HeaderMap, params: &mut Params<'_>) -> Result<(), Failure> {
-    if of_write(headers, params)? == (Condition::default(), None) {
+    if of_write(headers, params)? == (KeyCondition::default(), None) {
         return Ok(());
     }
     Err(Failure::invalid("this request takes no condition"))
 }
 
 #[derive(Default)]
-struct ConditionBuilder(Condition);
+struct ConditionBuilder(KeyCondition);
 
 impl ConditionBuilder {
     fn exists(&mut self, exists: bool) -> Result<(), Failure> {
@@ -108,7 +108,7 @@ impl ConditionBuilder {
         }
     }
 
-    fn finish(self) -> Result<Condition, Failure> {
+    fn finish(self) -> Result<KeyCondition, Failure> {
         let Self(condition) = self;
         let needs_record = condition.mod_revision.is_some() || condition.value.is_some();
         if condition.exists == Some(false) && needs_record {
@@ -180,7 +180,7 @@ fn revision(tag: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn condition_of(pairs: &[(&'static str, &str)], query: &str) -> Result<Condition, Failure> {
+    fn condition_of(pairs: &[(&'static str, &str)], query: &str) -> Result<KeyCondition, Failure> {
         let mut headers = HeaderMap::new();
         for (name, value) in pairs {
             headers.append(*name, value.parse().unwrap());
@@ -190,13 +190,13 @@ mod tests {
 
     #[test]
     fn conditions_come_from_headers_and_parameters() {
-        let exists = |is| Condition {
+        let exists = |is| KeyCondition {
             exists: Some(is),
-            ..Condition::default()
+            ..KeyCondition::default()
         };
-        let revision = |n| Condition {
+        let revision = |n| KeyCondition {
             mod_revision: Some(n),
-            ..Condition::default()
+            ..KeyCondition::default()
         };
         assert!(condition_of(&[], "").unwrap().is_empty());
         assert_eq!(

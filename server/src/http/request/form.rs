@@ -24,7 +24,7 @@ const MULTIPART: &str = "multipart/form-data";
 
 /// A value to be stored.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Submitted {
+pub(crate) struct SubmittedValue {
     pub(crate) value: Bytes,
     pub(crate) content_type: ContentType,
 }
@@ -38,7 +38,7 @@ pub(crate) fn submitted(
     headers: &HeaderMap,
     body: Bytes,
     params: &mut Params<'_>,
-) -> Result<Submitted, Failure> {
+) -> Result<SubmittedValue, Failure> {
     let label = stored_content_type(headers)?;
     // Forms escape their line ends. A body that ends in one is a file, sent with `--data-binary`.
     let is_form = label
@@ -57,21 +57,21 @@ pub(crate) fn raw(
     headers: &HeaderMap,
     body: Bytes,
     params: &mut Params<'_>,
-) -> Result<Submitted, Failure> {
+) -> Result<SubmittedValue, Failure> {
     let label = stored_content_type(headers)?;
     let field = multipart_value(label.as_deref(), &body, params)?;
     checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
 }
 
-fn unchanged(label: Option<ContentType>, value: Bytes) -> Submitted {
+fn unchanged(label: Option<ContentType>, value: Bytes) -> SubmittedValue {
     let label = label.filter(|label| !has_type(label, URL_ENCODED));
-    Submitted {
+    SubmittedValue {
         content_type: label.unwrap_or_else(|| guess(&value)),
         value,
     }
 }
 
-fn checked(headers: &HeaderMap, submitted: Submitted) -> Result<Submitted, Failure> {
+fn checked(headers: &HeaderMap, submitted: SubmittedValue) -> Result<SubmittedValue, Failure> {
     whole(headers)?;
     check_size(&submitted.value)?;
     Ok(submitted)
@@ -120,7 +120,7 @@ fn multipart_value(
     label: Option<&str>,
     body: &Bytes,
     params: &mut Params<'_>,
-) -> Result<Option<Submitted>, Failure> {
+) -> Result<Option<SubmittedValue>, Failure> {
     let Some(label) = label.filter(|label| has_type(label, MULTIPART)) else {
         return Ok(None);
     };
@@ -135,7 +135,7 @@ fn multipart_value(
 fn value_field(
     fields: impl Iterator<Item = FormField>,
     params: &mut Params<'_>,
-) -> Result<Submitted, Failure> {
+) -> Result<SubmittedValue, Failure> {
     let mut value = None;
     for FormField {
         name,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::{AGAIN, Keeping, Standing};
+use super::{AGAIN, ClaimState, RenewalGuard};
 use crate::clock;
 use crate::node::{Node, ServiceError, WriteRequest};
 use crate::runtime;
@@ -16,7 +16,7 @@ const CONNECTION_TTL_MS: u64 = 10_000;
 
 /// What to do when there is no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WithoutLeader {
+enum NoLeaderPolicy {
     Fail,
     TryAgain,
 }
@@ -28,7 +28,7 @@ impl Node {
     ///
     /// As [`Self::write`], and `Overloaded` when the queue is full.
     pub async fn hold(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, ServiceError> {
-        self.claim(lock, owner, WithoutLeader::Fail).await
+        self.claim(lock, owner, NoLeaderPolicy::Fail).await
     }
 
     /// As [`Self::hold`], but retries until a leader accepts the claim. Retries never create a duplicate claim.
@@ -41,14 +41,14 @@ impl Node {
         lock: LockName,
         owner: Arc<str>,
     ) -> Result<Hold, ServiceError> {
-        self.claim(lock, owner, WithoutLeader::TryAgain).await
+        self.claim(lock, owner, NoLeaderPolicy::TryAgain).await
     }
 
     async fn claim(
         &self,
         lock: LockName,
         owner: Arc<str>,
-        without_leader: WithoutLeader,
+        without_leader: NoLeaderPolicy,
     ) -> Result<Hold, ServiceError> {
         let (claimed, hold) = oneshot::channel();
         let node = self.clone();
@@ -64,7 +64,7 @@ impl Node {
                     }
                     Err(error) => error,
                 };
-                let is_over = without_leader == WithoutLeader::Fail || claimed.is_closed();
+                let is_over = without_leader == NoLeaderPolicy::Fail || claimed.is_closed();
                 if is_over || !may_pass(&error) {
                     break Err(error);
                 }
@@ -115,9 +115,9 @@ impl Node {
         let outcome = answer.value;
         let (session, standing) = match &outcome {
             Outcome::LockGranted { session, token, .. } => {
-                (*session, Standing::Holds { token: *token })
+                (*session, ClaimState::Holds { token: *token })
             }
-            Outcome::LockQueued { session, .. } => (*session, Standing::Waiting),
+            Outcome::LockQueued { session, .. } => (*session, ClaimState::Waiting),
             Outcome::Rejected(_) => return Err(ServiceError::Overloaded),
             other => {
                 return Err(ServiceError::Internal(format!(
@@ -153,7 +153,7 @@ pub struct Hold {
     lock: LockName,
     session: SessionId,
     outcome: Outcome,
-    keeping: Keeping,
+    keeping: RenewalGuard,
 }
 
 impl Hold {
@@ -169,8 +169,8 @@ impl Hold {
         self.session
     }
 
-    /// As [`Keeping::changed`].
-    pub async fn changed(&mut self, known: Standing) -> Standing {
+    /// As [`RenewalGuard::changed`].
+    pub async fn changed(&mut self, known: ClaimState) -> ClaimState {
         self.keeping.changed(known).await
     }
 }

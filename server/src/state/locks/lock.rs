@@ -33,7 +33,7 @@ pub struct Lock {
 
 /// The holder of a lock, as reported to other clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeldBy {
+pub struct HolderInfo {
     pub owner: Arc<str>,
     pub session: SessionId,
     pub node: Arc<str>,
@@ -45,8 +45,8 @@ pub struct HeldBy {
 impl Lock {
     /// Describes the holder for other clients.
     #[must_use]
-    pub fn held_by(&self, now_ms: u64) -> HeldBy {
-        HeldBy {
+    pub fn held_by(&self, now_ms: u64) -> HolderInfo {
+        HolderInfo {
             owner: self.holder.owner.clone(),
             session: self.holder.session,
             node: self.holder.node.clone(),

@@ -15,28 +15,28 @@ use conclave_shared::limits;
 use imbl::{OrdMap, OrdSet};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::change::{Change, LockChange, LockChangeKind};
+use super::change::{Change, ClaimChange, LockChangeKind};
 use super::{Guard, LockName, Outcome, Rejection, Release, SessionId};
 use crate::mutants::{self, Mutant};
 
-pub use lock::{Claim, HeldBy, Lock};
+pub use lock::{Claim, HolderInfo, Lock};
 
 /// All locks that are held.
 #[derive(Debug, Clone, Default)]
 pub struct Locks {
     locks: OrdMap<LockName, Lock>,
-    ledger: Ledger,
+    ledger: ClaimIndex,
 }
 
 /// The deadline index and digest of all claims. Updated per claim, because queues may be long and renewals are
 /// frequent.
 #[derive(Debug, Clone, Default)]
-struct Ledger {
+struct ClaimIndex {
     deadlines: OrdSet<(u64, LockName, SessionId)>,
     hash: u64,
 }
 
-impl Ledger {
+impl ClaimIndex {
     /// Enters a claim; a holder's has a token.
     fn enter(&mut self, name: &LockName, claim: &Claim, token: Option<u64>) {
         self.hash = self.hash.wrapping_add(hash(name, claim, token));
@@ -52,14 +52,14 @@ impl Ledger {
 }
 
 /// The log index and log time of the command that is applied, and where its changes go.
-pub(super) struct Moment<'a> {
+pub(super) struct LockContext<'a> {
     pub(super) index: u64,
     pub(super) now_ms: u64,
     pub(super) changes: &'a mut Vec<Change>,
 }
 
 /// A request to acquire a lock.
-pub(super) struct Wanted<'a> {
+pub(super) struct ClaimOptions<'a> {
     pub(super) owner: &'a Arc<str>,
     pub(super) node: &'a Arc<str>,
     pub(super) ttl_ms: u64,
@@ -70,9 +70,9 @@ pub(super) struct Wanted<'a> {
 impl Locks {
     pub(super) fn acquire(
         &mut self,
-        moment: &mut Moment<'_>,
+        moment: &mut LockContext<'_>,
         name: &LockName,
-        wanted: &Wanted<'_>,
+        wanted: &ClaimOptions<'_>,
     ) -> Outcome {
         if let Some(session) = wanted.session {
             return self.reacquire(moment, name, session, wanted.ttl_ms);
@@ -123,7 +123,7 @@ impl Locks {
     /// Renews the claim of `session`: a holder keeps its token, a waiter its queue position.
     fn reacquire(
         &mut self,
-        moment: &Moment<'_>,
+        moment: &LockContext<'_>,
         name: &LockName,
         session: SessionId,
         ttl_ms: u64,
@@ -134,7 +134,7 @@ impl Locks {
 
     pub(super) fn renew(
         &mut self,
-        moment: &Moment<'_>,
+        moment: &LockContext<'_>,
         name: &LockName,
         session: SessionId,
     ) -> Outcome {
@@ -145,7 +145,7 @@ impl Locks {
     /// Renews claims, and returns those that no longer exist.
     pub(super) fn keep(
         &mut self,
-        moment: &Moment<'_>,
+        moment: &LockContext<'_>,
         claims: &[(LockName, SessionId)],
     ) -> Outcome {
         let mut lost = Vec::new();
@@ -207,7 +207,7 @@ impl Locks {
 
     pub(super) fn release(
         &mut self,
-        moment: &mut Moment<'_>,
+        moment: &mut LockContext<'_>,
         name: &LockName,
         by: &Release,
     ) -> Outcome {
@@ -241,7 +241,7 @@ impl Locks {
     }
 
     /// Ends at most `most` claims that are due, and returns how many.
-    pub(super) fn expire(&mut self, moment: &mut Moment<'_>, most: usize) -> usize {
+    pub(super) fn expire(&mut self, moment: &mut LockContext<'_>, most: usize) -> usize {
         let mut ended = 0;
         while ended < most {
             let due = self
@@ -267,7 +267,7 @@ impl Locks {
     }
 
     /// Ends the holder's claim and grants the lock to the first unexpired waiter.
-    fn end_holder(&mut self, moment: &mut Moment<'_>, name: &LockName, kind: LockChangeKind) {
+    fn end_holder(&mut self, moment: &mut LockContext<'_>, name: &LockName, kind: LockChangeKind) {
         let Some(lock) = self.locks.get_mut(name) else {
             return;
         };
@@ -306,7 +306,7 @@ impl Locks {
         lock.token = token;
     }
 
-    fn end_waiter(&mut self, moment: &mut Moment<'_>, name: &LockName, session: SessionId) {
+    fn end_waiter(&mut self, moment: &mut LockContext<'_>, name: &LockName, session: SessionId) {
         let Some(lock) = self.locks.get_mut(name) else {
             return;
         };
@@ -378,7 +378,7 @@ impl Locks {
     }
 }
 
-impl Moment<'_> {
+impl LockContext<'_> {
     fn note(
         &mut self,
         lock: &LockName,
@@ -387,7 +387,7 @@ impl Moment<'_> {
         token: Option<u64>,
         waiters: usize,
     ) {
-        let change = LockChange::new(lock, kind, claim, token, waiters);
+        let change = ClaimChange::new(lock, kind, claim, token, waiters);
         self.changes.push(Change::Lock(change));
     }
 }

@@ -2,13 +2,13 @@
 
 use super::*;
 
-struct Machine {
+struct LockMachine {
     locks: Locks,
     index: u64,
     changes: Vec<Change>,
 }
 
-impl Machine {
+impl LockMachine {
     fn new() -> Self {
         Self {
             locks: Locks::default(),
@@ -17,9 +17,9 @@ impl Machine {
         }
     }
 
-    fn at<T>(&mut self, now_ms: u64, act: impl FnOnce(&mut Locks, &mut Moment<'_>) -> T) -> T {
+    fn at<T>(&mut self, now_ms: u64, act: impl FnOnce(&mut Locks, &mut LockContext<'_>) -> T) -> T {
         self.index += 1;
-        let mut moment = Moment {
+        let mut moment = LockContext {
             index: self.index,
             now_ms,
             changes: &mut self.changes,
@@ -32,7 +32,7 @@ impl Machine {
     }
 
     fn ask(&mut self, now_ms: u64, owner: &str, session: Option<u64>, queue: bool) -> Outcome {
-        let wanted = Wanted {
+        let wanted = ClaimOptions {
             owner: &owner.into(),
             node: &"n".into(),
             ttl_ms: 1_000,
@@ -82,7 +82,7 @@ fn lost(token: Option<u64>) -> Outcome {
 #[test]
 fn first_come_first_served_and_tokens_rise() {
     use LockChangeKind::{Granted, Queued, Released};
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     assert_eq!(
         machine.acquire(0, "a", true),
         granted(SessionId(1), 1, 1_000)
@@ -117,7 +117,7 @@ fn first_come_first_served_and_tokens_rise() {
 
 #[test]
 fn who_does_not_wait_is_told_who_holds_it() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     machine.acquire(0, "a", false);
     let Outcome::Rejected(Rejection::LockHeld { holder, position }) =
         machine.acquire(400, "b", false)
@@ -131,7 +131,7 @@ fn who_does_not_wait_is_told_who_holds_it() {
 
 #[test]
 fn a_claim_ends_unless_it_is_renewed_and_the_next_gets_a_whole_ttl() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     machine.acquire(0, "a", true);
     machine.acquire(100, "b", true);
     assert_eq!(machine.expire(999), 0);
@@ -162,7 +162,7 @@ fn a_claim_ends_unless_it_is_renewed_and_the_next_gets_a_whole_ttl() {
 #[test]
 fn a_waiter_that_is_gone_is_passed_over() {
     use LockChangeKind::{Granted, Left, Queued, Released};
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     machine.acquire(0, "a", true);
     machine.acquire(0, "b", true);
     machine.acquire(600, "c", true);
@@ -184,7 +184,7 @@ fn a_waiter_that_is_gone_is_passed_over() {
 
 #[test]
 fn asking_again_keeps_place_and_token() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     machine.acquire(0, "a", true);
     machine.acquire(0, "b", true);
     machine.acquire(0, "c", true);
@@ -202,7 +202,7 @@ fn asking_again_keeps_place_and_token() {
 
 #[test]
 fn a_stale_release_changes_nothing_and_a_break_asks_nobody() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     assert_eq!(machine.release(Some(1), None), lost(None));
     machine.acquire(0, "a", true);
     let token = machine.locks.get("l").unwrap().token;
@@ -218,7 +218,7 @@ fn a_stale_release_changes_nothing_and_a_break_asks_nobody() {
 
 #[test]
 fn a_guard_wants_the_present_token() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     let guard = |token| Guard {
         lock: name(),
         token,
@@ -241,7 +241,7 @@ fn a_guard_wants_the_present_token() {
 
 #[test]
 fn a_restored_table_is_the_same_one() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     for owner in ["a", "b", "c"] {
         machine.acquire(10, owner, true);
     }
@@ -256,7 +256,7 @@ fn a_restored_table_is_the_same_one() {
 
 #[test]
 fn the_queue_is_bounded() {
-    let mut machine = Machine::new();
+    let mut machine = LockMachine::new();
     for _ in 0..=limits::LOCK_WAITERS {
         machine.acquire(0, "a", true);
     }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use conclave_shared::{MemberAddress, limits};
 
 use super::change::Change;
-use super::keyspace::{KeySpace, Pen, holds};
-use super::locks::{Lock, Locks, Moment, Wanted};
-use super::{Command, Condition, Guard, Key, LockName, Op, Outcome, Put, Record, Rejection};
+use super::keyspace::{KeySpace, WriteStamp, holds};
+use super::locks::{ClaimOptions, Lock, LockContext, Locks};
+use super::{Command, Guard, Key, KeyCondition, LockName, Op, Outcome, Put, Record, Rejection};
 use crate::mutants::{self, Mutant};
 
 /// Keys and locks at one revision.
@@ -25,7 +25,7 @@ pub struct State {
 }
 
 /// The command that is carried out, and where its changes go.
-struct Step<'a> {
+struct ApplyContext<'a> {
     index: u64,
     command: &'a Command,
     changes: &'a mut Vec<Change>,
@@ -49,7 +49,7 @@ impl State {
             return Outcome::Rejected(refused);
         }
         let before = changes.len();
-        let step = &mut Step {
+        let step = &mut ApplyContext {
             index,
             command,
             changes,
@@ -61,7 +61,7 @@ impl State {
         outcome
     }
 
-    fn carry_out(&mut self, step: &mut Step<'_>) -> Outcome {
+    fn carry_out(&mut self, step: &mut ApplyContext<'_>) -> Outcome {
         let command = step.command;
         match &command.op {
             Op::Put {
@@ -90,7 +90,7 @@ impl State {
                 session,
                 queue,
             } => {
-                let wanted = Wanted {
+                let wanted = ClaimOptions {
                     owner,
                     node: &command.origin,
                     ttl_ms: *ttl_ms,
@@ -129,9 +129,9 @@ impl State {
 
     fn put_if(
         &mut self,
-        step: &mut Step<'_>,
+        step: &mut ApplyContext<'_>,
         put: &Put,
-        condition: &Condition,
+        condition: &KeyCondition,
         return_previous: bool,
     ) -> Outcome {
         if !condition.is_empty() {
@@ -147,7 +147,7 @@ impl State {
         }
     }
 
-    fn put_many(&mut self, step: &mut Step<'_>, puts: &[Put]) -> Outcome {
+    fn put_many(&mut self, step: &mut ApplyContext<'_>, puts: &[Put]) -> Outcome {
         for (at, put) in puts.iter().enumerate() {
             let is_overwritten = puts.iter().skip(at + 1).any(|later| later.key == put.key);
             if !is_overwritten {
@@ -160,8 +160,12 @@ impl State {
         }
     }
 
-    fn put(&mut self, step: &mut Step<'_>, put: &Put) -> (Arc<Record>, Option<Arc<Record>>) {
-        let context = Pen {
+    fn put(
+        &mut self,
+        step: &mut ApplyContext<'_>,
+        put: &Put,
+    ) -> (Arc<Record>, Option<Arc<Record>>) {
+        let context = WriteStamp {
             index: step.index,
             now_ms: self.log_time_ms,
             origin: &step.command.origin,
@@ -177,9 +181,9 @@ impl State {
 
     fn delete_if(
         &mut self,
-        step: &mut Step<'_>,
+        step: &mut ApplyContext<'_>,
         key: &Key,
-        condition: &Condition,
+        condition: &KeyCondition,
         return_previous: bool,
     ) -> Outcome {
         let current = self.get(key);
@@ -195,7 +199,7 @@ impl State {
         }
     }
 
-    fn delete(&mut self, step: &mut Step<'_>, key: &Key) -> Option<Arc<Record>> {
+    fn delete(&mut self, step: &mut ApplyContext<'_>, key: &Key) -> Option<Arc<Record>> {
         let old = self.keys.remove(key)?;
         step.changes.push(Change::Delete {
             key: key.clone(),
@@ -214,7 +218,7 @@ impl State {
             .then_some(Rejection::TooManyKeys { keys: keys as u64 })
     }
 
-    fn delete_prefix_outcome(&mut self, step: &mut Step<'_>, prefix: &str) -> Outcome {
+    fn delete_prefix_outcome(&mut self, step: &mut ApplyContext<'_>, prefix: &str) -> Outcome {
         let keys = self.delete_prefix(step, prefix);
         Outcome::DeletedPrefix {
             revision: if keys > 0 { step.index } else { self.revision },
@@ -222,7 +226,7 @@ impl State {
         }
     }
 
-    fn delete_prefix(&mut self, step: &mut Step<'_>, prefix: &str) -> u64 {
+    fn delete_prefix(&mut self, step: &mut ApplyContext<'_>, prefix: &str) -> u64 {
         let mut keys: Vec<Key> = self
             .with_prefix(prefix)
             .map(|(key, _)| key.clone())
@@ -237,7 +241,7 @@ impl State {
     }
 
     /// Expires due claims first, then due keys, up to the limit per tick.
-    fn tick(&mut self, step: &mut Step<'_>) -> Outcome {
+    fn tick(&mut self, step: &mut ApplyContext<'_>) -> Outcome {
         let most = limits::EXPIRIES_PER_TICK;
         let now_ms = self.log_time_ms;
         let mut ended = self.locks.expire(&mut moment(now_ms, step), most);
@@ -260,8 +264,8 @@ impl State {
     }
 }
 
-fn moment<'a>(now_ms: u64, step: &'a mut Step<'_>) -> Moment<'a> {
-    Moment {
+fn moment<'a>(now_ms: u64, step: &'a mut ApplyContext<'_>) -> LockContext<'a> {
+    LockContext {
         index: step.index,
         now_ms,
         changes: step.changes,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::state::{RequestId, Transaction, TxnCondition, TxnOp, TxnResult};
+use crate::state::{RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 fn key(text: &str) -> Key {
     Key::try_from(text).unwrap()
@@ -38,7 +38,7 @@ fn item(k: &str, value: &str) -> Put {
     }
 }
 
-fn put(state: &mut State, index: u64, k: &str, value: &str, condition: Condition) -> Outcome {
+fn put(state: &mut State, index: u64, k: &str, value: &str, condition: KeyCondition) -> Outcome {
     let op = Op::Put {
         put: item(k, value),
         condition,
@@ -47,7 +47,7 @@ fn put(state: &mut State, index: u64, k: &str, value: &str, condition: Condition
     state.run(index, &command(op))
 }
 
-fn delete(state: &mut State, index: u64, k: &str, condition: Condition) -> Outcome {
+fn delete(state: &mut State, index: u64, k: &str, condition: KeyCondition) -> Outcome {
     let op = Op::Delete {
         key: key(k),
         condition,
@@ -59,8 +59,8 @@ fn delete(state: &mut State, index: u64, k: &str, condition: Condition) -> Outco
 #[test]
 fn a_put_stamps_create_and_mod_revision_and_version() {
     let mut state = State::default();
-    put(&mut state, 3, "a", "1", Condition::default());
-    let outcome = put(&mut state, 9, "a", "2", Condition::default());
+    put(&mut state, 3, "a", "1", KeyCondition::default());
+    let outcome = put(&mut state, 9, "a", "2", KeyCondition::default());
     let Outcome::Put { stamps, previous } = outcome else {
         panic!("not a put");
     };
@@ -73,9 +73,9 @@ fn a_put_stamps_create_and_mod_revision_and_version() {
 #[test]
 fn a_recreated_key_starts_again_at_version_1() {
     let mut state = State::default();
-    put(&mut state, 1, "a", "1", Condition::default());
-    delete(&mut state, 2, "a", Condition::default());
-    put(&mut state, 3, "a", "2", Condition::default());
+    put(&mut state, 1, "a", "1", KeyCondition::default());
+    delete(&mut state, 2, "a", KeyCondition::default());
+    put(&mut state, 3, "a", "2", KeyCondition::default());
     let record = state.get("a").unwrap();
     assert_eq!((record.create_revision, record.version), (3, 1));
 }
@@ -83,19 +83,19 @@ fn a_recreated_key_starts_again_at_version_1() {
 #[test]
 fn a_failed_condition_changes_nothing_and_returns_the_current_record() {
     let mut state = State::default();
-    put(&mut state, 1, "a", "1", Condition::default());
+    put(&mut state, 1, "a", "1", KeyCondition::default());
     let wrong = [
-        Condition {
+        KeyCondition {
             exists: Some(false),
-            ..Condition::default()
+            ..KeyCondition::default()
         },
-        Condition {
+        KeyCondition {
             mod_revision: Some(7),
-            ..Condition::default()
+            ..KeyCondition::default()
         },
-        Condition {
+        KeyCondition {
             value: Some(Bytes::from_static(b"x")),
-            ..Condition::default()
+            ..KeyCondition::default()
         },
     ];
     for condition in wrong {
@@ -112,17 +112,17 @@ fn a_failed_condition_changes_nothing_and_returns_the_current_record() {
 #[test]
 fn conditions_on_an_absent_key_fail_unless_they_ask_for_absence() {
     let mut state = State::default();
-    let by_revision = Condition {
+    let by_revision = KeyCondition {
         mod_revision: Some(1),
-        ..Condition::default()
+        ..KeyCondition::default()
     };
     assert!(matches!(
         put(&mut state, 1, "a", "1", by_revision),
         Outcome::Rejected(_)
     ));
-    let absent = Condition {
+    let absent = KeyCondition {
         exists: Some(false),
-        ..Condition::default()
+        ..KeyCondition::default()
     };
     assert!(matches!(
         put(&mut state, 2, "a", "1", absent),
@@ -150,7 +150,7 @@ fn several_puts_share_one_revision_and_the_last_value_wins() {
 #[test]
 fn deleting_an_absent_key_is_a_rejection() {
     let mut state = State::default();
-    let outcome = delete(&mut state, 1, "a", Condition::default());
+    let outcome = delete(&mut state, 1, "a", KeyCondition::default());
     assert_eq!(outcome, Outcome::Rejected(Rejection::KeyNotFound));
     assert_eq!(state.revision(), 0);
 }
@@ -164,11 +164,11 @@ fn a_prefix_is_deleted_whole_or_not_at_all() {
             i + 1,
             &format!("many/{i}"),
             "",
-            Condition::default(),
+            KeyCondition::default(),
         );
     }
-    put(&mut state, 20_000, "few/1", "", Condition::default());
-    put(&mut state, 20_001, "fewer", "", Condition::default());
+    put(&mut state, 20_000, "few/1", "", KeyCondition::default());
+    put(&mut state, 20_001, "fewer", "", KeyCondition::default());
     let all = state.run(
         20_002,
         &command(Op::DeletePrefix {
@@ -198,21 +198,21 @@ fn a_prefix_is_deleted_whole_or_not_at_all() {
 #[test]
 fn the_hash_depends_on_the_content_and_not_on_the_way_there() {
     let (mut one, mut two) = (State::default(), State::default());
-    put(&mut one, 1, "a", "1", Condition::default());
-    put(&mut one, 2, "b", "2", Condition::default());
-    put(&mut one, 3, "c", "3", Condition::default());
-    delete(&mut one, 4, "c", Condition::default());
+    put(&mut one, 1, "a", "1", KeyCondition::default());
+    put(&mut one, 2, "b", "2", KeyCondition::default());
+    put(&mut one, 3, "c", "3", KeyCondition::default());
+    delete(&mut one, 4, "c", KeyCondition::default());
     let mut other = State::restore(4, 5, 7);
     for (k, record) in one.from("") {
         other.restore_key(k, record.clone());
     }
-    put(&mut two, 1, "a", "1", Condition::default());
-    put(&mut two, 2, "b", "x", Condition::default());
+    put(&mut two, 1, "a", "1", KeyCondition::default());
+    put(&mut two, 2, "b", "x", KeyCondition::default());
     assert_eq!(one.hash(), other.hash());
     assert_eq!((one.bytes(), one.len()), (other.bytes(), other.len()));
     assert_ne!(one.hash(), two.hash());
-    delete(&mut one, 5, "a", Condition::default());
-    delete(&mut one, 6, "b", Condition::default());
+    delete(&mut one, 5, "a", KeyCondition::default());
+    delete(&mut one, 6, "b", KeyCondition::default());
     assert_eq!((one.hash(), one.bytes(), one.len()), (0, 0, 0));
 }
 
@@ -246,7 +246,7 @@ fn with_ttl(k: &str, ttl_ms: Option<u64>) -> Op {
             ttl_ms,
             ..item(k, "v")
         },
-        condition: Condition::default(),
+        condition: KeyCondition::default(),
         return_previous: false,
     }
 }
@@ -309,7 +309,7 @@ fn a_tick_ends_a_bounded_number() {
 }
 
 fn transaction(conditions: Vec<TxnCondition>, then: Vec<TxnOp>, or_else: Option<Vec<TxnOp>>) -> Op {
-    Op::Transaction(Transaction {
+    Op::Transaction(TxnCommand {
         conditions,
         then,
         or_else,
@@ -326,9 +326,9 @@ fn txn_put(k: &str, value: &str) -> TxnOp {
 fn exists(k: &str, exists: bool) -> TxnCondition {
     TxnCondition::Key {
         key: key(k),
-        condition: Condition {
+        condition: KeyCondition {
             exists: Some(exists),
-            ..Condition::default()
+            ..KeyCondition::default()
         },
     }
 }
@@ -336,7 +336,7 @@ fn exists(k: &str, exists: bool) -> TxnCondition {
 #[test]
 fn a_transaction_is_done_whole_at_one_revision() {
     let mut state = State::default();
-    put(&mut state, 1, "a", "1", Condition::default());
+    put(&mut state, 1, "a", "1", KeyCondition::default());
     let get = |k| TxnOp::Get { key: key(k) };
     let delete = TxnOp::Delete {
         key: key("a"),
@@ -417,7 +417,7 @@ fn a_guarded_command_is_applied_only_under_the_present_token() {
 #[test]
 fn trying_out_changes_nothing() {
     let mut state = State::default();
-    put(&mut state, 1, "a", "1", Condition::default());
+    put(&mut state, 1, "a", "1", KeyCondition::default());
     let hash = state.hash();
     let op = transaction(vec![], vec![txn_put("b", "2")], None);
     let tried = state.try_out(9, &command(op));

@@ -2,11 +2,15 @@
 
 use conclave_shared::limits;
 
-use super::{Step, holds};
-use crate::state::{Outcome, Put, Rejection, State, Transaction, TxnCondition, TxnOp, TxnResult};
+use super::{ApplyContext, holds};
+use crate::state::{Outcome, Put, Rejection, State, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 impl State {
-    pub(super) fn transact(&mut self, step: &mut Step<'_>, transaction: &Transaction) -> Outcome {
+    pub(super) fn transact(
+        &mut self,
+        step: &mut ApplyContext<'_>,
+        transaction: &TxnCommand,
+    ) -> Outcome {
         let failed = transaction
             .conditions
             .iter()
@@ -77,7 +81,7 @@ impl State {
         }
     }
 
-    fn operate(&mut self, step: &mut Step<'_>, op: &TxnOp) -> TxnResult {
+    fn operate(&mut self, step: &mut ApplyContext<'_>, op: &TxnOp) -> TxnResult {
         match op {
             TxnOp::Get { key } => TxnResult::Got(self.get(key).cloned()),
             TxnOp::Put {

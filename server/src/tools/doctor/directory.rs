@@ -9,7 +9,7 @@ use crate::storage::{DataDirectory, DirectoryError, Identity, last_known_members
 
 /// Facts about the data directory that other checks need.
 #[derive(Debug, Default)]
-pub(super) struct Place {
+pub(super) struct DirectoryInfo {
     /// The directory or its nearest existing ancestor; `None` with `-inmem`.
     pub(super) existing: Option<PathBuf>,
     pub(super) identity: Option<Identity>,
@@ -19,16 +19,16 @@ pub(super) struct Place {
     pub(super) members: Vec<Member>,
 }
 
-pub(super) fn examine(config: &Config) -> (Place, Vec<Finding>) {
+pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
     const WHAT: &str = "directory";
     let Some(path) = &config.data_dir else {
         let text = "none: -inmem writes nothing, and every start is a new member";
-        return (Place::default(), vec![Finding::ok(WHAT, text)]);
+        return (DirectoryInfo::default(), vec![Finding::ok(WHAT, text)]);
     };
     let shown = path.display();
-    let mut place = Place {
+    let mut place = DirectoryInfo {
         existing: nearest(path),
-        ..Place::default()
+        ..DirectoryInfo::default()
     };
     if !path.exists() {
         let text = format!("`{shown}` does not exist yet: the node creates it at startup");

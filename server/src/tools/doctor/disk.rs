@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::fs::{CWD, Mode, OFlags, openat, statvfs};
 
 use super::Finding;
-use super::directory::Place;
+use super::directory::DirectoryInfo;
 use crate::clock;
 
 /// The sync test: number of appends, the record appended, and the overall time limit.
@@ -24,7 +24,7 @@ const MIB: u64 = 1 << 20;
 const LITTLE: u64 = 1 << 30;
 const TOO_LITTLE: u64 = 128 * MIB;
 
-pub(super) fn examine(place: &Place) -> Vec<Finding> {
+pub(super) fn examine(place: &DirectoryInfo) -> Vec<Finding> {
     match &place.existing {
         Some(path) => vec![space(path), sync(path)],
         None => Vec::new(),

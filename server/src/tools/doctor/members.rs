@@ -6,11 +6,11 @@ use std::time::Duration;
 use conclave_shared::{ErrorCode, NodeStatus};
 use tokio::net::TcpStream;
 
-use super::directory::Place;
+use super::directory::DirectoryInfo;
 use super::network::targets;
 use super::{Finding, paths};
 use crate::clock;
-use crate::config::{Config, Forming, HostPort};
+use crate::config::{Config, FormationMode, HostPort};
 use crate::raft::RaftOptions;
 use crate::tools::client;
 
@@ -20,7 +20,7 @@ const ANSWER: Duration = Duration::from_secs(2);
 const SKEW_MS: i128 = 1_000;
 
 /// A member's status and its wall-clock offset, with the uncertainty of the measurement.
-struct Asked {
+struct MemberSample {
     status: NodeStatus,
     ahead_ms: i128,
     uncertain_ms: i128,
@@ -53,7 +53,7 @@ fn fitting(distance: Duration) -> Duration {
     Duration::from_millis((ms / STEP + 1) * STEP)
 }
 
-async fn ask(node: &HostPort) -> Result<Asked, String> {
+async fn ask(node: &HostPort) -> Result<MemberSample, String> {
     let (before, began) = (clock::wall_ms(), clock::now());
     let answer = client::get(node, "/api/status", ANSWER).await?;
     let round = clock::millis(clock::since(began));
@@ -63,7 +63,7 @@ async fn ask(node: &HostPort) -> Result<Asked, String> {
     let body = answer.whole().await?;
     let status: NodeStatus = serde_json::from_slice(&body)
         .map_err(|_other| "the server is not a Conclave node".to_owned())?;
-    Ok(Asked {
+    Ok(MemberSample {
         ahead_ms: i128::from(status.now_ms) - i128::from(before + round / 2),
         uncertain_ms: i128::from(round / 2 + 1),
         distance: distance(node).await,
@@ -80,7 +80,7 @@ pub(super) async fn running_here(config: &Config) -> Option<NodeStatus> {
 pub(super) async fn examine(
     config: &Config,
     running: Option<&NodeStatus>,
-    place: &Place,
+    place: &DirectoryInfo,
 ) -> Vec<Finding> {
     let mut known = BTreeSet::new();
     known.extend(targets(config).iter().map(ToString::to_string));
@@ -120,7 +120,7 @@ pub(super) async fn examine(
             Err(reason) if reason.contains(ErrorCode::WrongPort.as_str()) => {
                 answered = true;
                 findings.push(match config.forming {
-                    Forming::List(_) => {
+                    FormationMode::List(_) => {
                         Finding::fail(what, format!("-cluster needs HTTP addresses: {reason}"))
                     }
                     _ => Finding::ok(
@@ -142,8 +142,8 @@ pub(super) async fn examine(
     findings
 }
 
-fn judge(what: String, asked: &Asked, own: Option<&str>, round_trip: Duration) -> Finding {
-    let Asked {
+fn judge(what: String, asked: &MemberSample, own: Option<&str>, round_trip: Duration) -> Finding {
+    let MemberSample {
         status,
         ahead_ms,
         uncertain_ms,

@@ -14,7 +14,7 @@ use crate::config::Config;
 
 /// How bad a finding is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) enum Verdict {
+pub(super) enum Severity {
     #[serde(rename = "ok")]
     Ok,
     #[serde(rename = "warn")]
@@ -23,7 +23,7 @@ pub(super) enum Verdict {
     Fail,
 }
 
-impl Verdict {
+impl Severity {
     const fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -36,13 +36,13 @@ impl Verdict {
 /// What one check found: the figure and, where something is wrong, what to do.
 #[derive(Debug, Serialize)]
 pub(super) struct Finding {
-    verdict: Verdict,
+    verdict: Severity,
     what: String,
     detail: String,
 }
 
 impl Finding {
-    fn new(verdict: Verdict, what: impl Into<String>, detail: impl Into<String>) -> Self {
+    fn new(verdict: Severity, what: impl Into<String>, detail: impl Into<String>) -> Self {
         Self {
             verdict,
             what: what.into(),
@@ -51,21 +51,21 @@ impl Finding {
     }
 
     fn ok(what: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(Verdict::Ok, what, detail)
+        Self::new(Severity::Ok, what, detail)
     }
 
     fn warn(what: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(Verdict::Warn, what, detail)
+        Self::new(Severity::Warn, what, detail)
     }
 
     fn fail(what: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::new(Verdict::Fail, what, detail)
+        Self::new(Severity::Fail, what, detail)
     }
 }
 
 /// How findings are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum OutputFormat {
     Lines,
     Json,
 }
@@ -84,16 +84,16 @@ impl Findings {
         let count = |verdict| checks.iter().filter(|one| one.verdict == verdict).count();
         Self {
             node: node.to_owned(),
-            warnings: count(Verdict::Warn),
-            failures: count(Verdict::Fail),
+            warnings: count(Severity::Warn),
+            failures: count(Severity::Fail),
             checks,
         }
     }
 
-    pub(super) fn report(&self, form: Form) -> Report {
+    pub(super) fn report(&self, form: OutputFormat) -> Report {
         let text = match form {
-            Form::Json => serde_json::to_string_pretty(self).unwrap_or_default(),
-            Form::Lines => self.lines(),
+            OutputFormat::Json => serde_json::to_string_pretty(self).unwrap_or_default(),
+            OutputFormat::Lines => self.lines(),
         };
         Report {
             has_findings: self.failures > 0,
@@ -142,13 +142,14 @@ mod tests {
         let found = |checks| Findings::of("n", checks);
         let good = found(vec![Finding::ok("a", "1"), Finding::warn("b", "2")]);
         assert_eq!(
-            good.report(Form::Lines).text,
+            good.report(OutputFormat::Lines).text,
             "ok    a: 1\nwarn  b: 2\nwarnings: 1"
         );
-        assert!(!good.report(Form::Lines).has_findings);
+        assert!(!good.report(OutputFormat::Lines).has_findings);
         let bad = found(vec![Finding::fail("c", "3: do this")]);
-        assert!(bad.report(Form::Lines).has_findings);
-        let json: serde_json::Value = serde_json::from_str(&bad.report(Form::Json).text).unwrap();
+        assert!(bad.report(OutputFormat::Lines).has_findings);
+        let json: serde_json::Value =
+            serde_json::from_str(&bad.report(OutputFormat::Json).text).unwrap();
         assert_eq!(json["checks"][0]["verdict"], "FAIL");
         assert_eq!(json["failures"], 1);
     }

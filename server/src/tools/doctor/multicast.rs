@@ -9,7 +9,7 @@ use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
 
 use super::Finding;
 use crate::clock;
-use crate::config::{Config, Forming};
+use crate::config::{Config, FormationMode};
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const PORT: u16 = 5353;
@@ -24,7 +24,7 @@ const INTERFACES: usize = 32;
 
 /// What the node needs of multicast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Need {
+enum MulticastScope {
     Nothing,
     /// With -discover and loopback addresses: only nodes on this machine need to find it.
     Machine,
@@ -32,21 +32,21 @@ enum Need {
     Network,
 }
 
-impl Need {
+impl MulticastScope {
     fn of(config: &Config) -> Self {
         let addresses = [&config.http, &config.raft];
         match config.forming {
-            Forming::Discover { .. } if addresses.iter().any(|it| it.is_loopback()) => {
+            FormationMode::Discover { .. } if addresses.iter().any(|it| it.is_loopback()) => {
                 Self::Machine
             }
-            Forming::Discover { .. } => Self::Network,
-            Forming::Alone | Forming::List(_) => Self::Nothing,
+            FormationMode::Discover { .. } => Self::Network,
+            FormationMode::Alone | FormationMode::List(_) => Self::Nothing,
         }
     }
 }
 
 pub(super) async fn examine(config: &Config) -> Vec<Finding> {
-    let need = Need::of(config);
+    let need = MulticastScope::of(config);
     let look = move || {
         let tried = interfaces(need).into_iter();
         let tried = tried.map(|(name, index)| (name, echo(index)));
@@ -57,8 +57,8 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
 }
 
 /// With -discover, fails only if no interface works: the check cannot tell which one leads to the other nodes.
-fn judge(tried: Vec<(String, io::Result<Duration>)>, need: Need) -> Vec<Finding> {
-    let must = need != Need::Nothing && tried.iter().all(|(_, echo)| echo.is_err());
+fn judge(tried: Vec<(String, io::Result<Duration>)>, need: MulticastScope) -> Vec<Finding> {
+    let must = need != MulticastScope::Nothing && tried.iter().all(|(_, echo)| echo.is_err());
     let bad = |what: String, text: String| match must {
         true => Finding::fail(
             what,
@@ -84,7 +84,7 @@ fn judge(tried: Vec<(String, io::Result<Duration>)>, need: Need) -> Vec<Finding>
 }
 
 /// Returns the name and index of each interface that is up and supports multicast.
-fn interfaces(need: Need) -> Vec<(String, u32)> {
+fn interfaces(need: MulticastScope) -> Vec<(String, u32)> {
     let number = |path: std::path::PathBuf| {
         let text = fs::read_to_string(path).ok()?;
         match text.trim().strip_prefix("0x") {
@@ -101,7 +101,7 @@ fn interfaces(need: Need) -> Vec<(String, u32)> {
             let flags = number(entry.path().join("flags"))?;
             let usable = match flags & LOOPBACK {
                 // Loopback supports multicast without setting the flag.
-                LOOPBACK => need == Need::Machine && flags & UP == UP,
+                LOOPBACK => need == MulticastScope::Machine && flags & UP == UP,
                 _ => flags & (UP | MULTICAST) == UP | MULTICAST,
             };
             let index = number(entry.path().join("ifindex"))?;
@@ -160,7 +160,7 @@ fn question(number: u32) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Verdict;
+    use super::super::Severity;
     use super::*;
 
     #[test]
@@ -174,15 +174,18 @@ mod tests {
             let findings = judge(tried.collect(), need);
             findings.iter().map(|one| one.verdict).collect::<Vec<_>>()
         };
-        for need in [Need::Machine, Need::Network] {
-            assert_eq!(verdicts(&[], need), [Verdict::Fail]);
-            assert_eq!(verdicts(&[false; 2], need), [Verdict::Fail; 2]);
-            let one_can = [Verdict::Warn, Verdict::Ok];
+        for need in [MulticastScope::Machine, MulticastScope::Network] {
+            assert_eq!(verdicts(&[], need), [Severity::Fail]);
+            assert_eq!(verdicts(&[false; 2], need), [Severity::Fail; 2]);
+            let one_can = [Severity::Warn, Severity::Ok];
             assert_eq!(verdicts(&[false, true], need), one_can);
         }
-        assert_eq!(verdicts(&[], Need::Nothing), [Verdict::Warn]);
-        assert_eq!(verdicts(&[false], Need::Nothing), [Verdict::Warn]);
-        assert_eq!(verdicts(&[true], Need::Nothing), [Verdict::Ok]);
+        assert_eq!(verdicts(&[], MulticastScope::Nothing), [Severity::Warn]);
+        assert_eq!(
+            verdicts(&[false], MulticastScope::Nothing),
+            [Severity::Warn]
+        );
+        assert_eq!(verdicts(&[true], MulticastScope::Nothing), [Severity::Ok]);
     }
 
     #[test]

@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener};
 use conclave_shared::NodeStatus;
 
 use super::Finding;
-use super::directory::Place;
-use crate::config::{Config, Forming, HostPort};
+use super::directory::DirectoryInfo;
+use crate::config::{Config, FormationMode, HostPort};
 
 /// Resolves every name of the configuration.
 pub(super) async fn names(config: &Config) -> Vec<Finding> {
@@ -59,8 +59,8 @@ pub(super) async fn names(config: &Config) -> Vec<Finding> {
 /// Returns the addresses of others that are configured.
 pub(super) fn targets(config: &Config) -> Vec<HostPort> {
     match &config.forming {
-        Forming::List(list) => list.clone(),
-        Forming::Alone | Forming::Discover { .. } => config.join.clone(),
+        FormationMode::List(list) => list.clone(),
+        FormationMode::Alone | FormationMode::Discover { .. } => config.join.clone(),
     }
 }
 
@@ -73,7 +73,7 @@ fn list(found: &[SocketAddr]) -> String {
 pub(super) async fn ports(
     config: &Config,
     running: Option<&NodeStatus>,
-    place: &Place,
+    place: &DirectoryInfo,
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(shared_port(config).await);
     for (flag, address) in [

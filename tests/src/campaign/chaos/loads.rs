@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use super::members::KEEPERS;
 use crate::campaign::Dialect;
-use crate::campaign::load::{self, Load, Ran};
-use crate::cluster::{Cluster, Node};
-use crate::load::increments::{self, Increments, Tally};
-use crate::load::lock_contenders::{Contenders, Contest, Entry};
+use crate::campaign::load::{self, FinishedLoad, Load};
+use crate::cluster::{Cluster, TestNode};
+use crate::load::increments::{self, CounterTally, Increments};
+use crate::load::lock_contenders::{ContenderEntry, Contenders, Contest};
 use crate::load::multi_values::{self, MultiValues};
 use crate::load::watched_writes::WatchedWrites;
 use crate::load::writers::{WriteLog, Writers};
 use crate::sse::Subscription;
-use crate::watch::{self, Break, Watcher, Written};
+use crate::watch::{self, Break, Watcher, WriteIntent};
 
 /// Clients with a history, and the answers that they get in a second when all is well: no more, because
 /// the others want something of the machine, too.
@@ -91,7 +91,7 @@ impl Leg {
     }
 
     /// Returns what the watchers ask for, and how they break off.
-    fn plans(&self) -> Vec<watch::Plan> {
+    fn plans(&self) -> Vec<watch::WatcherPlan> {
         let base = self.watched();
         let below = |rest: &str| Subscription::all().prefix(&format!("{base}{rest}"));
         let asked = [
@@ -109,16 +109,16 @@ impl Leg {
             ("names", below("").names_only(), Break::Often),
             ("or the state", below("c/").or_snapshot(), Break::Often),
         ];
-        watch::Plan::each(asked, self.start, self.seed)
+        watch::WatcherPlan::each(asked, self.start, self.seed)
     }
 }
 
 impl Loads {
     /// Starts all of them.
     pub(super) fn start(leg: Leg, cluster: &Cluster) -> Self {
-        let addresses: Vec<_> = cluster.nodes().iter().map(Node::http_address).collect();
+        let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
         let folder = leg.folder();
-        let registers = load::Plan {
+        let registers = load::LoadPlan {
             seed: leg.seed,
             dialect: Dialect::Conclave,
             prefix: format!("{folder}registers"),
@@ -127,7 +127,7 @@ impl Loads {
             answers: usize::try_from(ANSWERS_PER_SECOND * leg.length.as_secs()).unwrap_or(0),
             length: leg.length,
         };
-        let counting = increments::Plan {
+        let counting = increments::CounterPlan {
             seed: leg.seed,
             prefix: format!("{folder}counters/"),
             clients: COUNTING,
@@ -156,7 +156,7 @@ impl Loads {
     }
 
     /// Lets everybody but the watchers end.
-    pub(super) async fn stop(self) -> Stopped {
+    pub(super) async fn stop(self) -> LoadReports {
         let resumes = self.watchers.iter().map(Watcher::resumes).sum();
         let (registers, writers, tally, (entries, stops), watched, multi) = tokio::join!(
             self.registers.stop(),
@@ -166,7 +166,7 @@ impl Loads {
             self.watched.stop(),
             self.multi.stop(),
         );
-        Stopped {
+        LoadReports {
             leg: self.leg,
             addresses: self.addresses,
             registers,
@@ -184,17 +184,17 @@ impl Loads {
 
 /// What the clients have seen, and the watchers, which go on.
 #[derive(Debug)]
-pub(super) struct Stopped {
+pub(super) struct LoadReports {
     pub(super) leg: Leg,
     pub(super) addresses: Vec<String>,
-    pub(super) registers: Ran,
+    pub(super) registers: FinishedLoad,
     pub(super) writers: WriteLog,
-    pub(super) tally: Tally,
-    pub(super) entries: Vec<Entry>,
+    pub(super) tally: CounterTally,
+    pub(super) entries: Vec<ContenderEntry>,
     /// How often a contender's process was stopped.
     pub(super) stops: usize,
-    pub(super) watched: Vec<Written>,
-    pub(super) multi: Vec<multi_values::Written>,
+    pub(super) watched: Vec<WriteIntent>,
+    pub(super) multi: Vec<multi_values::ClientWrites>,
     pub(super) watchers: Vec<Watcher>,
     pub(super) resumes: u64,
 }

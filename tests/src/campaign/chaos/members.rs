@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::plan::Event;
-use super::stage::Stage;
+use super::plan::ChaosFault;
+use super::stage::ChaosRig;
 use crate::cluster::Ports;
 use crate::http::{Client, Request};
 use crate::random::Random;
@@ -31,9 +31,9 @@ const GAVE_UP: [&str; 2] = [
 /// Nodes that one joins through.
 const THROUGH: usize = 3;
 
-impl Stage<'_> {
+impl ChaosRig<'_> {
     /// Lets the spare node join, and removes it.
-    pub(super) async fn add(&self, event: &Event) -> bool {
+    pub(super) async fn add(&self, event: &ChaosFault) -> bool {
         let node = self.spare;
         self.join_empty(node).await;
         wait::pass(event.lasts).await;
@@ -44,7 +44,7 @@ impl Stage<'_> {
     }
 
     /// Removes a member, and lets it join again with nothing.
-    pub(super) async fn remove(&self, event: &Event) -> bool {
+    pub(super) async fn remove(&self, event: &ChaosFault) -> bool {
         let Some(node) = self.one_to_lose(event).await else {
             return false;
         };
@@ -56,7 +56,7 @@ impl Stage<'_> {
     }
 
     /// Takes a member's disk away and replaces it at once, because somebody who knows says so.
-    pub(super) async fn wipe(&self, event: &Event) -> bool {
+    pub(super) async fn wipe(&self, event: &ChaosFault) -> bool {
         let Some(node) = self.one_to_lose(event).await else {
             return false;
         };
@@ -90,7 +90,7 @@ impl Stage<'_> {
     }
 
     /// Asks for another leader.
-    pub(super) async fn transfer(&self, event: &Event) -> bool {
+    pub(super) async fn transfer(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         let began = Instant::now();
         while began.elapsed() < TRANSFERRED_WITHIN {
@@ -112,7 +112,7 @@ impl Stage<'_> {
     }
 
     /// Returns a member that may lose its disk: every other time the leader, when it may.
-    async fn one_to_lose(&self, event: &Event) -> Option<usize> {
+    async fn one_to_lose(&self, event: &ChaosFault) -> Option<usize> {
         let mut random = Random::new(event.choice);
         let leader = self.leader().await.filter(|_| random.one_in(2));
         let may = |node: &usize| *node >= KEEPERS && *node != self.spare;
@@ -123,7 +123,7 @@ impl Stage<'_> {
 
     /// Insists that nobody has a member's name any more: while it takes over from an older one, that one
     /// is removed first.
-    async fn take_out(&self, node: usize, event: &Event) {
+    async fn take_out(&self, node: usize, event: &ChaosFault) {
         let name = self.node(node).name().to_owned();
         let target = format!("/api/cluster/members/{name}");
         let nobody = format!("no member is named `{name}`");

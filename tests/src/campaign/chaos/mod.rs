@@ -18,14 +18,14 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::faults::clocks::{self, Faked, WallClock};
+use crate::faults::clocks::{self, FakedClocks, WallClock};
 use crate::wait;
 use loads::{Leg, Loads};
+use plan::ChaosPlan;
 pub use plan::Class;
-use plan::Plan;
-pub use record::Record;
-pub use stage::Happened;
-use stage::Stage;
+pub use record::ChaosRecord;
+use stage::ChaosRig;
+pub use stage::FaultPeriod;
 
 /// Members; the node after them is one only for a time.
 const NODES: usize = 5;
@@ -68,15 +68,15 @@ impl Chaos {
     /// # Panics
     ///
     /// A promise is broken, or a node ends by itself; the message has the seed of the leg.
-    pub async fn run(self) -> Record {
+    pub async fn run(self) -> ChaosRecord {
         let cluster = Cluster::builder().nodes(NODES + 1).args(&FLAGS).links();
         let mut cluster = cluster.prepare().await;
         let clocks = wall_clocks(&mut cluster);
         cluster.form_of(NODES).await;
         let began = Instant::now();
-        let mut record = Record {
+        let mut record = ChaosRecord {
             seed: self.seed,
-            ..Record::default()
+            ..ChaosRecord::default()
         };
         while record.legs == 0 || began.elapsed() < self.length {
             let left = self.length.saturating_sub(began.elapsed());
@@ -97,7 +97,7 @@ impl Chaos {
 
 /// Gives every node a wall clock that can be set; none where libfaketime is missing.
 fn wall_clocks(cluster: &mut Cluster) -> Vec<WallClock> {
-    let Some(library) = clocks::library(Faked::Wall) else {
+    let Some(library) = clocks::library(FakedClocks::Wall) else {
         return Vec::new();
     };
     let folder = cluster.folder().to_owned();
@@ -108,14 +108,14 @@ fn wall_clocks(cluster: &mut Cluster) -> Vec<WallClock> {
 }
 
 /// Runs one leg on a healthy cluster, which is healthy again afterwards.
-async fn run(leg: Leg, cluster: &mut Cluster, clocks: &[WallClock], record: &mut Record) {
-    let plan = Plan::new(leg.seed, leg.length, !clocks.is_empty());
+async fn run(leg: Leg, cluster: &mut Cluster, clocks: &[WallClock], record: &mut ChaosRecord) {
+    let plan = ChaosPlan::new(leg.seed, leg.length, !clocks.is_empty());
     say(&format!("leg {}, {plan}", leg.number));
     let loads = Loads::start(leg, cluster);
     wait::pass(QUIET).await;
     record.note_quiet(loads.answered(), QUIET);
 
-    let (happened, gave_up) = Stage::new(cluster, clocks).perform(&plan).await;
+    let (happened, gave_up) = ChaosRig::new(cluster, clocks).perform(&plan).await;
     let healed = Instant::now();
     record.note_faults(&plan, &happened);
     record.gave_up += gave_up;

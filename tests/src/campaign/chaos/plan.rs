@@ -85,7 +85,7 @@ impl Class {
 
 /// A fault that is planned.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Event {
+pub(super) struct ChaosFault {
     /// Time since the end of the one before in its stream.
     pub(super) gap: Duration,
     pub(super) class: Class,
@@ -96,16 +96,16 @@ pub(super) struct Event {
 
 /// Faults that come one after another, while those of other streams go on.
 #[derive(Debug)]
-pub(super) struct Stream {
+pub(super) struct FaultTrack {
     name: &'static str,
-    pub(super) events: Vec<Event>,
+    pub(super) events: Vec<ChaosFault>,
 }
 
 /// A stream's name, the time between two of its faults in milliseconds, and each of its classes as often
 /// as it comes before all come again in another order.
-type Kind = (&'static str, (usize, usize), &'static [Class]);
+type TrackSpec = (&'static str, (usize, usize), &'static [Class]);
 
-const KINDS: [Kind; 6] = [
+const KINDS: [TrackSpec; 6] = [
     (
         "kills",
         (2_000, 6_000),
@@ -158,12 +158,12 @@ const KINDS: [Kind; 6] = [
 
 /// All streams of a leg.
 #[derive(Debug)]
-pub(super) struct Plan {
+pub(super) struct ChaosPlan {
     pub(super) seed: u64,
-    pub(super) streams: Vec<Stream>,
+    pub(super) streams: Vec<FaultTrack>,
 }
 
-impl Plan {
+impl ChaosPlan {
     /// Plans about so much time, with clocks that can be set or without.
     pub(super) fn new(seed: u64, length: Duration, has_clocks: bool) -> Self {
         let mut random = Random::new(seed);
@@ -172,7 +172,7 @@ impl Plan {
             // A stream is the same whatever the others are.
             let own = Random::new(random.number());
             if has_clocks || kind.0 != "clocks" {
-                streams.push(Stream::new(kind, length, own));
+                streams.push(FaultTrack::new(kind, length, own));
             }
         }
         Self { seed, streams }
@@ -194,8 +194,8 @@ impl Plan {
     }
 }
 
-impl Stream {
-    fn new((name, gap, classes): Kind, length: Duration, mut random: Random) -> Self {
+impl FaultTrack {
+    fn new((name, gap, classes): TrackSpec, length: Duration, mut random: Random) -> Self {
         let mut events = Vec::new();
         let mut round: Vec<Class> = Vec::new();
         let mut at = Duration::ZERO;
@@ -205,7 +205,7 @@ impl Stream {
                 shuffle(&mut round, &mut random);
                 continue;
             };
-            let event = Event {
+            let event = ChaosFault {
                 gap: within(gap, &mut random),
                 class,
                 lasts: within(class.lasts(), &mut random),
@@ -218,7 +218,7 @@ impl Stream {
     }
 }
 
-impl fmt::Display for Plan {
+impl fmt::Display for ChaosPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "faults of seed {}", self.seed)?;
         for stream in &self.streams {
@@ -244,11 +244,11 @@ mod tests {
     #[test]
     fn a_plan_follows_from_its_seed_and_has_every_class_in_time() {
         const LONG: Duration = Duration::from_secs(120);
-        let told = |seed, clocks| Plan::new(seed, LONG, clocks).to_string();
+        let told = |seed, clocks| ChaosPlan::new(seed, LONG, clocks).to_string();
         assert_eq!(told(7, true), told(7, true));
         assert_ne!(told(7, true), told(8, true));
         for seed in 0..100 {
-            let plan = Plan::new(seed, LONG, true);
+            let plan = ChaosPlan::new(seed, LONG, true);
             for class in KINDS.iter().flat_map(|kind| kind.2) {
                 assert!(plan.count(*class) > 0, "{class:?} in {plan}");
             }
@@ -264,7 +264,7 @@ mod tests {
     fn a_plan_is_about_as_long_as_it_should_be() {
         for seconds in [10, 60, 300] {
             let length = Duration::from_secs(seconds);
-            for stream in Plan::new(seconds, length, true).streams {
+            for stream in ChaosPlan::new(seconds, length, true).streams {
                 let events = stream.events.iter();
                 let all: Duration = events.map(|event| event.gap + event.lasts).sum();
                 assert!(all < length + Duration::from_secs(15), "{stream:?}");

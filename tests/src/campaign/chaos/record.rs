@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::plan::{Class, Plan};
-use super::stage::Happened;
-use crate::history::{Checked, Counts, History};
-use crate::load::increments::Tally;
+use super::plan::{ChaosPlan, Class};
+use super::stage::FaultPeriod;
+use crate::history::{CallHistory, CheckSummary, Counts};
+use crate::load::increments::CounterTally;
 use crate::load::lock_contenders::Fence;
 use crate::load::writers::WriteLog;
 use crate::spread::Spread;
@@ -26,7 +26,7 @@ pub(super) struct Streams {
 
 /// The sums. Nothing in it was wrong: that would have ended the campaign.
 #[derive(Debug, Default)]
-pub struct Record {
+pub struct ChaosRecord {
     pub seed: u64,
     pub legs: usize,
     pub took: Duration,
@@ -68,14 +68,14 @@ pub struct Record {
     pub quiet: Option<usize>,
 }
 
-impl Record {
+impl ChaosRecord {
     pub(super) fn note_quiet(&mut self, answers: usize, time: Duration) {
         let seconds = usize::try_from(time.as_secs()).unwrap_or(usize::MAX).max(1);
         let rate = answers / seconds;
         self.quiet = Some(self.quiet.map_or(rate, |least| least.min(rate)));
     }
 
-    pub(super) fn note_faults(&mut self, plan: &Plan, happened: &[Happened]) {
+    pub(super) fn note_faults(&mut self, plan: &ChaosPlan, happened: &[FaultPeriod]) {
         for class in plan.classes() {
             let (planned, done) = self.faults.entry(class).or_default();
             *planned += plan.count(class);
@@ -86,13 +86,13 @@ impl Record {
         self.overlapping += overlapping;
     }
 
-    pub(super) fn note_history(&mut self, history: &History, checked: &Checked) {
+    pub(super) fn note_history(&mut self, history: &CallHistory, checked: &CheckSummary) {
         self.checked += checked.operations;
         self.keys += checked.keys;
         self.writes += history.writes() as u64;
     }
 
-    pub(super) fn note_writes(&mut self, log: &WriteLog, happened: &[Happened]) {
+    pub(super) fn note_writes(&mut self, log: &WriteLog, happened: &[FaultPeriod]) {
         self.unique += log.acknowledged();
         self.writes += log.acknowledged() as u64;
         let faults: Vec<_> = happened.iter().map(|one| (one.began, one.ended)).collect();
@@ -100,7 +100,7 @@ impl Record {
         self.longest_pause = self.longest_pause.max(log.longest_pause());
     }
 
-    pub(super) fn note_increments(&mut self, tally: &Tally) {
+    pub(super) fn note_increments(&mut self, tally: &CounterTally) {
         self.increments += tally.successes();
         self.writes += tally.successes();
         self.replays += tally.replays;
@@ -220,7 +220,7 @@ impl Record {
 }
 
 /// Returns how long at least one fault, and at least two, went on.
-fn times(happened: &[Happened]) -> (Duration, Duration) {
+fn times(happened: &[FaultPeriod]) -> (Duration, Duration) {
     let begins = happened.iter().map(|one| (one.began, 1));
     let ends = happened.iter().map(|one| (one.ended, -1));
     let mut changes: Vec<(Instant, i32)> = begins.chain(ends).collect();
@@ -248,7 +248,7 @@ mod tests {
     fn times_of_faults_overlap_only_where_two_go_on() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let fault = |began, ended| Happened {
+        let fault = |began, ended| FaultPeriod {
             class: Class::Slow,
             began: at(began),
             ended: at(ended),
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_campaign_without_a_planned_fault_is_none() {
-        let mut record = Record::default();
+        let mut record = ChaosRecord::default();
         record.faults.insert(Class::Wipe, (2, 0));
         let told = std::panic::catch_unwind(|| record.assert_covered());
         let text = told.unwrap_err();

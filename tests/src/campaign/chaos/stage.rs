@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::plan::{Class, Event, Plan, Stream};
-use crate::campaign::nemesis::Shape;
-use crate::cluster::{Cluster, Node};
+use super::plan::{ChaosFault, ChaosPlan, Class, FaultTrack};
+use crate::campaign::nemesis::CutShape;
+use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::{WallClock, shows};
-use crate::faults::links::{Dials, Links};
+use crate::faults::links::{DialRule, Links};
 use crate::http::{Client, Request};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
@@ -40,7 +40,7 @@ const HOUR: usize = 3_600;
 
 /// A fault that has happened.
 #[derive(Debug, Clone, Copy)]
-pub struct Happened {
+pub struct FaultPeriod {
     pub class: Class,
     pub began: Instant,
     /// When it was undone.
@@ -49,20 +49,20 @@ pub struct Happened {
 
 /// The cluster and what is being done to it.
 #[derive(Debug)]
-pub(super) struct Stage<'a> {
+pub(super) struct ChaosRig<'a> {
     cluster: RefCell<&'a mut Cluster>,
     links: Links,
     clocks: &'a [WallClock],
     /// Nodes that are no members now, by their index: nobody kills, freezes or starts them.
     away: RefCell<BTreeSet<usize>>,
-    happened: RefCell<Vec<Happened>>,
+    happened: RefCell<Vec<FaultPeriod>>,
     /// How often a joining node has ended without a clear answer and was started again.
     pub(super) gave_up: Cell<usize>,
     /// The node that is a member only for a time.
     pub(super) spare: usize,
 }
 
-impl<'a> Stage<'a> {
+impl<'a> ChaosRig<'a> {
     /// Puts a cluster whose last node is no member on the stage.
     pub(super) fn new(cluster: &'a mut Cluster, clocks: &'a [WallClock]) -> Self {
         let links = cluster.links();
@@ -84,7 +84,7 @@ impl<'a> Stage<'a> {
     /// # Panics
     ///
     /// A node ends by itself, or the members do not change although everything is undone in time.
-    pub(super) async fn perform(self, plan: &Plan) -> (Vec<Happened>, usize) {
+    pub(super) async fn perform(self, plan: &ChaosPlan) -> (Vec<FaultPeriod>, usize) {
         self.links.seed(plan.seed);
         let streams = plan.streams.iter().map(|stream| self.stream(stream));
         let mut streams: Vec<_> = streams.map(Box::pin).collect();
@@ -101,14 +101,14 @@ impl<'a> Stage<'a> {
         (self.happened.into_inner(), self.gave_up.get())
     }
 
-    async fn stream(&self, stream: &Stream) {
+    async fn stream(&self, stream: &FaultTrack) {
         for event in &stream.events {
             wait::pass(event.gap).await;
             let began = Instant::now();
             if self.event(event).await {
                 let ended = Instant::now();
                 let class = event.class;
-                self.happened.borrow_mut().push(Happened {
+                self.happened.borrow_mut().push(FaultPeriod {
                     class,
                     began,
                     ended,
@@ -118,15 +118,15 @@ impl<'a> Stage<'a> {
     }
 
     /// Does one fault and undoes it; returns whether it has happened.
-    async fn event(&self, event: &Event) -> bool {
+    async fn event(&self, event: &ChaosFault) -> bool {
         match event.class {
             Class::KillLeader | Class::KillOther => self.kill_one(event).await,
             Class::KillAll => self.kill_all(event).await,
             Class::PauseLeader | Class::PauseOther => self.pause(event).await,
-            Class::Isolate => self.cut_one(event, Shape::Isolated).await,
-            Class::Deaf => self.cut_one(event, Shape::Deaf).await,
-            Class::Mute => self.cut_one(event, Shape::Mute).await,
-            Class::OneLink => self.cut_one(event, Shape::OneLink).await,
+            Class::Isolate => self.cut_one(event, CutShape::Isolated).await,
+            Class::Deaf => self.cut_one(event, CutShape::Deaf).await,
+            Class::Mute => self.cut_one(event, CutShape::Mute).await,
+            Class::OneLink => self.cut_one(event, CutShape::OneLink).await,
             Class::Ring => self.ring(event).await,
             Class::LeaderInMinority => self.leader_in_minority(event).await,
             Class::LastLink => self.last_link(event).await,
@@ -148,7 +148,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    async fn kill_one(&self, event: &Event) -> bool {
+    async fn kill_one(&self, event: &ChaosFault) -> bool {
         let Some(node) = self.choose(event).await else {
             return false;
         };
@@ -158,7 +158,7 @@ impl<'a> Stage<'a> {
         killed
     }
 
-    async fn kill_all(&self, event: &Event) -> bool {
+    async fn kill_all(&self, event: &ChaosFault) -> bool {
         let members = self.members();
         let killed = members.iter().filter(|node| self.kill(**node)).count();
         wait::pass(event.lasts).await;
@@ -166,7 +166,7 @@ impl<'a> Stage<'a> {
         killed > members.len() / 2
     }
 
-    async fn pause(&self, event: &Event) -> bool {
+    async fn pause(&self, event: &ChaosFault) -> bool {
         let Some(node) = self.choose(event).await else {
             return false;
         };
@@ -184,7 +184,7 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn cut_one(&self, event: &Event, shape: Shape) -> bool {
+    async fn cut_one(&self, event: &ChaosFault, shape: CutShape) -> bool {
         let mut random = Random::new(event.choice);
         let members = self.members();
         let node = members[random.below(members.len())];
@@ -198,7 +198,7 @@ impl<'a> Stage<'a> {
         self.cut(event, &shape.cuts(node, &others)).await
     }
 
-    async fn ring(&self, event: &Event) -> bool {
+    async fn ring(&self, event: &ChaosFault) -> bool {
         let mut members = self.members();
         crate::campaign::nemesis::shuffle(&mut members, &mut Random::new(event.choice));
         let majority = members.len() / 2 + 1;
@@ -217,7 +217,7 @@ impl<'a> Stage<'a> {
         self.cut(event, &pairs).await && !pairs.is_empty()
     }
 
-    async fn leader_in_minority(&self, event: &Event) -> bool {
+    async fn leader_in_minority(&self, event: &ChaosFault) -> bool {
         let Some(leader) = self.leader().await else {
             return false;
         };
@@ -232,7 +232,7 @@ impl<'a> Stage<'a> {
         self.cut(event, &pairs).await
     }
 
-    async fn last_link(&self, event: &Event) -> bool {
+    async fn last_link(&self, event: &ChaosFault) -> bool {
         let Some(leader) = self.leader().await else {
             return false;
         };
@@ -245,7 +245,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Cuts links for a while; only one stream does, so that nobody else has cut the same.
-    async fn cut(&self, event: &Event, pairs: &[(usize, usize)]) -> bool {
+    async fn cut(&self, event: &ChaosFault, pairs: &[(usize, usize)]) -> bool {
         pairs
             .iter()
             .for_each(|(from, to)| self.links.cut(*from, *to));
@@ -256,7 +256,7 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn slow(&self, event: &Event) -> bool {
+    async fn slow(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         for (from, to) in self.all_links() {
             let ms = u64::try_from(random.below(DELAY_MS)).unwrap_or(0);
@@ -269,7 +269,7 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn flaky(&self, event: &Event) -> bool {
+    async fn flaky(&self, event: &ChaosFault) -> bool {
         for (from, to) in self.all_links() {
             self.links.loss(from, to, LOSS);
         }
@@ -280,7 +280,7 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn reset(&self, event: &Event) -> bool {
+    async fn reset(&self, event: &ChaosFault) -> bool {
         let began = Instant::now();
         while began.elapsed() < event.lasts {
             for (one, other) in self.all_links().filter(|(one, other)| one < other) {
@@ -291,7 +291,7 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn narrow(&self, event: &Event) -> bool {
+    async fn narrow(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         for (from, to) in self.all_links() {
             let more = u64::try_from(random.below(MORE_RATE)).unwrap_or(0);
@@ -304,7 +304,7 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn lost_large(&self, event: &Event) -> bool {
+    async fn lost_large(&self, event: &ChaosFault) -> bool {
         let Some(leader) = self.leader().await else {
             return false;
         };
@@ -319,16 +319,16 @@ impl<'a> Stage<'a> {
         true
     }
 
-    async fn closed_port(&self, event: &Event) -> bool {
+    async fn closed_port(&self, event: &ChaosFault) -> bool {
         let Some(leader) = self.leader().await else {
             return false;
         };
         let others = || self.all_links().filter(|(_, to)| *to == leader);
         let mut random = Random::new(event.choice);
         let closed = if random.one_in(2) {
-            Dials::Refused
+            DialRule::Refused
         } else {
-            Dials::Dropped
+            DialRule::Dropped
         };
         for (from, to) in others() {
             self.links.dials(from, to, closed);
@@ -336,13 +336,13 @@ impl<'a> Stage<'a> {
         }
         wait::pass(event.lasts).await;
         for (from, to) in others() {
-            self.links.dials(from, to, Dials::Pass);
+            self.links.dials(from, to, DialRule::Pass);
         }
         true
     }
 
     /// Sets a node's clock off; it has happened when the node has shown that time.
-    async fn clock(&self, event: &Event) -> bool {
+    async fn clock(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         let members = self.members();
         let node = members[random.below(members.len())];
@@ -363,7 +363,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Returns the node that an event is for; `None` when it is for the leader and nobody leads.
-    async fn choose(&self, event: &Event) -> Option<usize> {
+    async fn choose(&self, event: &ChaosFault) -> Option<usize> {
         let leader = self.leader().await;
         if matches!(event.class, Class::KillLeader | Class::PauseLeader) {
             return leader;
@@ -433,7 +433,7 @@ impl<'a> Stage<'a> {
         pairs.filter(|(from, to)| from != to)
     }
 
-    pub(super) fn node(&self, node: usize) -> Ref<'_, Node> {
+    pub(super) fn node(&self, node: usize) -> Ref<'_, TestNode> {
         Ref::map(self.cluster.borrow(), |cluster| &cluster[node])
     }
 

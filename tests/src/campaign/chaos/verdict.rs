@@ -1,23 +1,23 @@
 //! The check of a leg on the healed cluster: every kind of load by its own checker.
 
 use super::NODES;
-use super::loads::{Leg, Stopped};
-use super::plan::Plan;
-use super::record::{Record, Streams};
-use super::stage::Happened;
+use super::loads::{Leg, LoadReports};
+use super::plan::ChaosPlan;
+use super::record::{ChaosRecord, Streams};
+use super::stage::FaultPeriod;
 use crate::cluster::Cluster;
-use crate::history::{self, Limits};
-use crate::load::lock_contenders::{Entry, Fence, judge};
+use crate::history::{self, SearchLimits};
+use crate::load::lock_contenders::{ContenderEntry, Fence, judge};
 use crate::load::multi_values;
 use crate::load::watched_writes::wait_expired;
 use crate::load::writers::WriteLog;
 use crate::sse::Subscription;
-use crate::watch::{Canon, Watcher, Written, check};
+use crate::watch::{ReferenceLog, Watcher, WriteIntent, check};
 
 /// Violations that are shown.
 const SHOWN: usize = 5;
 
-impl Stopped {
+impl LoadReports {
     /// Checks everything, adds it to the record, and removes what was written.
     ///
     /// # Panics
@@ -25,17 +25,17 @@ impl Stopped {
     /// Something is wrong. The message has the leg's seed and its plan.
     pub(super) async fn check(
         self,
-        plan: &Plan,
-        happened: &[Happened],
+        plan: &ChaosPlan,
+        happened: &[FaultPeriod],
         cluster: &Cluster,
-        record: &mut Record,
+        record: &mut ChaosRecord,
     ) {
         let leg = self.leg;
         let mut wrong = Vec::new();
 
         record.operations += self.registers.history.counts();
         let history = self.registers.settle(&cluster.addresses()).await;
-        let checked = history::check(&history, Limits::default());
+        let checked = history::check(&history, SearchLimits::default());
         record.note_history(&history, &checked);
         wrong.extend(checked.violations);
         wrong.extend(checked.undecided);
@@ -49,7 +49,7 @@ impl Stopped {
         record.note_increments(&self.tally);
         wrong.extend(self.tally.wrong_at(&cluster[1]).await);
 
-        let streams = Told {
+        let streams = WatchEvidence {
             leg: &leg,
             addresses: &self.addresses,
             watchers: self.watchers,
@@ -79,7 +79,7 @@ impl Stopped {
 }
 
 /// Says which faults the longest time without an acknowledged write has met.
-fn at_longest_pause(log: &WriteLog, happened: &[Happened]) -> String {
+fn at_longest_pause(log: &WriteLog, happened: &[FaultPeriod]) -> String {
     let times: Vec<_> = happened.iter().map(|one| (one.began, one.ended)).collect();
     let pauses = log.longest_pauses(&times);
     let longest = log.longest_pause();
@@ -95,18 +95,18 @@ fn at_longest_pause(log: &WriteLog, happened: &[Happened]) -> String {
 }
 
 /// What watchers were told, and what was written for them.
-struct Told<'a> {
+struct WatchEvidence<'a> {
     leg: &'a Leg,
     addresses: &'a [String],
     watchers: Vec<Watcher>,
-    written: Vec<Written>,
+    written: Vec<WriteIntent>,
 }
 
-impl Told<'_> {
+impl WatchEvidence<'_> {
     /// Compares it with the history of the nodes, and the contenders' entries with that of their lock.
     async fn check(
         mut self,
-        entries: &[Entry],
+        entries: &[ContenderEntry],
         cluster: &Cluster,
     ) -> (Streams, Fence, Vec<String>) {
         let base = self.leg.watched();
@@ -114,7 +114,7 @@ impl Told<'_> {
         let key = format!("{base}end");
         let last = cluster[0].put(&format!("/api/keys/{key}"), "x").await;
         let end = last.expect_status(201).expect_number("conclave-revision");
-        self.written.push(Written {
+        self.written.push(WriteIntent {
             effects: vec![("put", key, Some("x".to_owned()))],
             revision: Some(end),
             refused: false,
@@ -127,7 +127,7 @@ impl Told<'_> {
 
         let asked = Subscription::all().prefix(&base).prefix(&self.leg.fence());
         let (canon, mut wrong) = histories(self.leg, self.addresses, &asked, end, cluster).await;
-        let watched = Canon::of(canon.select(&Subscription::all().prefix(&base)));
+        let watched = ReferenceLog::of(canon.select(&Subscription::all().prefix(&base)));
         let unknown = watched.against(&self.written).into_iter();
         wrong.extend(unknown.map(|violation| violation.to_string()));
         let mut streams = Streams {
@@ -158,14 +158,14 @@ async fn histories(
     asked: &Subscription,
     end: u64,
     cluster: &Cluster,
-) -> (Canon, Vec<String>) {
-    let mut known: Option<Canon> = None;
+) -> (ReferenceLog, Vec<String>) {
+    let mut known: Option<ReferenceLog> = None;
     let mut wrong = Vec::new();
     for (node, address) in cluster.nodes().iter().zip(addresses) {
         if !node.is_started() || node.status_number("oldest_revision").await > leg.start + 1 {
             continue;
         }
-        let canon = Canon::read_part(address, asked, leg.start, end).await;
+        let canon = ReferenceLog::read_part(address, asked, leg.start, end).await;
         match &known {
             None => known = Some(canon),
             Some(known) if *known == canon => {}

@@ -43,12 +43,12 @@ pub(super) struct Link {
 
 impl Link {
     /// Waits until there is room for a piece. Connections have their turns in the order of their calls.
-    pub(super) async fn turn(&self) -> Turn<'_> {
+    pub(super) async fn turn(&self) -> LinkPermit<'_> {
         let empty_at = self.empty_at.lock().await;
         if let Some(empty_at) = *empty_at {
             sleep_until(empty_at - QUEUE).await;
         }
-        Turn(empty_at)
+        LinkPermit(empty_at)
     }
 
     pub(super) fn count(&self, bytes: usize) {
@@ -62,9 +62,9 @@ impl Link {
 }
 
 /// Room for one piece.
-pub(super) struct Turn<'a>(MutexGuard<'a, Option<Instant>>);
+pub(super) struct LinkPermit<'a>(MutexGuard<'a, Option<Instant>>);
 
-impl Turn<'_> {
+impl LinkPermit<'_> {
     /// Puts a piece into the queue and returns when its last byte has left.
     pub(super) fn put(mut self, bytes: usize, rate: u64) -> Instant {
         let now = Instant::now();

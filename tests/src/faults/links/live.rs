@@ -15,7 +15,7 @@ use crate::faults::native::{DEAFEN, has_compiler};
 
 /// A connection between two nodes.
 #[derive(Debug)]
-pub(super) struct Live {
+pub(super) struct LiveConnection {
     /// Who has dialled, and whom.
     nodes: (usize, usize),
     /// The proxy's sockets. They close when the connection ends.
@@ -23,7 +23,7 @@ pub(super) struct Live {
     is_forgotten: AtomicBool,
 }
 
-impl Live {
+impl LiveConnection {
     pub(super) fn is_forgotten(&self) -> bool {
         self.is_forgotten.load(Ordering::Relaxed)
     }
@@ -47,15 +47,19 @@ impl Live {
 /// All connections of a cluster; clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct LiveConnections {
-    connections: Arc<Mutex<Vec<Weak<Live>>>>,
+    connections: Arc<Mutex<Vec<Weak<LiveConnection>>>>,
     /// The program that makes sockets deaf and its folder; `None` without a compiler.
     program: Arc<Mutex<Option<(TempDir, PathBuf)>>>,
 }
 
 impl LiveConnections {
     /// Adds a connection for as long as somebody has what this returns.
-    pub(super) fn add(&self, nodes: (usize, usize), sockets: [&Arc<TcpStream>; 2]) -> Arc<Live> {
-        let live = Arc::new(Live {
+    pub(super) fn add(
+        &self,
+        nodes: (usize, usize),
+        sockets: [&Arc<TcpStream>; 2],
+    ) -> Arc<LiveConnection> {
+        let live = Arc::new(LiveConnection {
             nodes,
             sockets: sockets.map(Arc::downgrade),
             is_forgotten: AtomicBool::new(false),
@@ -71,7 +75,10 @@ impl LiveConnections {
     /// # Panics
     ///
     /// The kernel refuses.
-    pub(super) fn deafen(&self, is_meant: impl Fn(usize, usize) -> bool) -> Vec<Arc<Live>> {
+    pub(super) fn deafen(
+        &self,
+        is_meant: impl Fn(usize, usize) -> bool,
+    ) -> Vec<Arc<LiveConnection>> {
         let connections: Vec<_> = lock(&self.connections)
             .iter()
             .filter_map(Weak::upgrade)

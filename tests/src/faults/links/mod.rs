@@ -25,7 +25,7 @@ use crate::random::Random;
 use link::Shares;
 use live::LiveConnections;
 use proxy::Proxy;
-pub use rules::Dials;
+pub use rules::DialRule;
 use rules::{Rule, Rules};
 
 /// Ports tried for a proxy before it is said that there are none.
@@ -51,11 +51,11 @@ impl ProcessId {
 /// Every call takes effect before it returns: no byte that a rule stops passes later. Rules are
 /// kept per direction, and stay over a node's end and restart.
 #[derive(Debug, Clone)]
-pub struct Links(Arc<Inner>);
+pub struct Links(Arc<LinksInner>);
 
 /// What the tasks of the proxies share. It does not keep the proxies alive.
 #[derive(Debug, Clone)]
-struct Shared {
+struct ProxyContext {
     rules: watch::Sender<Rules>,
     nodes: Arc<Mutex<Vec<ProcessId>>>,
     random: Arc<Mutex<Random>>,
@@ -64,15 +64,15 @@ struct Shared {
 }
 
 #[derive(Debug)]
-struct Inner {
-    shared: Shared,
+struct LinksInner {
+    shared: ProxyContext,
     /// The accepting task of each node's proxy.
     proxies: Mutex<Vec<AbortHandle>>,
     /// `Some` until it is dropped.
     runtime: Option<Runtime>,
 }
 
-impl Drop for Inner {
+impl Drop for LinksInner {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
@@ -93,8 +93,8 @@ impl Links {
             .enable_all()
             .build()
             .expect("a thread for the links");
-        Self(Arc::new(Inner {
-            shared: Shared {
+        Self(Arc::new(LinksInner {
+            shared: ProxyContext {
                 rules: watch::Sender::default(),
                 nodes: Arc::default(),
                 random: Arc::new(Mutex::new(Random::new(0))),
@@ -201,7 +201,7 @@ impl Links {
 
     /// Decides about the connections that one node dials to another from now on. Those that there are,
     /// and those that the other dials, pass.
-    pub fn dials(&self, from: usize, to: usize, dials: Dials) {
+    pub fn dials(&self, from: usize, to: usize, dials: DialRule) {
         self.change(&[(from, to)], |rule| rule.dials = dials);
     }
 

@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::dialler::dialler;
 use super::link::{self, Link};
-use super::live::Live;
-use super::rules::{Dials, Rule, Rules};
-use super::{ProcessId, Shared, lock};
+use super::live::LiveConnection;
+use super::rules::{DialRule, Rule, Rules};
+use super::{ProcessId, ProxyContext, lock};
 use crate::cluster::Ports;
 
 /// Bytes moved at once.
@@ -37,7 +37,7 @@ const RETRANSMISSION: Duration = Duration::from_millis(200);
 
 /// The listeners in front of one node.
 pub(super) struct Proxy {
-    shared: Shared,
+    shared: ProxyContext,
     node: usize,
     ports: Ports,
     listeners: Vec<TcpListener>,
@@ -45,7 +45,7 @@ pub(super) struct Proxy {
 
 impl Proxy {
     /// Binds every address that `localhost` may have; a machine without IPv6 has one.
-    pub(super) fn bind(shared: Shared, node: usize, ports: Ports) -> io::Result<Self> {
+    pub(super) fn bind(shared: ProxyContext, node: usize, ports: Ports) -> io::Result<Self> {
         let mut listeners = vec![TcpListener::bind((Ipv4Addr::LOCALHOST, ports.raft))?];
         match TcpListener::bind((Ipv6Addr::LOCALHOST, ports.raft)) {
             Ok(listener) => listeners.push(listener),
@@ -105,7 +105,7 @@ impl Proxy {
 }
 
 /// How a connection ended.
-enum End {
+enum CloseKind {
     /// Both sides have seen the other's end, or there were never two.
     Orderly,
     /// What is left of it is reset.
@@ -115,7 +115,13 @@ enum End {
 }
 
 /// Serves one accepted connection to its end.
-async fn serve(shared: Shared, to: usize, ports: Ports, dialling: TcpStream, client: SocketAddr) {
+async fn serve(
+    shared: ProxyContext,
+    to: usize,
+    ports: Ports,
+    dialling: TcpStream,
+    client: SocketAddr,
+) {
     let Ok(local) = dialling.local_addr() else {
         return;
     };
@@ -130,7 +136,7 @@ async fn serve(shared: Shared, to: usize, ports: Ports, dialling: TcpStream, cli
     let listening = OnceLock::new();
     let end = tokio::select! {
         biased;
-        _ = rules.wait_for(|rules| rules.resets(from, to) != resets) => End::Broken,
+        _ = rules.wait_for(|rules| rules.resets(from, to) != resets) => CloseKind::Broken,
         end = async {
             let early = match handshake(&shared, from, to, &dialling).await {
                 Ok(early) => early,
@@ -141,54 +147,54 @@ async fn serve(shared: Shared, to: usize, ports: Ports, dialling: TcpStream, cli
                     let listening = listening.get_or_init(|| Arc::new(stream));
                     carry(&shared, (from, &dialling), (to, listening), early).await
                 }
-                Err(_nobody_listens) => End::Broken,
+                Err(_nobody_listens) => CloseKind::Broken,
             }
         } => end,
     };
     match end {
-        End::Orderly => {}
-        End::Broken => {
+        CloseKind::Orderly => {}
+        CloseKind::Broken => {
             for stream in [Some(&dialling), listening.get()].into_iter().flatten() {
                 // It may be closed already.
                 drop(stream.set_zero_linger());
             }
         }
-        End::Forgotten => sleep(FORGOTTEN_FOR).await,
+        CloseKind::Forgotten => sleep(FORGOTTEN_FOR).await,
     }
 }
 
 /// Waits until the two nodes can connect, and as long as it takes there and back; returns what the dialler
 /// has sent meanwhile, or how the connection ended before it was there.
 async fn handshake(
-    shared: &Shared,
+    shared: &ProxyContext,
     from: usize,
     to: usize,
     dialling: &TcpStream,
-) -> Result<Vec<u8>, End> {
+) -> Result<Vec<u8>, CloseKind> {
     let mut rules = shared.rules.subscribe();
     let mut early = Vec::new();
     let round_trip = loop {
         let has_room = early.len() < EARLY_BYTES;
         let decided = async {
-            let is_decided = |rules: &Rules| rules.dials(from, to) != Dials::Dropped;
+            let is_decided = |rules: &Rules| rules.dials(from, to) != DialRule::Dropped;
             let rules = rules.wait_for(is_decided).await.ok()?;
             Some((rules.dials(from, to), rules.round_trip(from, to)))
         };
         tokio::select! {
             biased;
             readable = dialling.readable(), if has_room => {
-                readable.map_err(|_gone| End::Orderly)?;
+                readable.map_err(|_gone| CloseKind::Orderly)?;
                 match dialling.try_read_buf(&mut early) {
-                    Ok(0) => return Err(End::Orderly),
+                    Ok(0) => return Err(CloseKind::Orderly),
                     Ok(_) => {}
                     Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    Err(_reset) => return Err(End::Orderly),
+                    Err(_reset) => return Err(CloseKind::Orderly),
                 }
             }
             decided = decided => match decided {
-                Some((Dials::Pass, round_trip)) => break round_trip,
-                Some(_) => return Err(End::Broken),
-                None => return Err(End::Orderly),
+                Some((DialRule::Pass, round_trip)) => break round_trip,
+                Some(_) => return Err(CloseKind::Broken),
+                None => return Err(CloseKind::Orderly),
             },
         }
     };
@@ -214,11 +220,11 @@ async fn connect(port: u16) -> io::Result<TcpStream> {
 
 /// Carries bytes both ways until both directions have ended, one is reset, or the connection is forgotten.
 async fn carry(
-    shared: &Shared,
+    shared: &ProxyContext,
     (dialler, dialling): (usize, &Arc<TcpStream>),
     (listener, listening): (usize, &Arc<TcpStream>),
     early: Vec<u8>,
-) -> End {
+) -> CloseKind {
     let ended = AtomicUsize::new(0);
     let live = shared.live.add((dialler, listener), [dialling, listening]);
     let mut rules = shared.rules.subscribe();
@@ -243,7 +249,7 @@ async fn carry(
     let (send_there, receive_there) = mpsc::channel(PIECES);
     let (send_back, receive_back) = mpsc::channel(PIECES);
     tokio::select! {
-        _ = rules.wait_for(|_| live.is_forgotten()) => End::Forgotten,
+        _ = rules.wait_for(|_| live.is_forgotten()) => CloseKind::Forgotten,
         end = there.deliver(receive_there, send_back.clone()) => end,
         end = back.deliver(receive_back, send_there.clone()) => end,
         never = there.take(early, send_there) => match never {},
@@ -252,7 +258,7 @@ async fn carry(
 }
 
 /// What travels from one node to another.
-enum Piece {
+enum Packet {
     Bytes(Vec<u8>),
     /// The sender writes no more.
     End,
@@ -261,19 +267,19 @@ enum Piece {
 }
 
 /// A piece on its way.
-struct Travelling {
-    piece: Piece,
+struct DelayedPacket {
+    piece: Packet,
     /// When it arrives, unless it is held by a cut then.
     due: Instant,
 }
 
 /// One direction of a connection.
 struct Direction<'a> {
-    shared: &'a Shared,
+    shared: &'a ProxyContext,
     /// From, to.
     nodes: (usize, usize),
     link: Arc<Link>,
-    live: &'a Live,
+    live: &'a LiveConnection,
     source: &'a TcpStream,
     target: &'a TcpStream,
     /// Directions of this connection whose end was delivered.
@@ -282,7 +288,7 @@ struct Direction<'a> {
 
 impl Direction<'_> {
     /// Takes what the source writes, as fast as the link does, until it ends; then waits for ever.
-    async fn take(&self, early: Vec<u8>, sender: mpsc::Sender<Travelling>) -> Infallible {
+    async fn take(&self, early: Vec<u8>, sender: mpsc::Sender<DelayedPacket>) -> Infallible {
         let mut due = Instant::now();
         let mut buffer = vec![0; PIECE];
         let mut early = &early[..];
@@ -298,19 +304,19 @@ impl Direction<'_> {
             } else {
                 let (first, rest) = early.split_at(most.min(early.len()));
                 early = rest;
-                Some(Piece::Bytes(first.to_vec()))
+                Some(Packet::Bytes(first.to_vec()))
             };
             let Some(piece) = piece else {
                 continue;
             };
             let left = match (&piece, turn) {
-                (Piece::Bytes(bytes), Some((turn, rate))) => turn.put(bytes.len(), rate),
+                (Packet::Bytes(bytes), Some((turn, rate))) => turn.put(bytes.len(), rate),
                 _ => Instant::now(),
             };
-            let is_last = !matches!(piece, Piece::Bytes(_));
+            let is_last = !matches!(piece, Packet::Bytes(_));
             // In order: nothing overtakes what was sent before it.
             due = due.max(left + self.travel_time(&rule));
-            let sent = sender.send(Travelling { piece, due }).await;
+            let sent = sender.send(DelayedPacket { piece, due }).await;
             if is_last || sent.is_err() {
                 return std::future::pending().await;
             }
@@ -343,12 +349,12 @@ impl Direction<'_> {
     }
 
     /// Reads what there is; `None` when that is nothing yet.
-    fn read(&self, buffer: &mut [u8]) -> Option<Piece> {
+    fn read(&self, buffer: &mut [u8]) -> Option<Packet> {
         match self.source.try_read(buffer) {
-            Ok(0) => Some(Piece::End),
-            Ok(length) => Some(Piece::Bytes(buffer[..length].to_vec())),
+            Ok(0) => Some(Packet::End),
+            Ok(length) => Some(Packet::Bytes(buffer[..length].to_vec())),
             Err(error) if error.kind() == ErrorKind::WouldBlock => None,
-            Err(_gone) => Some(Piece::Reset),
+            Err(_gone) => Some(Packet::Reset),
         }
     }
 
@@ -364,36 +370,36 @@ impl Direction<'_> {
     /// target is gone.
     async fn deliver(
         &self,
-        mut pieces: mpsc::Receiver<Travelling>,
-        reverse: mpsc::Sender<Travelling>,
-    ) -> End {
+        mut pieces: mpsc::Receiver<DelayedPacket>,
+        reverse: mpsc::Sender<DelayedPacket>,
+    ) -> CloseKind {
         let mut is_gone = false;
-        while let Some(Travelling { piece, due }) = pieces.recv().await {
+        while let Some(DelayedPacket { piece, due }) = pieces.recv().await {
             if due > Instant::now() {
                 sleep_until(due).await;
             }
             self.passable().await;
             match piece {
-                Piece::Bytes(_) if is_gone => {}
-                Piece::Bytes(bytes) => {
+                Packet::Bytes(_) if is_gone => {}
+                Packet::Bytes(bytes) => {
                     if self.write(&bytes).await.is_err() {
                         is_gone = true;
-                        let piece = Piece::Reset;
+                        let piece = Packet::Reset;
                         let due = Instant::now();
                         // Its receiver is there as long as this future is.
-                        drop(reverse.send(Travelling { piece, due }).await);
+                        drop(reverse.send(DelayedPacket { piece, due }).await);
                     }
                 }
-                Piece::End => {
+                Packet::End => {
                     is_gone |= shutdown(self.target, Shutdown::Write).is_err();
                     if self.ended.fetch_add(1, Ordering::SeqCst) == 1 {
-                        return End::Orderly;
+                        return CloseKind::Orderly;
                     }
                 }
-                Piece::Reset => return End::Broken,
+                Packet::Reset => return CloseKind::Broken,
             }
         }
-        End::Broken
+        CloseKind::Broken
     }
 
     /// Waits until this direction is not cut.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// What becomes of the connections that one node dials to another.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Dials {
+pub enum DialRule {
     #[default]
     Pass,
     /// They are reset at once, as by a firewall that rejects them.
@@ -25,7 +25,7 @@ pub(super) struct Rule {
     pub(super) rate: Option<u64>,
     /// Size of the largest piece that passes.
     pub(super) largest: Option<usize>,
-    pub(super) dials: Dials,
+    pub(super) dials: DialRule,
 }
 
 /// All rules; a direction without one lets everything pass.
@@ -53,9 +53,9 @@ impl Rules {
     }
 
     /// Returns whether a new connection from one node to another is made, refused or dropped.
-    pub(super) fn dials(&self, from: usize, to: usize) -> Dials {
+    pub(super) fn dials(&self, from: usize, to: usize) -> DialRule {
         match self.rule(from, to).dials {
-            Dials::Pass if self.is_cut(from, to) || self.is_cut(to, from) => Dials::Dropped,
+            DialRule::Pass if self.is_cut(from, to) || self.is_cut(to, from) => DialRule::Dropped,
             dials => dials,
         }
     }

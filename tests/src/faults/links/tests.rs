@@ -334,14 +334,14 @@ async fn a_port_that_cannot_be_dialled_keeps_the_connections_that_it_has() {
     let mut first = pair.dial().await;
     first.write_all(b"a").await.unwrap();
     expect(&mut first, b"a").await;
-    pair.links.dials(0, 1, Dials::Refused);
+    pair.links.dials(0, 1, DialRule::Refused);
     expect_end(&mut pair.dial().await).await;
-    pair.links.dials(0, 1, Dials::Dropped);
+    pair.links.dials(0, 1, DialRule::Dropped);
     let mut waiting = pair.dial().await;
     waiting.write_all(b"b").await.unwrap();
     expect_nothing(&mut waiting).await;
     first.write_all(b"c").await.unwrap();
     expect(&mut first, b"c").await;
-    pair.links.dials(0, 1, Dials::Pass);
+    pair.links.dials(0, 1, DialRule::Pass);
     expect(&mut waiting, b"b").await;
 }

@@ -60,7 +60,7 @@ impl Engine {
 
 /// How a command ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum CommandKind {
     ByItself,
     /// With the section.
     Stream,
@@ -69,14 +69,14 @@ enum Kind {
 /// A parsed transcript.
 #[derive(Debug)]
 pub struct Transcript {
-    steps: Vec<Step>,
+    steps: Vec<TranscriptStep>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Step {
+struct TranscriptStep {
     section: String,
     line: usize,
-    kind: Kind,
+    kind: CommandKind,
     command: String,
     status: u16,
     body: Vec<String>,
@@ -111,7 +111,7 @@ impl Transcript {
         let mut streams = Vec::new();
         for step in steps {
             let command = fill(&step.command, places);
-            if step.kind == Kind::Stream {
+            if step.kind == CommandKind::Stream {
                 let stream = Streaming::start(&command, engine).await;
                 assert_eq!(
                     stream.status(),
@@ -141,8 +141,8 @@ impl Transcript {
     }
 }
 
-fn parse(text: &str) -> Result<Vec<Step>> {
-    let mut steps: Vec<Step> = Vec::new();
+fn parse(text: &str) -> Result<Vec<TranscriptStep>> {
+    let mut steps: Vec<TranscriptStep> = Vec::new();
     let mut section = String::new();
     let mut open = false;
     for (number, line) in (1..).zip(text.lines()) {
@@ -150,7 +150,7 @@ fn parse(text: &str) -> Result<Vec<Step>> {
             name.clone_into(&mut section);
             open = false;
         } else if let Some((kind, command)) = command_of(line) {
-            steps.push(Step {
+            steps.push(TranscriptStep {
                 section: section.clone(),
                 line: number,
                 kind,
@@ -183,11 +183,11 @@ fn parse(text: &str) -> Result<Vec<Step>> {
     Ok(steps)
 }
 
-fn command_of(line: &str) -> Option<(Kind, &str)> {
+fn command_of(line: &str) -> Option<(CommandKind, &str)> {
     let stream = line
         .strip_prefix("~ ")
-        .map(|command| (Kind::Stream, command));
-    stream.or_else(|| Some((Kind::ByItself, line.strip_prefix("$ ")?)))
+        .map(|command| (CommandKind::Stream, command));
+    stream.or_else(|| Some((CommandKind::ByItself, line.strip_prefix("$ ")?)))
 }
 
 /// Replaces the names of nodes by their addresses, and `{any}` by one of them.
@@ -242,14 +242,14 @@ async fn run(command: &str, engine: Engine) -> Result<(u16, String)> {
 }
 
 /// A `curl` command line as the harness' own client understands it.
-struct Parsed {
+struct CurlCommand {
     address: String,
     request: Request,
     /// `-L`
     follow: bool,
 }
 
-fn parse_curl(args: &[String]) -> Result<Parsed> {
+fn parse_curl(args: &[String]) -> Result<CurlCommand> {
     let mut method = None;
     let mut data: Vec<String> = Vec::new();
     let mut url = None;
@@ -281,7 +281,7 @@ fn parse_curl(args: &[String]) -> Result<Parsed> {
             .header("Content-Type", "application/x-www-form-urlencoded")
             .body(data.join("&"));
     }
-    Ok(Parsed {
+    Ok(CurlCommand {
         address,
         request,
         follow,
@@ -388,10 +388,10 @@ mod tests {
     #[test]
     fn a_transcript_has_sections_commands_and_answers() {
         let steps = parse("# c\n== s\n$ curl a\n200\nx\ny\n\n$ curl b\n404\n").unwrap();
-        let first = Step {
+        let first = TranscriptStep {
             section: "s".to_owned(),
             line: 3,
-            kind: Kind::ByItself,
+            kind: CommandKind::ByItself,
             command: "curl a".to_owned(),
             status: 200,
             body: vec!["x".to_owned(), "y".to_owned()],
@@ -402,6 +402,9 @@ mod tests {
             (2, 404, 0)
         );
         let steps = parse("~ curl a\n200\nid: {number}\ndata: {}\n").unwrap();
-        assert_eq!((steps[0].kind, steps[0].body.len()), (Kind::Stream, 2));
+        assert_eq!(
+            (steps[0].kind, steps[0].body.len()),
+            (CommandKind::Stream, 2)
+        );
     }
 }

@@ -10,7 +10,7 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{ANSWER_WITHIN, Engine, matches_body, parse_curl, words};
-use crate::sse::{Event, EventStream, Next, Opened, Parser};
+use crate::sse::{Event, EventParser, EventStream, SseItem, SseResponse};
 
 /// Longest wait for an event that must come.
 const EVENT_WITHIN: Duration = Duration::from_secs(20);
@@ -19,11 +19,11 @@ const EVENT_WITHIN: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub struct Streaming {
     status: u16,
-    source: Source,
+    source: StreamSource,
 }
 
 #[derive(Debug)]
-enum Source {
+enum StreamSource {
     Own(Box<EventStream>),
     Curl(Box<Curl>),
 }
@@ -32,7 +32,7 @@ enum Source {
 struct Curl {
     child: Child,
     stdout: ChildStdout,
-    parser: Parser,
+    parser: EventParser,
     events: std::collections::VecDeque<Event>,
 }
 
@@ -49,9 +49,9 @@ impl Streaming {
             Engine::Own => {
                 let parsed = parse_curl(args).unwrap_or_else(|error| panic!("{error:#}"));
                 match EventStream::open(&parsed.address, &parsed.request).await {
-                    Ok(Opened::Stream(stream)) => Self {
+                    Ok(SseResponse::Stream(stream)) => Self {
                         status: stream.head().status,
-                        source: Source::Own(stream),
+                        source: StreamSource::Own(stream),
                     },
                     other => panic!("`{command}`: {other:?}"),
                 }
@@ -88,10 +88,10 @@ impl Streaming {
             .and_then(|status| status.parse().ok());
         Self {
             status: status.unwrap_or_else(|| panic!("`{command}`: {head}")),
-            source: Source::Curl(Box::new(Curl {
+            source: StreamSource::Curl(Box::new(Curl {
                 child,
                 stdout,
-                parser: Parser::default(),
+                parser: EventParser::default(),
                 events: std::collections::VecDeque::new(),
             })),
         }
@@ -106,17 +106,17 @@ impl Streaming {
     /// Waits for the next event; `None` when none comes, or the stream is over.
     pub async fn next(&mut self, bound: Duration) -> Option<Event> {
         match &mut self.source {
-            Source::Own(stream) => match stream.next(bound).await {
-                Next::Event(event) => Some(event),
-                Next::Silence | Next::End(_) => None,
+            StreamSource::Own(stream) => match stream.next(bound).await {
+                SseItem::Event(event) => Some(event),
+                SseItem::Silence | SseItem::End(_) => None,
             },
-            Source::Curl(curl) => curl.next(bound).await,
+            StreamSource::Curl(curl) => curl.next(bound).await,
         }
     }
 
     /// Ends the command as `^C` does.
     pub fn interrupt(self) {
-        if let Source::Curl(curl) = self.source {
+        if let StreamSource::Curl(curl) = self.source {
             let pid = curl.child.id().and_then(|id| i32::try_from(id).ok());
             if let Some(pid) = pid.and_then(Pid::from_raw) {
                 // A process that has ended meanwhile is as good.
@@ -159,19 +159,19 @@ impl Curl {
 
 /// One event of a transcript.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Expected {
+struct ExpectedEvent {
     id: Option<String>,
     event: String,
     data: String,
 }
 
-fn expected(lines: &[String]) -> Vec<Expected> {
-    let mut events: Vec<Expected> = Vec::new();
+fn expected(lines: &[String]) -> Vec<ExpectedEvent> {
+    let mut events: Vec<ExpectedEvent> = Vec::new();
     for line in lines {
         let (field, value) = line.split_once(": ").unwrap_or((line, ""));
         let begins = field == "id" || events.last().is_none_or(|last| !last.data.is_empty());
         if begins {
-            events.push(Expected::default());
+            events.push(ExpectedEvent::default());
         }
         let Some(last) = events.last_mut() else {
             continue;
@@ -186,7 +186,7 @@ fn expected(lines: &[String]) -> Vec<Expected> {
     events
 }
 
-fn matches_event(expected: &Expected, event: &Event) -> bool {
+fn matches_event(expected: &ExpectedEvent, event: &Event) -> bool {
     let id = match (&expected.id, &event.id) {
         (Some(expected), Some(id)) => matches_body(expected, id),
         (expected, id) => expected.is_none() && id.is_none(),

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::Contest;
-use super::entry::{Entry, What, now};
-use crate::http::{Client, Failure, Request, Response};
+use super::entry::{ContenderAction, ContenderEntry, now};
+use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
@@ -27,7 +27,7 @@ const KEEPS: Duration = Duration::from_millis(40);
 
 /// How a contender loses its lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Lapse {
+pub enum LockLoss {
     /// It is stopped from outside.
     FromOutside,
     /// It sleeps now and then.
@@ -44,13 +44,13 @@ pub struct Contender {
     guarded: String,
     cell: PathBuf,
     ttl: Duration,
-    lapse: Lapse,
+    lapse: LockLoss,
     random: Random,
 }
 
 /// A lock that was granted.
 #[derive(Debug, Clone)]
-struct Held {
+struct HeldLock {
     token: u64,
     session: String,
 }
@@ -58,7 +58,7 @@ struct Held {
 impl Contender {
     /// Prepares the `number`th.
     #[must_use]
-    pub fn new(contest: &Contest, number: usize, lapse: Lapse) -> Self {
+    pub fn new(contest: &Contest, number: usize, lapse: LockLoss) -> Self {
         let clients = contest.addresses.iter().map(Client::new);
         let clients = clients.map(|client| client.with_timeout(ANSWER_WITHIN));
         Self {
@@ -75,7 +75,7 @@ impl Contender {
     }
 
     /// Contends until `stopped`, and tells `note` everything.
-    pub async fn run(mut self, stopped: impl Fn() -> bool, mut note: impl FnMut(Entry)) {
+    pub async fn run(mut self, stopped: impl Fn() -> bool, mut note: impl FnMut(ContenderEntry)) {
         while !stopped() {
             let Some(held) = self.acquire(&stopped, &mut note).await else {
                 break;
@@ -99,8 +99,8 @@ impl Contender {
     async fn acquire(
         &mut self,
         stopped: &impl Fn() -> bool,
-        note: &mut impl FnMut(Entry),
-    ) -> Option<Held> {
+        note: &mut impl FnMut(ContenderEntry),
+    ) -> Option<HeldLock> {
         let mut session: Option<String> = None;
         while !stopped() {
             let mut body = json!({
@@ -117,11 +117,11 @@ impl Contender {
             let told = body_of(&answer);
             match status_of(&answer) {
                 200 => {
-                    let held = Held {
+                    let held = HeldLock {
                         token: told["token"].as_u64().unwrap_or(0),
                         session: told["session"].as_str().unwrap_or_default().to_owned(),
                     };
-                    note(self.entry(What::Granted, &held, (began, 200, None)));
+                    note(self.entry(ContenderAction::Granted, &held, (began, 200, None)));
                     return Some(held);
                 }
                 423 => session = told["lock"]["session"].as_str().map(str::to_owned),
@@ -133,8 +133,8 @@ impl Contender {
         None
     }
 
-    async fn hold(&mut self, held: &Held, note: &mut impl FnMut(Entry)) {
-        if self.lapse == Lapse::FromOutside {
+    async fn hold(&mut self, held: &HeldLock, note: &mut impl FnMut(ContenderEntry)) {
+        if self.lapse == LockLoss::FromOutside {
             wait::pass(KEEPS).await;
         } else if self.random.one_in(LAPSES_ONE_IN) {
             let began = Instant::now();
@@ -151,7 +151,7 @@ impl Contender {
         }
     }
 
-    async fn write_guarded(&mut self, held: &Held) -> Entry {
+    async fn write_guarded(&mut self, held: &HeldLock) -> ContenderEntry {
         let target = format!("/api/keys/{}", self.guarded);
         let fence = format!("{};token={}", self.lock, held.token);
         let request = Request::put(&target, held.token.to_string()).header("Conclave-Lock", &fence);
@@ -160,38 +160,51 @@ impl Contender {
         let status = status_of(&answer);
         let revision = body_of(&answer)["revision"].as_u64();
         let revision = revision.filter(|_| matches!(status, 200 | 201));
-        self.entry(What::Guarded, held, (began, status, revision))
+        self.entry(ContenderAction::Guarded, held, (began, status, revision))
     }
 
-    fn write_cell(&self, held: &Held) -> Entry {
+    fn write_cell(&self, held: &HeldLock) -> ContenderEntry {
         let began = now();
         let found = read_cell(&self.cell);
         let written = fs::write(&self.cell, held.token.to_string());
         let status = if written.is_ok() { 200 } else { 0 };
-        self.entry(What::Cell, held, (began, status, Some(found)))
+        self.entry(ContenderAction::Cell, held, (began, status, Some(found)))
     }
 
-    async fn renew(&mut self, held: &Held) -> Entry {
+    async fn renew(&mut self, held: &HeldLock) -> ContenderEntry {
         let target = format!("/api/locks/{}/renew", self.lock);
         let body = json!({"session": held.session}).to_string();
         let began = now();
         let answer = self.send(&Request::post(&target, body)).await;
-        self.entry(What::Renewed, held, (began, status_of(&answer), None))
+        self.entry(
+            ContenderAction::Renewed,
+            held,
+            (began, status_of(&answer), None),
+        )
     }
 
-    async fn release(&mut self, held: &Held) -> Entry {
+    async fn release(&mut self, held: &HeldLock) -> ContenderEntry {
         let target = format!(
             "/api/locks/{}?session={}&token={}",
             self.lock, held.session, held.token
         );
         let began = now();
         let answer = self.send(&Request::delete(&target)).await;
-        self.entry(What::Released, held, (began, status_of(&answer), None))
+        self.entry(
+            ContenderAction::Released,
+            held,
+            (began, status_of(&answer), None),
+        )
     }
 
-    fn entry(&self, what: What, held: &Held, seen: (u64, u16, Option<u64>)) -> Entry {
+    fn entry(
+        &self,
+        what: ContenderAction,
+        held: &HeldLock,
+        seen: (u64, u16, Option<u64>),
+    ) -> ContenderEntry {
         let (began, status, found) = seen;
-        Entry {
+        ContenderEntry {
             contender: self.number,
             what,
             token: held.token,
@@ -203,7 +216,7 @@ impl Contender {
         }
     }
 
-    async fn send(&mut self, request: &Request) -> Result<Response, Failure> {
+    async fn send(&mut self, request: &Request) -> Result<Response, SendFailure> {
         let answer = self.clients[self.client].send(request).await;
         if status_of(&answer) == 0 {
             self.turn().await;
@@ -218,11 +231,11 @@ impl Contender {
     }
 }
 
-fn status_of(answer: &Result<Response, Failure>) -> u16 {
+fn status_of(answer: &Result<Response, SendFailure>) -> u16 {
     answer.as_ref().map_or(0, |response| response.status)
 }
 
-fn body_of(answer: &Result<Response, Failure>) -> Value {
+fn body_of(answer: &Result<Response, SendFailure>) -> Value {
     let body = answer.as_ref().ok();
     let body = body.and_then(|response| serde_json::from_slice(&response.body).ok());
     body.unwrap_or_default()

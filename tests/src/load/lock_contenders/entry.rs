@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 /// What a contender did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum ContenderAction {
     /// It was told that it holds the lock.
     Granted,
     /// It renewed its claim.
@@ -18,19 +18,19 @@ pub enum What {
     Released,
 }
 
-const WORDS: [(What, &str); 5] = [
-    (What::Granted, "granted"),
-    (What::Renewed, "renewed"),
-    (What::Guarded, "guarded"),
-    (What::Cell, "cell"),
-    (What::Released, "released"),
+const WORDS: [(ContenderAction, &str); 5] = [
+    (ContenderAction::Granted, "granted"),
+    (ContenderAction::Renewed, "renewed"),
+    (ContenderAction::Guarded, "guarded"),
+    (ContenderAction::Cell, "cell"),
+    (ContenderAction::Released, "released"),
 ];
 
 /// One thing that a contender did. Times are nanoseconds of the clock that all processes share.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct ContenderEntry {
     pub contender: usize,
-    pub what: What,
+    pub what: ContenderAction,
     /// The token that it believes to hold.
     pub token: u64,
     pub session: String,
@@ -43,7 +43,7 @@ pub struct Entry {
     pub ended: u64,
 }
 
-impl Entry {
+impl ContenderEntry {
     /// Returns the entry as a line.
     #[must_use]
     pub fn line(&self) -> String {
@@ -89,18 +89,18 @@ mod tests {
     #[test]
     fn a_line_is_the_entry() {
         for (what, _) in WORDS {
-            let entry = Entry {
+            let entry = ContenderEntry {
                 contender: 3,
                 what,
                 token: 77,
                 session: "s\"1".to_owned(),
                 status: 412,
-                found: (what == What::Cell).then_some(5),
+                found: (what == ContenderAction::Cell).then_some(5),
                 began: 1,
                 ended: now(),
             };
-            assert_eq!(Entry::parse(&entry.line()), Some(entry));
+            assert_eq!(ContenderEntry::parse(&entry.line()), Some(entry));
         }
-        assert_eq!(Entry::parse("{}"), None);
+        assert_eq!(ContenderEntry::parse("{}"), None);
     }
 }

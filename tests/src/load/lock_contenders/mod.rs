@@ -24,8 +24,8 @@ use tokio::time::timeout;
 
 use crate::random::Random;
 use crate::wait::{self, wait_for};
-pub use contender::{Contender, Lapse};
-pub use entry::{Entry, What};
+pub use contender::{Contender, LockLoss};
+pub use entry::{ContenderAction, ContenderEntry};
 pub use verdict::{Fence, judge};
 
 /// One grant of a process in so many is followed by a stop.
@@ -56,26 +56,26 @@ pub struct Contest {
 /// Running contenders.
 #[derive(Debug)]
 pub struct Contenders {
-    shared: Arc<Shared>,
+    shared: Arc<ContestState>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct ContestState {
     stop: AtomicBool,
     grants: AtomicUsize,
     stops: AtomicUsize,
     /// Guarded writes that the fence has refused.
     refused: AtomicUsize,
-    entries: Mutex<Vec<Entry>>,
+    entries: Mutex<Vec<ContenderEntry>>,
 }
 
-impl Shared {
-    fn note(&self, entry: Entry) {
-        if entry.what == What::Granted {
+impl ContestState {
+    fn note(&self, entry: ContenderEntry) {
+        if entry.what == ContenderAction::Granted {
             self.grants.fetch_add(1, Ordering::Relaxed);
         }
-        if entry.what == What::Guarded && matches!(entry.status, 412 | 423) {
+        if entry.what == ContenderAction::Guarded && matches!(entry.status, 412 | 423) {
             self.refused.fetch_add(1, Ordering::Relaxed);
         }
         let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
@@ -95,7 +95,7 @@ impl Contenders {
     /// A process cannot be started.
     #[must_use]
     pub fn start(contest: &Contest) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(ContestState::default());
         let tasks = (0..contest.contenders).map(|number| {
             let shared = Arc::clone(&shared);
             if number < contest.processes {
@@ -103,7 +103,7 @@ impl Contenders {
                 let child = child.unwrap_or_else(|error| panic!("start a contender: {error}"));
                 tokio::spawn(follow(child, contest.clone(), number, shared))
             } else {
-                let contender = Contender::new(contest, number, Lapse::Sometimes);
+                let contender = Contender::new(contest, number, LockLoss::Sometimes);
                 tokio::spawn(async move {
                     contender
                         .run(|| shared.stopped(), |entry| shared.note(entry))
@@ -162,7 +162,7 @@ impl Contenders {
     /// # Panics
     ///
     /// Somebody does not end within `deadline`, or has panicked.
-    pub async fn finish(mut self, deadline: Duration) -> (Vec<Entry>, usize) {
+    pub async fn finish(mut self, deadline: Duration) -> (Vec<ContenderEntry>, usize) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for task in self.tasks.drain(..) {
             let ended = timeout(deadline, task).await;
@@ -224,7 +224,7 @@ impl Contest {
 }
 
 /// Reads what a process says, and stops it now and then when it has the lock.
-async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<Shared>) {
+async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<ContestState>) {
     let mut random = Random::new(contest.seed ^ (number as u64 + 1).wrapping_mul(0x9E37));
     let stdin = child.stdin.take();
     let stdout = child.stdout.take().expect("a pipe");
@@ -240,9 +240,10 @@ async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<S
             Ok(Ok(Some(line))) => line,
             Ok(Ok(None) | Err(_)) => break,
         };
-        let entry = Entry::parse(&line).unwrap_or_else(|| panic!("a contender says `{line}`"));
+        let entry =
+            ContenderEntry::parse(&line).unwrap_or_else(|| panic!("a contender says `{line}`"));
         let token = entry.token;
-        let granted = entry.what == What::Granted;
+        let granted = entry.what == ContenderAction::Granted;
         shared.note(entry);
         if granted && !shared.stopped() && random.one_in(STOPPED_ONE_IN) {
             shared.stops.fetch_add(1, Ordering::Relaxed);

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-use super::{Entry, What};
-use crate::watch::Change;
+use super::{ContenderAction, ContenderEntry};
+use crate::watch::WatchChange;
 
 /// What the contenders saw, and what is wrong with it.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ impl fmt::Display for Fence {
 /// was refused to the holder, and that the lock's history has one holder at a time, in the order of
 /// the queue. `changes` are those of the lock and of the guarded key, in order.
 #[must_use]
-pub fn judge(entries: &[Entry], changes: &[Change]) -> Fence {
+pub fn judge(entries: &[ContenderEntry], changes: &[WatchChange]) -> Fence {
     let mut fence = Fence::default();
     check_tokens(entries, &mut fence);
     let ends = check_history(changes, &mut fence);
@@ -53,19 +53,22 @@ struct Grant {
     ended: Option<(u64, String)>,
 }
 
-fn of(entries: &[Entry], what: What) -> impl Iterator<Item = &Entry> + Clone {
+fn of(
+    entries: &[ContenderEntry],
+    what: ContenderAction,
+) -> impl Iterator<Item = &ContenderEntry> + Clone {
     entries.iter().filter(move |entry| entry.what == what)
 }
 
 /// A claim that was made after another's grant was known gets a newer token.
-fn check_tokens(entries: &[Entry], fence: &mut Fence) {
-    let mut grants: Vec<_> = of(entries, What::Granted).collect();
+fn check_tokens(entries: &[ContenderEntry], fence: &mut Fence) {
+    let mut grants: Vec<_> = of(entries, ContenderAction::Granted).collect();
     fence.grants = grants.len();
     grants.sort_by_key(|grant| grant.ended);
     let mut by_start: Vec<_> = grants.clone();
     by_start.sort_by_key(|grant| grant.began);
     let mut known = grants.iter().peekable();
-    let mut newest: Option<&Entry> = None;
+    let mut newest: Option<&ContenderEntry> = None;
     for grant in by_start {
         while let Some(earlier) = known.next_if(|earlier| earlier.ended < grant.began) {
             if newest.is_none_or(|newest| newest.token < earlier.token) {
@@ -76,7 +79,7 @@ fn check_tokens(entries: &[Entry], fence: &mut Fence) {
             fence.wrong.push(format!("{grant:?} after {newest:?}"));
         }
     }
-    let mut owners: BTreeMap<u64, &Entry> = BTreeMap::new();
+    let mut owners: BTreeMap<u64, &ContenderEntry> = BTreeMap::new();
     for grant in grants {
         if let Some(other) = owners.insert(grant.token, grant)
             && other.contender != grant.contender
@@ -89,7 +92,7 @@ fn check_tokens(entries: &[Entry], fence: &mut Fence) {
 }
 
 /// One holder at a time, and the first of the queue is the next.
-fn check_history(changes: &[Change], fence: &mut Fence) -> BTreeMap<u64, Grant> {
+fn check_history(changes: &[WatchChange], fence: &mut Fence) -> BTreeMap<u64, Grant> {
     let mut grants: BTreeMap<u64, Grant> = BTreeMap::new();
     let mut queue: VecDeque<String> = VecDeque::new();
     let mut holder: Option<(String, u64)> = None;
@@ -137,8 +140,8 @@ fn check_history(changes: &[Change], fence: &mut Fence) -> BTreeMap<u64, Grant> 
     grants
 }
 
-fn check_grants(entries: &[Entry], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
-    for entry in of(entries, What::Granted) {
+fn check_grants(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
+    for entry in of(entries, ContenderAction::Granted) {
         let known = grants.get(&entry.token);
         if known.is_none_or(|grant| grant.session != entry.session) {
             fence.wrong.push(format!("not in the history: {entry:?}"));
@@ -146,11 +149,11 @@ fn check_grants(entries: &[Entry], grants: &BTreeMap<u64, Grant>, fence: &mut Fe
     }
 }
 
-fn check_guarded(entries: &[Entry], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
-    for cell in of(entries, What::Cell) {
+fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
+    for cell in of(entries, ContenderAction::Cell) {
         fence.overlaps += usize::from(cell.found > Some(cell.token));
     }
-    for write in of(entries, What::Guarded) {
+    for write in of(entries, ContenderAction::Guarded) {
         let grant = grants.get(&write.token);
         match (write.status, write.found) {
             (200 | 201, Some(revision)) => {
@@ -184,7 +187,7 @@ fn check_guarded(entries: &[Entry], grants: &BTreeMap<u64, Grant>, fence: &mut F
 }
 
 /// What the guarded key has been: each value is the token of the lock's holder of that moment.
-fn check_values(changes: &[Change], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
+fn check_values(changes: &[WatchChange], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
     let mut before = 0;
     for put in changes.iter().filter(|change| change.kind == "put") {
         let token = put
@@ -217,8 +220,8 @@ mod tests {
         session: &str,
         token: Option<u64>,
         waiters: u64,
-    ) -> Change {
-        Change {
+    ) -> WatchChange {
+        WatchChange {
             kind: "lock".to_owned(),
             revision,
             name: "l".to_owned(),
@@ -226,8 +229,8 @@ mod tests {
         }
     }
 
-    fn put(revision: u64, token: u64) -> Change {
-        Change {
+    fn put(revision: u64, token: u64) -> WatchChange {
+        WatchChange {
             kind: "put".to_owned(),
             revision,
             name: "g".to_owned(),
@@ -236,7 +239,7 @@ mod tests {
     }
 
     /// Ten is granted to s1, s2 waits, ten expires and twelve goes to s2, which gives it back.
-    fn history() -> Vec<Change> {
+    fn history() -> Vec<WatchChange> {
         vec![
             lock(10, "granted", "s1", Some(10), 0),
             lock(11, "queued", "s2", None, 1),
@@ -248,8 +251,14 @@ mod tests {
         ]
     }
 
-    fn entry(what: What, session: &str, token: u64, seen: (u16, Option<u64>), at: u64) -> Entry {
-        Entry {
+    fn entry(
+        what: ContenderAction,
+        session: &str,
+        token: u64,
+        seen: (u16, Option<u64>),
+        at: u64,
+    ) -> ContenderEntry {
+        ContenderEntry {
             contender: usize::from(session == "s2"),
             what,
             token,
@@ -261,16 +270,16 @@ mod tests {
         }
     }
 
-    fn entries() -> Vec<Entry> {
+    fn entries() -> Vec<ContenderEntry> {
         vec![
-            entry(What::Granted, "s1", 10, (200, None), 1),
-            entry(What::Guarded, "s1", 10, (201, Some(12)), 3),
-            entry(What::Granted, "s2", 13, (200, None), 10),
-            entry(What::Guarded, "s2", 13, (200, Some(14)), 12),
-            entry(What::Cell, "s2", 13, (200, Some(0)), 14),
-            entry(What::Guarded, "s1", 10, (412, None), 16),
-            entry(What::Cell, "s1", 10, (200, Some(13)), 18),
-            entry(What::Released, "s2", 13, (200, None), 20),
+            entry(ContenderAction::Granted, "s1", 10, (200, None), 1),
+            entry(ContenderAction::Guarded, "s1", 10, (201, Some(12)), 3),
+            entry(ContenderAction::Granted, "s2", 13, (200, None), 10),
+            entry(ContenderAction::Guarded, "s2", 13, (200, Some(14)), 12),
+            entry(ContenderAction::Cell, "s2", 13, (200, Some(0)), 14),
+            entry(ContenderAction::Guarded, "s1", 10, (412, None), 16),
+            entry(ContenderAction::Cell, "s1", 10, (200, Some(13)), 18),
+            entry(ContenderAction::Released, "s2", 13, (200, None), 20),
         ]
     }
 
@@ -284,7 +293,7 @@ mod tests {
         );
     }
 
-    fn wrong(change: impl FnOnce(&mut Vec<Entry>, &mut Vec<Change>)) -> usize {
+    fn wrong(change: impl FnOnce(&mut Vec<ContenderEntry>, &mut Vec<WatchChange>)) -> usize {
         let (mut entries, mut history) = (entries(), history());
         change(&mut entries, &mut history);
         judge(&entries, &history).wrong.len()
@@ -294,7 +303,8 @@ mod tests {
     fn everything_that_a_fence_must_not_do_is_noticed() {
         // An old token writes after the newer grant.
         assert!(
-            wrong(|entries, _| entries[5] = entry(What::Guarded, "s1", 10, (200, Some(16)), 16))
+            wrong(|entries, _| entries[5] =
+                entry(ContenderAction::Guarded, "s1", 10, (200, Some(16)), 16))
                 > 0
         );
         // The same, and the answer was lost.
@@ -306,7 +316,9 @@ mod tests {
         assert!(wrong(|entries, _| entries[2].token = 14) > 0);
         // The holder is refused.
         assert!(
-            wrong(|entries, _| entries[3] = entry(What::Guarded, "s2", 13, (423, None), 12)) > 0
+            wrong(|entries, _| entries[3] =
+                entry(ContenderAction::Guarded, "s2", 13, (423, None), 12))
+                > 0
         );
         // Two holders; past the queue; a wrong number of waiters.
         assert!(wrong(|_, history| drop(history.remove(3))) > 0);

@@ -18,11 +18,11 @@ use anyhow::{Context, Result, bail};
 
 use crate::{
     machine,
-    process::{Ended, run, run_within},
+    process::{ExitKind, run, run_within},
     workspace::Workspace,
 };
 
-use table::{MUTANTS, Mutant};
+use table::{MUTANTS, MutantSpec};
 
 /// Chooses the defect of a server that was built with the feature.
 const CHOICE: &str = "CONCLAVE_MUTANT";
@@ -43,7 +43,7 @@ pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>)
         bail!("no mutant `{unknown}`: there are M1 to M{}", MUTANTS.len());
     }
     let range = Range::build(workspace)?;
-    let wanted = |mutant: &&Mutant| ids.is_empty() || ids.iter().any(|id| id == mutant.id);
+    let wanted = |mutant: &&MutantSpec| ids.is_empty() || ids.iter().any(|id| id == mutant.id);
     let mutants: Vec<_> = MUTANTS.iter().filter(wanted).collect();
     let mut table =
         String::from("| | what is wrong | caught by | seconds | |\n|---|---|---|---|---|\n");
@@ -51,7 +51,7 @@ pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>)
     for mutant in &mutants {
         println!("\n==> {}: {}", mutant.id, mutant.what);
         let (verdict, took) = range.judge(mutant, &mut controls)?;
-        caught += usize::from(verdict == Verdict::Caught);
+        caught += usize::from(verdict == MutantVerdict::Caught);
         let seconds = took.as_secs_f64();
         let row = format!(
             "| {} | {} | `{}` | {seconds:.1} of {} | {} |",
@@ -76,7 +76,7 @@ pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>)
 
 /// What came of a mutant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum MutantVerdict {
     Caught,
     /// The check has not failed.
     Missed,
@@ -89,7 +89,7 @@ enum Verdict {
     Broken,
 }
 
-impl Verdict {
+impl MutantVerdict {
     const fn shown(self) -> &'static str {
         match self {
             Self::Caught => "caught",
@@ -142,18 +142,18 @@ impl<'a> Range<'a> {
     /// Runs a mutant's check with it and, unless `controls` knows already, without it.
     fn judge(
         &self,
-        mutant: &Mutant,
-        controls: &mut BTreeMap<&'static str, Verdict>,
-    ) -> Result<(Verdict, Duration)> {
+        mutant: &MutantSpec,
+        controls: &mut BTreeMap<&'static str, MutantVerdict>,
+    ) -> Result<(MutantVerdict, Duration)> {
         let began = Instant::now();
         let budget = Duration::from_secs(mutant.budget);
-        let mut verdict = Verdict::Missed;
-        while verdict == Verdict::Missed && began.elapsed() < budget {
+        let mut verdict = MutantVerdict::Missed;
+        while verdict == MutantVerdict::Missed && began.elapsed() < budget {
             let left = budget.saturating_sub(began.elapsed());
             verdict = self.run(mutant, mutant.id, left)?;
         }
         let took = began.elapsed();
-        if verdict != Verdict::Caught {
+        if verdict != MutantVerdict::Caught {
             return Ok((verdict, took));
         }
         let control = match controls.get(mutant.check) {
@@ -162,13 +162,13 @@ impl<'a> Range<'a> {
         };
         controls.insert(mutant.check, control);
         Ok(match control {
-            Verdict::Missed => (Verdict::Caught, took),
-            _ => (Verdict::Broken, took),
+            MutantVerdict::Missed => (MutantVerdict::Caught, took),
+            _ => (MutantVerdict::Broken, took),
         })
     }
 
     /// Runs a mutant's check once, on the server with the defect of that name or with none.
-    fn run(&self, mutant: &Mutant, choice: &str, limit: Duration) -> Result<Verdict> {
+    fn run(&self, mutant: &MutantSpec, choice: &str, limit: Duration) -> Result<MutantVerdict> {
         let mut cargo = self.workspace.cargo(&["test", "--locked", "--package"]);
         cargo
             .args(["conclave-tests", "--test", "it", "--", "--exact"])
@@ -186,14 +186,14 @@ impl<'a> Range<'a> {
         let said = String::from_utf8_lossy(&said);
         let has_run = said.contains("running 1 test");
         Ok(match ended {
-            Ended::Late => Verdict::Late,
-            Ended::Well if !has_run => bail!("no test `{}`", mutant.check),
-            Ended::Well if said.lines().any(|line| line.starts_with("skipped: ")) => {
-                Verdict::Skipped
+            ExitKind::Late => MutantVerdict::Late,
+            ExitKind::Well if !has_run => bail!("no test `{}`", mutant.check),
+            ExitKind::Well if said.lines().any(|line| line.starts_with("skipped: ")) => {
+                MutantVerdict::Skipped
             }
-            Ended::Well => Verdict::Missed,
-            Ended::Badly if has_run && said.contains(mutant.words) => Verdict::Caught,
-            Ended::Badly => Verdict::OtherWords,
+            ExitKind::Well => MutantVerdict::Missed,
+            ExitKind::Badly if has_run && said.contains(mutant.words) => MutantVerdict::Caught,
+            ExitKind::Badly => MutantVerdict::OtherWords,
         })
     }
 }

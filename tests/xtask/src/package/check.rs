@@ -47,11 +47,11 @@ fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let root = folder.join("root");
     fs::create_dir(&root).context("an empty root")?;
     fs::copy(folder.join("conclave"), root.join("conclave")).context("the program")?;
-    let ports = Ports::free()?;
+    let ports = PackagePorts::free()?;
     let mut chroot = workspace.command("chroot");
     chroot.arg(&root).arg("/conclave");
     chroot.args(ports.flags()).arg("/data");
-    Node::start(chroot)?.has_dashboard(workspace, &ports)
+    PackagedNode::start(chroot)?.has_dashboard(workspace, &ports)
 }
 
 /// The package must please Debian's checker, come and go, and make a cluster of its example.
@@ -83,7 +83,11 @@ fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
 fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     let example = "/etc/conclave/conclave.toml.example";
     let example = fs::read_to_string(example).context(example)?;
-    let all = [Ports::free()?, Ports::free()?, Ports::free()?];
+    let all = [
+        PackagePorts::free()?,
+        PackagePorts::free()?,
+        PackagePorts::free()?,
+    ];
     let mut nodes = Vec::new();
     for (place, ports) in all.iter().enumerate() {
         let number = place + 1;
@@ -102,7 +106,7 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
         fs::write(&file, text).context("a configuration")?;
         let mut conclave = workspace.command("/usr/bin/conclave");
         conclave.arg("-c").arg(&file);
-        nodes.push(Node::start(conclave)?);
+        nodes.push(PackagedNode::start(conclave)?);
     }
     for (node, ports) in nodes.iter_mut().zip(&all) {
         node.has_dashboard(workspace, ports)?;
@@ -127,12 +131,12 @@ fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
             unpack(workspace, &file.path(), &root, &["--same-owner"])?;
         }
     }
-    let ports = Ports::free()?;
+    let ports = PackagePorts::free()?;
     let mut chroot = workspace.command("chroot");
     chroot.arg("--userspec").arg(USER).arg(&root);
     chroot.arg("/usr/bin/conclave").args(ports.flags());
     chroot.env("CONCLAVE_DATA_DIR", "/data");
-    Node::start(chroot)?.has_dashboard(workspace, &ports)
+    PackagedNode::start(chroot)?.has_dashboard(workspace, &ports)
 }
 
 fn unpack(workspace: &Workspace, path: &Path, folder: &Path, more: &[&str]) -> Result<()> {
@@ -143,12 +147,12 @@ fn unpack(workspace: &Workspace, path: &Path, folder: &Path, more: &[&str]) -> R
 }
 
 /// The ports of a node.
-struct Ports {
+struct PackagePorts {
     http: u16,
     raft: u16,
 }
 
-impl Ports {
+impl PackagePorts {
     fn free() -> Result<Self> {
         // Both at a time, so that they differ.
         let sockets = [
@@ -171,16 +175,16 @@ impl Ports {
 }
 
 /// A running node, which is killed when it is dropped.
-struct Node(Child);
+struct PackagedNode(Child);
 
-impl Node {
+impl PackagedNode {
     fn start(mut command: Command) -> Result<Self> {
         println!("    $ {}", shown(&command));
         Ok(Self(command.spawn().context("starting a node")?))
     }
 
     /// Waits until the node serves its dashboard.
-    fn has_dashboard(&mut self, workspace: &Workspace, ports: &Ports) -> Result<()> {
+    fn has_dashboard(&mut self, workspace: &Workspace, ports: &PackagePorts) -> Result<()> {
         let end = Instant::now() + READY;
         while Instant::now() < end {
             if let Some(status) = self.0.try_wait().context("a node")? {
@@ -197,14 +201,14 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for PackagedNode {
     fn drop(&mut self) {
         drop(self.0.kill());
         drop(self.0.wait());
     }
 }
 
-fn curl(workspace: &Workspace, ports: &Ports, path: &str) -> Option<String> {
+fn curl(workspace: &Workspace, ports: &PackagePorts, path: &str) -> Option<String> {
     let mut curl = workspace.command("curl");
     curl.args(["--fail", "--silent", "--max-time", "2"]);
     curl.arg(format!("http://localhost:{}{path}", ports.http));

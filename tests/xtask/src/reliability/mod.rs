@@ -24,12 +24,12 @@ use crate::{
     debian,
     gates::SIMULATION,
     machine,
-    process::{Ended, run, run_within},
+    process::{ExitKind, run, run_within},
     workspace::Workspace,
 };
 
-use record::{Measured, Origin, Record};
-use render::Report;
+use record::{CheckResult, Measurements, Provenance};
+use render::ReliabilityReport;
 use table::{CHAOS, CHECKS, Check, Program, ROWS, is_figure};
 
 /// Minutes of the campaign with faults that overlap, when not said.
@@ -43,7 +43,7 @@ const NONE: &str = "none";
 
 /// What is asked for.
 #[derive(Debug, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct RunOptions {
     /// Numbers of rows and names of checks; none means all.
     pub(crate) rows: Vec<String>,
     /// Where the report is instead of `docs/reliability.md`.
@@ -63,11 +63,11 @@ pub(crate) struct Wanted {
 ///
 /// There is no such row or check, something cannot be built, the report cannot be written, or there is
 /// one that this command has not written as it is.
-pub(crate) fn measure(workspace: &Workspace, wanted: &Wanted) -> Result<bool> {
+pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool> {
     let checks = chosen(&wanted.rows)?;
     let usual = workspace.root().join("docs/reliability.md");
     let file = wanted.report.as_deref().unwrap_or(&usual);
-    let mut record = Record::read(file)?;
+    let mut record = Measurements::read(file)?;
     let is_known = |name: &str| CHECKS.iter().any(|check| check.name == name);
     record.checks.retain(|name, _| {
         let is_known = is_known(name);
@@ -79,7 +79,7 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &Wanted) -> Result<bool> {
     if let Some(mutants) = &wanted.mutants {
         record.mutants = table_of_mutants(mutants)?;
     }
-    record.write(&Report::of(&record).text()?, file)?;
+    record.write(&ReliabilityReport::of(&record).text()?, file)?;
     let mut all_pass = true;
     if !checks.is_empty() {
         let campaign = wanted.minutes.unwrap_or(CAMPAIGN);
@@ -89,19 +89,19 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &Wanted) -> Result<bool> {
             let measured = laboratory.run(check)?;
             let seconds = measured.took.as_secs_f64();
             println!("    {}: {seconds:.0} s", measured.verdict.shown());
-            all_pass &= measured.verdict == Verdict::Met;
+            all_pass &= measured.verdict == CheckVerdict::Met;
             // Another run of this command may have written meanwhile.
-            record = Record::read(file)?;
+            record = Measurements::read(file)?;
             record.checks.insert(check.name.to_owned(), measured);
             // Whatever becomes of the next one, this is kept.
-            record.write(&Report::of(&record).text()?, file)?;
+            record.write(&ReliabilityReport::of(&record).text()?, file)?;
         }
     }
-    let report = Report::of(&record);
+    let report = ReliabilityReport::of(&record);
     println!("\n{}", report.summary()?);
     println!("the report is {}", file.display());
     let mut rows = ROWS.iter().filter(|row| is_asked(&wanted.rows, row.id));
-    Ok(all_pass && rows.all(|row| report.verdict(row) == Verdict::Met))
+    Ok(all_pass && rows.all(|row| report.verdict(row) == CheckVerdict::Met))
 }
 
 /// Returns the checks of rows and the checks of these names, in the order in which they run.
@@ -142,7 +142,7 @@ fn table_of_mutants(file: &Path) -> Result<Vec<String>> {
 
 /// What came of a check or a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Verdict {
+enum CheckVerdict {
     Met,
     /// Nothing is wrong, and the figures are below the aim.
     NotMet,
@@ -156,7 +156,7 @@ enum Verdict {
     Failed,
 }
 
-impl Verdict {
+impl CheckVerdict {
     /// Those that a check has.
     const OF_CHECKS: [Self; 4] = [Self::Met, Self::Skipped, Self::Late, Self::Failed];
 
@@ -216,7 +216,7 @@ impl<'a> Laboratory<'a> {
     }
 
     /// Runs a check to its end.
-    fn run(&self, check: &Check) -> Result<Measured> {
+    fn run(&self, check: &Check) -> Result<CheckResult> {
         let (mut command, server) = self.program(check)?;
         let mut limit = check.minutes;
         for (name, value) in settings(check, self.campaign) {
@@ -226,7 +226,7 @@ impl<'a> Laboratory<'a> {
                 limit += self.campaign;
             }
         }
-        let origin = Origin {
+        let origin = Provenance {
             command: shown(check, self.campaign),
             date: machine::date(self.workspace),
             commit: machine::commit(self.workspace),
@@ -246,10 +246,10 @@ impl<'a> Laboratory<'a> {
             bail!("{} has run no test: {}", check.name, log.display());
         }
         let mut measured = judge(check, ended, &said);
-        if measured.verdict == Verdict::Met {
+        if measured.verdict == CheckVerdict::Met {
             measured.lines.retain(|line| is_figure(check.name, line));
         }
-        Ok(Measured {
+        Ok(CheckResult {
             took,
             origin,
             ..measured
@@ -317,29 +317,29 @@ fn shown(check: &Check, campaign: u64) -> String {
 }
 
 /// Returns what a check's log says. How long it took, and where, is not in it.
-fn judge(check: &Check, ended: Ended, said: &str) -> Measured {
+fn judge(check: &Check, ended: ExitKind, said: &str) -> CheckResult {
     let after = |start: &str| -> Vec<String> {
         let lines = said.lines().filter_map(|line| line.strip_prefix(start));
         lines.map(str::to_owned).collect()
     };
     let skipped = after("skipped: ");
     let (verdict, lines) = match ended {
-        Ended::Late => (Verdict::Late, vec!["it was ended".to_owned()]),
-        Ended::Badly => (Verdict::Failed, vec![reason(said)]),
-        Ended::Well if !skipped.is_empty() => (Verdict::Skipped, skipped),
-        Ended::Well => match check.program {
-            Program::Test(_) | Program::Simulation => (Verdict::Met, after("measured: ")),
-            Program::Bench(_) => (Verdict::Met, said.lines().map(str::to_owned).collect()),
+        ExitKind::Late => (CheckVerdict::Late, vec!["it was ended".to_owned()]),
+        ExitKind::Badly => (CheckVerdict::Failed, vec![reason(said)]),
+        ExitKind::Well if !skipped.is_empty() => (CheckVerdict::Skipped, skipped),
+        ExitKind::Well => match check.program {
+            Program::Test(_) | Program::Simulation => (CheckVerdict::Met, after("measured: ")),
+            Program::Bench(_) => (CheckVerdict::Met, said.lines().map(str::to_owned).collect()),
         },
     };
     let mut seeds = after("CONCLAVE_TEST_SEED=");
     seeds.dedup();
-    Measured {
+    CheckResult {
         verdict,
         took: Duration::ZERO,
         lines,
         seeds,
-        origin: Origin::default(),
+        origin: Provenance::default(),
     }
 }
 
@@ -405,14 +405,14 @@ mod tests {
     fn a_log_says_figures_seeds_and_why_it_failed() {
         let check = &CHECKS[0];
         let said = "running 1 test\nCONCLAVE_TEST_SEED=5\n\nmeasured: a 1\n\nthread 'x' panicked at y:\nlost\nb\nc\nd";
-        let well = judge(check, Ended::Well, said);
+        let well = judge(check, ExitKind::Well, said);
         assert_eq!(
             (well.lines, well.seeds),
             (vec!["a 1".to_owned()], vec!["5".to_owned()])
         );
-        let badly = judge(check, Ended::Badly, said);
+        let badly = judge(check, ExitKind::Badly, said);
         assert_eq!(badly.lines, ["lost b c"]);
-        let skipped = judge(check, Ended::Well, "skipped: no root");
-        assert_eq!(skipped.verdict, Verdict::Skipped);
+        let skipped = judge(check, ExitKind::Well, "skipped: no root");
+        assert_eq!(skipped.verdict, CheckVerdict::Skipped);
     }
 }

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, io::ErrorKind, path::Path,
 
 use anyhow::{Context, Result, bail};
 
-use super::Verdict;
+use super::CheckVerdict;
 
 /// What stands before the record in the report.
 const START: &str = "\n## Record\n\nThe figures of all runs, from which the rest is made. The command \
@@ -19,18 +19,18 @@ const SUM: (&str, &str) = ("<!-- checksum ", " -->");
 
 /// What a check has said.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Measured {
-    pub(super) verdict: Verdict,
+pub(super) struct CheckResult {
+    pub(super) verdict: CheckVerdict,
     pub(super) took: Duration,
     /// Its figures, or why there are none.
     pub(super) lines: Vec<String>,
     pub(super) seeds: Vec<String>,
-    pub(super) origin: Origin,
+    pub(super) origin: Provenance,
 }
 
 /// What was measured: each is one line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Origin {
+pub(super) struct Provenance {
     /// What has run.
     pub(super) command: String,
     pub(super) date: String,
@@ -42,14 +42,14 @@ pub(super) struct Origin {
 
 /// All that was measured so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Record {
+pub(super) struct Measurements {
     /// By the checks' names.
-    pub(super) checks: BTreeMap<String, Measured>,
+    pub(super) checks: BTreeMap<String, CheckResult>,
     /// Lines of the report of the mutants, without its heading.
     pub(super) mutants: Vec<String>,
 }
 
-impl Record {
+impl Measurements {
     /// Reads the record of a report; one that is not there is empty.
     ///
     /// # Errors
@@ -92,13 +92,13 @@ impl Record {
         let lines = above.rsplit_once(START).map(|(_, lines)| lines);
         let lines = lines.and_then(|lines| lines.strip_suffix(END));
         let mut record = Self::default();
-        let mut check: Option<(String, Measured)> = None;
+        let mut check: Option<(String, CheckResult)> = None;
         for line in lines.context("it has no record")?.lines() {
             let (field, value) = line.split_once(' ').unwrap_or((line, ""));
             match field {
                 "check" => {
                     record.checks.extend(check.take());
-                    check = Some((value.to_owned(), Measured::nothing()));
+                    check = Some((value.to_owned(), CheckResult::nothing()));
                 }
                 "mutants" => record.mutants.push(value.to_owned()),
                 _ => {
@@ -136,15 +136,15 @@ impl Record {
     }
 }
 
-impl Measured {
+impl CheckResult {
     /// What is read before the first field.
     fn nothing() -> Self {
         Self {
-            verdict: Verdict::Missing,
+            verdict: CheckVerdict::Missing,
             took: Duration::ZERO,
             lines: Vec::new(),
             seeds: Vec::new(),
-            origin: Origin::default(),
+            origin: Provenance::default(),
         }
     }
 
@@ -169,7 +169,7 @@ impl Measured {
         let text = value.to_owned();
         match field {
             "verdict" => {
-                let mut known = Verdict::OF_CHECKS.into_iter();
+                let mut known = CheckVerdict::OF_CHECKS.into_iter();
                 let named = known.find(|verdict| verdict.shown() == value);
                 self.verdict = named.context("an unknown verdict")?;
             }
@@ -199,9 +199,9 @@ fn checksum(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn record() -> Record {
-        let chaos = Measured {
-            verdict: Verdict::Met,
+    fn record() -> Measurements {
+        let chaos = CheckResult {
+            verdict: CheckVerdict::Met,
             took: Duration::from_secs(3_601),
             lines: vec![
                 "chaos: 5 kills".to_owned(),
@@ -209,7 +209,7 @@ mod tests {
                 "| a | b |".to_owned(),
             ],
             seeds: vec!["9".to_owned(), "10".to_owned()],
-            origin: Origin {
+            origin: Provenance {
                 command: "`chaos::x`".to_owned(),
                 date: "2026-02-03 04:05 UTC".to_owned(),
                 commit: "0123456789ab".to_owned(),
@@ -217,13 +217,13 @@ mod tests {
                 machine: "two cores".to_owned(),
             },
         };
-        let late = Measured {
-            verdict: Verdict::Late,
+        let late = CheckResult {
+            verdict: CheckVerdict::Late,
             lines: vec!["```".to_owned()],
             ..chaos.clone()
         };
         let checks = [("chaos", chaos), ("cuts of one", late)];
-        Record {
+        Measurements {
             checks: checks.map(|(name, one)| (name.to_owned(), one)).into(),
             mutants: vec![
                 "| M1 | `x` |".to_owned(),
@@ -235,14 +235,14 @@ mod tests {
 
     #[test]
     fn a_report_reads_back_what_was_measured() {
-        for record in [record(), Record::default()] {
+        for record in [record(), Measurements::default()] {
             let text = record.print("# What was measured\n").unwrap();
             assert!(
                 text.starts_with("# What was measured\n\n## Record\n"),
                 "{text}"
             );
-            assert_eq!(Record::parse(&text).unwrap(), record);
-            assert_eq!(Record::parse(&format!("{text}\n")).unwrap(), record);
+            assert_eq!(Measurements::parse(&text).unwrap(), record);
+            assert_eq!(Measurements::parse(&format!("{text}\n")).unwrap(), record);
         }
     }
 
@@ -256,13 +256,13 @@ mod tests {
             (" -->", "", "was changed"),
             ("<!-- checksum", "", "has not written it"),
         ] {
-            let error = Record::parse(&text.replacen(old, new, 1)).unwrap_err();
+            let error = Measurements::parse(&text.replacen(old, new, 1)).unwrap_err();
             assert!(error.to_string().contains(why), "{old}: {error}");
         }
         let half = &text[..text.len() / 2];
-        assert!(Record::parse(half).is_err());
-        assert!(Record::parse("").is_err());
-        assert!(Record::parse("# What was measured\n").is_err());
+        assert!(Measurements::parse(half).is_err());
+        assert!(Measurements::parse("").is_err());
+        assert!(Measurements::parse("# What was measured\n").is_err());
     }
 
     #[test]
@@ -274,7 +274,8 @@ mod tests {
         ] {
             let above = format!("{START}{line}\n{END}");
             let sum = checksum(&above);
-            let error = Record::parse(&format!("{above}{}{sum}{}\n", SUM.0, SUM.1)).unwrap_err();
+            let error =
+                Measurements::parse(&format!("{above}{}{sum}{}\n", SUM.0, SUM.1)).unwrap_err();
             let last = line.lines().last().unwrap();
             assert!(format!("{error:#}").contains(last), "{error:#}");
         }
@@ -284,12 +285,12 @@ mod tests {
     fn a_file_is_written_whole_and_one_that_is_missing_is_empty() {
         let name = format!("xtask-record-{}", std::process::id());
         let file = std::env::temp_dir().join(name);
-        assert_eq!(Record::read(&file).unwrap(), Record::default());
+        assert_eq!(Measurements::read(&file).unwrap(), Measurements::default());
         record().write("# a\n", &file).unwrap();
         record().write("# b\n", &file).unwrap();
-        let read = Record::read(&file);
+        let read = Measurements::read(&file);
         fs::write(&file, "by hand").unwrap();
-        let error = Record::read(&file).unwrap_err();
+        let error = Measurements::read(&file).unwrap_err();
         fs::remove_file(&file).unwrap();
         assert_eq!(read.unwrap(), record());
         assert!(format!("{error:#}").contains(&file.display().to_string()));

@@ -6,12 +6,12 @@ use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 use anyhow::Result;
 
 use super::{
-    CAMPAIGN, Verdict,
+    CAMPAIGN, CheckVerdict,
     figures::reaches,
     findings::FINDINGS,
-    record::{Measured, Record},
+    record::{CheckResult, Measurements},
     shown,
-    table::{CHECKS, ELSEWHERE, ROWS, Row},
+    table::{CHECKS, ELSEWHERE, PromiseRow, ROWS},
 };
 
 const OPENING: &str = "\
@@ -25,12 +25,12 @@ each figure says of which day, which commit and which build of the server it is.
 ";
 
 /// The report of a record.
-pub(super) struct Report<'a> {
-    record: &'a Record,
+pub(super) struct ReliabilityReport<'a> {
+    record: &'a Measurements,
 }
 
-impl<'a> Report<'a> {
-    pub(super) const fn of(record: &'a Record) -> Self {
+impl<'a> ReliabilityReport<'a> {
+    pub(super) const fn of(record: &'a Measurements) -> Self {
         Self { record }
     }
 
@@ -77,12 +77,12 @@ impl<'a> Report<'a> {
         Ok(text)
     }
 
-    pub(super) fn verdict(&self, row: &Row) -> Verdict {
+    pub(super) fn verdict(&self, row: &PromiseRow) -> CheckVerdict {
         let Some(worst) = self.measured(row).map(|check| check.verdict).max() else {
-            return Verdict::Missing;
+            return CheckVerdict::Missing;
         };
         if self.measured(row).count() < row.figures.len() {
-            return worst.max(Verdict::Partly);
+            return worst.max(CheckVerdict::Partly);
         }
         let lines: Vec<_> = row
             .figures
@@ -90,14 +90,16 @@ impl<'a> Report<'a> {
             .flat_map(|(name, words)| self.lines(name, words))
             .collect();
         match worst {
-            Verdict::Met if row.bars.iter().all(|bar| reaches(*bar, &lines)) => Verdict::Met,
-            Verdict::Met => Verdict::NotMet,
+            CheckVerdict::Met if row.bars.iter().all(|bar| reaches(*bar, &lines)) => {
+                CheckVerdict::Met
+            }
+            CheckVerdict::Met => CheckVerdict::NotMet,
             worst => worst,
         }
     }
 
     /// Returns the checks of a row that have run.
-    fn measured(&self, row: &Row) -> impl Iterator<Item = &'a Measured> {
+    fn measured(&self, row: &PromiseRow) -> impl Iterator<Item = &'a CheckResult> {
         let checks = &self.record.checks;
         row.figures
             .iter()
@@ -111,7 +113,7 @@ impl<'a> Report<'a> {
         };
         let all = measured.lines.iter().map(String::as_str);
         let is_wanted = |line: &&str| {
-            measured.verdict != Verdict::Met || words.iter().any(|word| line.contains(word))
+            measured.verdict != CheckVerdict::Met || words.iter().any(|word| line.contains(word))
         };
         all.filter(is_wanted).collect()
     }
@@ -135,7 +137,7 @@ impl<'a> Report<'a> {
         Ok(())
     }
 
-    fn details(&self, row: &Row, text: &mut String) -> Result<()> {
+    fn details(&self, row: &PromiseRow, text: &mut String) -> Result<()> {
         let verdict = self.verdict(row).shown();
         write!(
             text,
@@ -213,17 +215,17 @@ fn findings(text: &mut String) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use crate::reliability::record::Origin;
+    use crate::reliability::record::Provenance;
 
     use super::*;
 
-    fn measured(verdict: Verdict, line: &str) -> Measured {
-        Measured {
+    fn measured(verdict: CheckVerdict, line: &str) -> CheckResult {
+        CheckResult {
             verdict,
             took: Duration::from_secs(7),
             lines: vec![line.to_owned()],
             seeds: vec!["9".to_owned()],
-            origin: Origin {
+            origin: Provenance {
                 command: "`chaos::x`".to_owned(),
                 date: "2026-02-03 04:05 UTC".to_owned(),
                 commit: "0123456789ab".to_owned(),
@@ -233,53 +235,64 @@ mod tests {
         }
     }
 
-    fn record<const N: usize>(checks: [(&str, Measured); N]) -> Record {
-        Record {
+    fn record<const N: usize>(checks: [(&str, CheckResult); N]) -> Measurements {
+        Measurements {
             checks: checks.map(|(name, check)| (name.to_owned(), check)).into(),
-            ..Record::default()
+            ..Measurements::default()
         }
     }
 
-    fn row(id: &str) -> &'static Row {
+    fn row(id: &str) -> &'static PromiseRow {
         ROWS.iter().find(|row| row.id == id).unwrap()
     }
 
     #[test]
     fn a_row_is_met_only_when_its_checks_pass_and_its_figures_reach_the_bars() {
-        let verdict = |check: Measured| Report::of(&record([("chaos", check)])).verdict(row("15"));
+        let verdict = |check: CheckResult| {
+            ReliabilityReport::of(&record([("chaos", check)])).verdict(row("15"))
+        };
         let said =
             |seconds| format!("chaos: equal states at most {seconds} s after the last fault");
-        assert_eq!(verdict(measured(Verdict::Met, &said("29.9"))), Verdict::Met);
         assert_eq!(
-            verdict(measured(Verdict::Met, &said("31.0"))),
-            Verdict::NotMet
+            verdict(measured(CheckVerdict::Met, &said("29.9"))),
+            CheckVerdict::Met
         );
-        assert_eq!(verdict(measured(Verdict::Met, "nothing")), Verdict::NotMet);
         assert_eq!(
-            verdict(measured(Verdict::Failed, &said("1"))),
-            Verdict::Failed
+            verdict(measured(CheckVerdict::Met, &said("31.0"))),
+            CheckVerdict::NotMet
+        );
+        assert_eq!(
+            verdict(measured(CheckVerdict::Met, "nothing")),
+            CheckVerdict::NotMet
+        );
+        assert_eq!(
+            verdict(measured(CheckVerdict::Failed, &said("1"))),
+            CheckVerdict::Failed
         );
     }
 
     #[test]
     fn a_row_of_which_checks_are_missing_is_not_met() {
-        let verdict = |record: &Record| Report::of(record).verdict(row("1"));
+        let verdict = |record: &Measurements| ReliabilityReport::of(record).verdict(row("1"));
         let said =
             "300 kills of the leader, 300 of all at once, 0 of 1000000 acknowledged writes lost";
-        let met = || measured(Verdict::Met, said);
-        assert_eq!(verdict(&Record::default()), Verdict::Missing);
-        assert_eq!(verdict(&record([("kills", met())])), Verdict::Partly);
-        let failed = measured(Verdict::Failed, "lost");
-        assert_eq!(verdict(&record([("kills", failed)])), Verdict::Failed);
-        let both = record([("kills", met()), ("chaos", measured(Verdict::Met, "-"))]);
-        assert_eq!(verdict(&both), Verdict::Met);
+        let met = || measured(CheckVerdict::Met, said);
+        assert_eq!(verdict(&Measurements::default()), CheckVerdict::Missing);
+        assert_eq!(verdict(&record([("kills", met())])), CheckVerdict::Partly);
+        let failed = measured(CheckVerdict::Failed, "lost");
+        assert_eq!(verdict(&record([("kills", failed)])), CheckVerdict::Failed);
+        let both = record([
+            ("kills", met()),
+            ("chaos", measured(CheckVerdict::Met, "-")),
+        ]);
+        assert_eq!(verdict(&both), CheckVerdict::Met);
     }
 
     #[test]
     fn every_row_says_when_and_of_what_it_was_measured_or_that_it_was_not() {
         let said = "chaos: equal states at most 1.0 s after the last fault";
-        let record = record([("chaos", measured(Verdict::Met, said))]);
-        let text = Report::of(&record).text().unwrap();
+        let record = record([("chaos", measured(CheckVerdict::Met, said))]);
+        let text = ReliabilityReport::of(&record).text().unwrap();
         let of_row = |id: &str| {
             let start = format!("| {id} |");
             text.lines().find(|line| line.starts_with(&start)).unwrap()
@@ -303,11 +316,11 @@ mod tests {
     #[test]
     fn machines_are_named_with_their_checks_when_there_are_several() {
         let mut record = record([
-            ("chaos", measured(Verdict::Met, "")),
-            ("kills", measured(Verdict::Met, "")),
+            ("chaos", measured(CheckVerdict::Met, "")),
+            ("kills", measured(CheckVerdict::Met, "")),
         ]);
         record.checks.get_mut("kills").unwrap().origin.machine = "one core".to_owned();
-        let text = Report::of(&record).text().unwrap();
+        let text = ReliabilityReport::of(&record).text().unwrap();
         assert!(
             text.contains("\n- one core (kills)\n- two cores (chaos)\n"),
             "{text}"

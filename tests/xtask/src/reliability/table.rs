@@ -28,7 +28,7 @@ pub(crate) enum Program {
 
 /// A promise.
 #[derive(Debug)]
-pub(crate) struct Row {
+pub(crate) struct PromiseRow {
     pub(crate) id: &'static str,
     pub(crate) promise: &'static str,
     /// The figure that is aimed at.
@@ -39,7 +39,7 @@ pub(crate) struct Row {
     pub(crate) bars: &'static [Bar],
 }
 
-impl Row {
+impl PromiseRow {
     /// Returns whether a check measures it.
     pub(crate) fn needs(&self, check: &str) -> bool {
         self.figures.iter().any(|(name, _)| *name == check)
@@ -221,8 +221,8 @@ pub(crate) const CHECKS: [Check; 23] = [
 ];
 
 /// All rows, in order.
-pub(crate) const ROWS: [Row; 19] = [
-    Row {
+pub(crate) const ROWS: [PromiseRow; 19] = [
+    PromiseRow {
         id: "1",
         promise: "what was acknowledged survives `kill -9` of any node and of all at once",
         aim: "1,000 kills, 1,000,000 acknowledged writes, none lost",
@@ -236,7 +236,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Least(1_000_000.0, "of {} acknowledged writes lost"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "2",
         promise: "what was acknowledged survives a power cut of any node and of all at once",
         aim: "500 cuts of one node and 100 of all, none lost, every directory opens",
@@ -249,7 +249,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Least(100.0, "all nodes: {} cuts"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "3",
         promise: "corruption is noticed and never served",
         aim: "300 files of stopped followers damaged: each node refuses to start and names the file, or \
@@ -260,7 +260,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Least(100.0, "{} refused by name"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "4",
         promise: "reads and writes at `consistent` are linearizable",
         aim: "500,000 operations judged under faults of five kinds that overlap, 200 pauses of leaders, no \
@@ -274,7 +274,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Least(200.0, "PauseLeader {}"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "5",
         promise: "reads at `default` are as good while clocks run at one rate",
         aim: "200 frozen leaders with reads waiting for them; the number of stale answers",
@@ -284,7 +284,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(0.0, "{} stale"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "6",
         promise: "a read at `stale` says how old it may be",
         aim: "200,000 reads under faults, none older than it says by more than 50 ms; p99 of what it says \
@@ -296,14 +296,14 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(100.0, "p99 {} ms"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "7",
         promise: "a repeated write counts once, and gets its first answer",
         aim: "100,000 increments that are never given up, none lost and none counted twice",
         figures: &[("increments", &["increments"]), ("chaos", &["increments"])],
         bars: &[Bar::Least(100_000.0, "{} increments")],
     },
-    Row {
+    PromiseRow {
         id: "8",
         promise: "a fencing token has one holder, and an older one never writes",
         aim: "as many grants as the time allows (20,000 would take hours): tokens only rise, nothing gets \
@@ -311,7 +311,7 @@ pub(crate) const ROWS: [Row; 19] = [
         figures: &[("fence", &["grants"]), ("chaos", &["grants"])],
         bars: &[Bar::Least(1_000.0, "{} grants"), Bar::Most(0.0, "{} wrong")],
     },
-    Row {
+    PromiseRow {
         id: "9",
         promise: "a lock whose holder is gone is granted to the next in bounded time",
         aim: "500 holders, each time within the TTL and 3 s",
@@ -321,7 +321,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(3_000.0, "max {} ms after"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "10",
         promise: "a stream that resumes anywhere has every change once and in order, or says that it has not",
         aim: "2,000,000 events and 2,000 resumes through leader changes, no violation of ten guarantees",
@@ -332,7 +332,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(0.0, "{} violations"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "11",
         promise: "a client that does not read costs little and is closed",
         aim: "200 of them at full write load: less than 32 MiB, p99 of the others less than doubled, closed \
@@ -343,7 +343,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(32.0, "at most {} MiB under load"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "12",
         promise: "a full disk stops writes and nothing else, and loses nothing",
         aim: "20 cycles of nodes of a cluster and 20 of a single one: writes 507, reads go on, writes again \
@@ -354,7 +354,7 @@ pub(crate) const ROWS: [Row; 19] = [
         ],
         bars: &[Bar::Least(40.0, "{} cycles")],
     },
-    Row {
+    PromiseRow {
         id: "13",
         promise: "a failed write or sync of the log ends the node, and the others go on",
         aim: "20 failures, each node gone within 1 s",
@@ -364,7 +364,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(1_000.0, "within {} ms"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "14",
         promise: "five nodes do with three, and writes pause briefly when the leader dies",
         aim: "every operation with two of five dead; pauses: p50 1 s, p99 3 s, max 5 s",
@@ -378,21 +378,21 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Most(5_000.0, "max {} ms"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "15",
         promise: "after any faults all nodes come to the same state",
         aim: "equal hashes within 30 s each time, and every key takes a write and is read",
         figures: &[("chaos", &["equal states"])],
         bars: &[Bar::Most(30.0, "at most {} s after the last fault")],
     },
-    Row {
+    PromiseRow {
         id: "16",
         promise: "members come, go, lose their disks and move under load",
         aim: "300 changes, nothing lost, one cluster",
         figures: &[("churn", &["changes of members"]), ("chaos", &["faults:"])],
         bars: &[Bar::Least(300.0, "{} changes of members")],
     },
-    Row {
+    PromiseRow {
         id: "17",
         promise: "a snapshot arrives whole or not at all",
         aim: "200 kills of its sender or receiver, 100 of them while it is on its way",
@@ -405,7 +405,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Least(100.0, "{} of them while it was"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "18",
         promise: "clocks that jump by an hour change no read and no time to live",
         aim: "no violation; keys outlive their time by at most an election and 1 s",
@@ -418,7 +418,7 @@ pub(crate) const ROWS: [Row; 19] = [
             Bar::Least(100.0, "Clock {}"),
         ],
     },
-    Row {
+    PromiseRow {
         id: "22",
         promise: "whole clusters on a virtual clock, by their seeds, keep all of this",
         aim: "10,000 seeds in one command, none fails",

@@ -1,14 +1,14 @@
 //! The event filter. The node applies it to new events; this module applies it to buffered rows.
 
-use super::row::Row;
-use crate::model::news::{Interest, News};
+use super::row::EventRow;
+use crate::model::news::{Interest, LiveEvent};
 
 /// Kinds that a user may choose from.
 pub const KINDS: [&str; 6] = ["put", "delete", "expire", "lock", "member", "leader"];
 
 /// Conditions on a row. An empty field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Filter {
+pub struct RowFilter {
     /// Prefix of key and lock names.
     pub prefix: String,
     pub kinds: Vec<String>,
@@ -16,7 +16,7 @@ pub struct Filter {
     pub by: String,
 }
 
-impl Filter {
+impl RowFilter {
     /// Reads it from an address; unknown kinds are ignored.
     #[must_use]
     pub fn parse(prefix: Option<String>, types: Option<&str>, by: Option<String>) -> Self {
@@ -47,8 +47,8 @@ impl Filter {
 
     /// Returns whether a row passes the filter. Gaps always pass.
     #[must_use]
-    pub fn matches(&self, row: &Row) -> bool {
-        if matches!(row.news, News::Gap { .. }) {
+    pub fn matches(&self, row: &EventRow) -> bool {
+        if matches!(row.news, LiveEvent::Gap { .. }) {
             return true;
         }
         let is_wanted = self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == row.kind());
@@ -57,7 +57,7 @@ impl Filter {
         is_wanted && begins && (self.by.is_empty() || self.is_by(row))
     }
 
-    fn is_by(&self, row: &Row) -> bool {
+    fn is_by(&self, row: &EventRow) -> bool {
         row.by().is_some_and(|(node, client)| {
             node.contains(&self.by) || client.is_some_and(|label| label.contains(&self.by))
         })
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn a_filter_asks_for_all_of_its_parts() {
-        let filter = Filter::parse(Some("app/".into()), Some("put,nonsense"), Some("n1".into()));
+        let filter = RowFilter::parse(Some("app/".into()), Some("put,nonsense"), Some("n1".into()));
         assert_eq!(filter.kinds, ["put"]);
         assert!(filter.matches(&put(1, "app/x", "n1")));
         assert!(!filter.matches(&put(1, "app/x", "n2")));
@@ -81,27 +81,27 @@ mod tests {
 
     #[test]
     fn a_gap_passes_every_filter_and_a_leader_every_prefix() {
-        let filter = Filter::parse(Some("app/".into()), None, None);
+        let filter = RowFilter::parse(Some("app/".into()), None, None);
         let mut row = put(1, "x", "n1");
-        row.news = News::Leader(LeaderChange {
+        row.news = LiveEvent::Leader(LeaderChange {
             leader: None,
             term: 2,
         });
         assert!(filter.matches(&row));
-        row.news = News::Gap {
+        row.news = LiveEvent::Gap {
             after: 1,
             oldest: 2,
         };
-        let strict = Filter::parse(None, Some("lock"), Some("nobody".into()));
+        let strict = RowFilter::parse(None, Some("lock"), Some("nobody".into()));
         assert!(strict.matches(&row));
     }
 
     #[test]
     fn the_node_gets_prefix_and_kinds() {
         let interest =
-            Filter::parse(Some("a".into()), Some("put,lock"), Some("me".into())).interest();
+            RowFilter::parse(Some("a".into()), Some("put,lock"), Some("me".into())).interest();
         assert_eq!(interest.prefixes, ["a"]);
         assert_eq!(interest.types, ["put", "lock"]);
-        assert_eq!(Filter::default().interest(), Interest::default());
+        assert_eq!(RowFilter::default().interest(), Interest::default());
     }
 }

@@ -2,38 +2,38 @@
 
 use std::{collections::VecDeque, rc::Rc};
 
-use super::{filter::Filter, row::Row};
-use crate::model::news::News;
+use super::{filter::RowFilter, row::EventRow};
+use crate::model::news::LiveEvent;
 
 /// Rows kept. A row is a few hundred bytes, so all of them are a few MiB.
 pub const KEPT: usize = 5_000;
 
 /// The kept rows, oldest first.
 #[derive(Debug, Default)]
-pub struct Ring {
-    rows: VecDeque<Rc<Row>>,
+pub struct RowRing {
+    rows: VecDeque<Rc<EventRow>>,
     next: u64,
     /// Number of evicted rows.
     pub dropped: u64,
 }
 
-impl Ring {
+impl RowRing {
     /// Appends an event. `heard_ms` is the tab's monotonic time of receipt, `now_ms` the cluster's wall clock.
-    pub fn push(&mut self, news: &News, now_ms: u64, heard_ms: f64) {
+    pub fn push(&mut self, news: &LiveEvent, now_ms: u64, heard_ms: f64) {
         let row = self.row(news, now_ms, heard_ms);
         self.rows.push_back(Rc::new(row));
         self.shrink();
     }
 
-    fn row(&mut self, news: &News, now_ms: u64, heard_ms: f64) -> Row {
+    fn row(&mut self, news: &LiveEvent, now_ms: u64, heard_ms: f64) -> EventRow {
         let happened = match news {
-            News::Key(_, change) => change.wall_time_ms,
-            News::Lock(change) => change.wall_time_ms.unwrap_or(0),
-            News::Member(change) => change.wall_time_ms,
-            News::Leader(_) | News::Gap { .. } => 0,
+            LiveEvent::Key(_, change) => change.wall_time_ms,
+            LiveEvent::Lock(change) => change.wall_time_ms.unwrap_or(0),
+            LiveEvent::Member(change) => change.wall_time_ms,
+            LiveEvent::Leader(_) | LiveEvent::Gap { .. } => 0,
         };
         self.next += 1;
-        Row {
+        EventRow {
             id: self.next,
             news: news.clone(),
             time_ms: if happened == 0 { now_ms } else { happened },
@@ -50,12 +50,13 @@ impl Ring {
 
     /// Backfills the events after revision `after`, up to `until`. They replace the buffered rows in that range, so
     /// no event appears twice.
-    pub fn fill(&mut self, after: u64, until: u64, told: &[News], now_ms: u64, heard_ms: f64) {
-        let in_span = |row: &Row| {
+    pub fn fill(&mut self, after: u64, until: u64, told: &[LiveEvent], now_ms: u64, heard_ms: f64) {
+        let in_span = |row: &EventRow| {
             let revision = row.news.revision();
             revision.is_some_and(|revision| after < revision && revision <= until)
         };
-        let is_later = |row: &Rc<Row>| row.news.revision().is_some_and(|revision| revision > until);
+        let is_later =
+            |row: &Rc<EventRow>| row.news.revision().is_some_and(|revision| revision > until);
         let place = self.rows.iter().position(is_later);
         let mut rest = self.rows.split_off(place.unwrap_or(self.rows.len()));
         self.rows.retain(|row| !in_span(row));
@@ -69,7 +70,7 @@ impl Ring {
 
     /// Returns the rows of a filter that are newer than `after` and not newer than `until`.
     #[must_use]
-    pub fn select(&self, filter: &Filter, after: u64, until: u64) -> Vec<Rc<Row>> {
+    pub fn select(&self, filter: &RowFilter, after: u64, until: u64) -> Vec<Rc<EventRow>> {
         let rows = self.rows.iter();
         let wanted = rows.filter(|row| row.id > after && row.id <= until && filter.matches(row));
         wanted.cloned().collect()
@@ -77,20 +78,20 @@ impl Ring {
 
     /// Returns how many rows of a filter are newer than `after`.
     #[must_use]
-    pub fn count(&self, filter: &Filter, after: u64) -> usize {
+    pub fn count(&self, filter: &RowFilter, after: u64) -> usize {
         let rows = self.rows.iter();
         rows.filter(|row| row.id > after && filter.matches(row))
             .count()
     }
 
     /// Returns the newest rows, newest first.
-    pub fn last(&self, count: usize) -> impl Iterator<Item = &Row> {
+    pub fn last(&self, count: usize) -> impl Iterator<Item = &EventRow> {
         self.rows.iter().rev().take(count).map(Rc::as_ref)
     }
 
     /// Returns a kept row.
     #[must_use]
-    pub fn get(&self, id: u64) -> Option<Rc<Row>> {
+    pub fn get(&self, id: u64) -> Option<Rc<EventRow>> {
         self.rows.iter().rfind(|row| row.id == id).cloned()
     }
 
@@ -114,7 +115,7 @@ impl Ring {
 
     /// Counts matching rows received after `moment_ms` on the tab's clock.
     #[must_use]
-    pub fn heard_since(&self, filter: &Filter, moment_ms: f64) -> usize {
+    pub fn heard_since(&self, filter: &RowFilter, moment_ms: f64) -> usize {
         let newest = self.rows.iter().rev();
         let recent = newest.take_while(|row| row.heard_ms > moment_ms);
         recent.filter(|row| filter.matches(row)).count()
@@ -131,16 +132,16 @@ impl Ring {
 mod tests {
     use super::{super::row::tests::put, *};
 
-    fn ring(count: u64) -> Ring {
-        let mut ring = Ring::default();
+    fn ring(count: u64) -> RowRing {
+        let mut ring = RowRing::default();
         for id in 1..=count {
             ring.push(&put(id, "k", "n").news, 0, 0.0);
         }
         ring
     }
 
-    fn revisions(ring: &Ring) -> Vec<u64> {
-        let rows = ring.select(&Filter::default(), 0, u64::MAX);
+    fn revisions(ring: &RowRing) -> Vec<u64> {
+        let rows = ring.select(&RowFilter::default(), 0, u64::MAX);
         rows.iter().filter_map(|row| row.news.revision()).collect()
     }
 
@@ -155,11 +156,11 @@ mod tests {
 
     #[test]
     fn what_is_read_later_comes_into_its_place_once() {
-        let mut ring = Ring::default();
+        let mut ring = RowRing::default();
         for id in [1, 2, 5, 9, 10] {
             ring.push(&put(id, "k", "n").news, 0, 0.0);
         }
-        let told: Vec<News> = (3..=9).map(|id| put(id, "k", "n").news).collect();
+        let told: Vec<LiveEvent> = (3..=9).map(|id| put(id, "k", "n").news).collect();
         ring.fill(102, 109, &told, 0, 0.0);
         assert_eq!(revisions(&ring), (101..=110).collect::<Vec<_>>());
     }
@@ -168,7 +169,7 @@ mod tests {
     fn a_selection_is_what_the_filter_wants_between_two_rows() {
         let mut ring = ring(10);
         ring.push(&put(11, "other", "n").news, 0, 0.0);
-        let filter = Filter::parse(Some("k".into()), None, None);
+        let filter = RowFilter::parse(Some("k".into()), None, None);
         let ids: Vec<u64> = ring
             .select(&filter, 8, 11)
             .iter()

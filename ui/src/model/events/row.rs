@@ -3,31 +3,31 @@
 use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
 
 use crate::model::{
-    news::{KeyEvent, News},
+    news::{KeyEvent, LiveEvent},
     text::{grouped, size},
 };
 
 /// One row. Rows are numbered in order of receipt.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Row {
+pub struct EventRow {
     pub id: u64,
-    pub news: News,
+    pub news: LiveEvent,
     /// Time of the event, or else of its receipt: the cluster's wall clock, milliseconds since 1970.
     pub time_ms: u64,
     /// Time of receipt on the tab's monotonic clock, milliseconds.
     pub heard_ms: f64,
 }
 
-impl Row {
+impl EventRow {
     /// Returns the event type as named in the API's `types`, or `gap`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match &self.news {
-            News::Key(event, _) => event.as_str(),
-            News::Lock(_) => "lock",
-            News::Member(_) => "member",
-            News::Leader(_) => "leader",
-            News::Gap { .. } => "gap",
+            LiveEvent::Key(event, _) => event.as_str(),
+            LiveEvent::Lock(_) => "lock",
+            LiveEvent::Member(_) => "member",
+            LiveEvent::Leader(_) => "leader",
+            LiveEvent::Gap { .. } => "gap",
         }
     }
 
@@ -35,9 +35,9 @@ impl Row {
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         match &self.news {
-            News::Key(_, change) => Some(&change.key),
-            News::Lock(change) => Some(&change.lock),
-            News::Member(_) | News::Leader(_) | News::Gap { .. } => None,
+            LiveEvent::Key(_, change) => Some(&change.key),
+            LiveEvent::Lock(change) => Some(&change.lock),
+            LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => None,
         }
     }
 
@@ -45,9 +45,9 @@ impl Row {
     #[must_use]
     pub fn by(&self) -> Option<(&str, Option<&str>)> {
         match &self.news {
-            News::Key(_, change) => Some((&change.origin, change.client.as_deref())),
-            News::Lock(change) => Some((&change.node, Some(&change.owner))),
-            News::Member(_) | News::Leader(_) | News::Gap { .. } => None,
+            LiveEvent::Key(_, change) => Some((&change.origin, change.client.as_deref())),
+            LiveEvent::Lock(change) => Some((&change.node, Some(&change.owner))),
+            LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => None,
         }
     }
 
@@ -55,11 +55,11 @@ impl Row {
     #[must_use]
     pub fn words(&self) -> String {
         match &self.news {
-            News::Key(event, change) => size_change(*event, change),
-            News::Lock(change) => lock_words(change),
-            News::Member(change) => member_words(change),
-            News::Leader(change) => leader_words(change),
-            News::Gap { after, oldest } => format!(
+            LiveEvent::Key(event, change) => size_change(*event, change),
+            LiveEvent::Lock(change) => lock_words(change),
+            LiveEvent::Member(change) => member_words(change),
+            LiveEvent::Leader(change) => leader_words(change),
+            LiveEvent::Gap { after, oldest } => format!(
                 "Changes between revision {} and {} are no longer kept.",
                 grouped(*after),
                 grouped(*oldest)
@@ -70,9 +70,9 @@ impl Row {
     /// Writes it as one line of JSON with the names that the event stream has.
     #[must_use]
     pub fn json(&self) -> String {
-        let line = Line::new(self.kind());
+        let line = JsonLine::new(self.kind());
         match &self.news {
-            News::Key(_, change) => line
+            LiveEvent::Key(_, change) => line
                 .number("revision", Some(change.revision))
                 .text("key", Some(&change.key))
                 .text("origin", Some(&change.origin))
@@ -81,7 +81,7 @@ impl Row {
                 .number("bytes", change.bytes)
                 .number("previous_bytes", change.previous_bytes)
                 .number("previous_revision", change.previous_revision),
-            News::Lock(change) => line
+            LiveEvent::Lock(change) => line
                 .number("revision", Some(change.revision))
                 .text("lock", Some(&change.lock))
                 .text("change", Some(&change.change))
@@ -91,15 +91,15 @@ impl Row {
                 .number("token", change.token)
                 .number("waiters", Some(change.waiters))
                 .number("wall_time_ms", change.wall_time_ms),
-            News::Member(change) => line
+            LiveEvent::Member(change) => line
                 .number("revision", Some(change.revision))
                 .text("change", Some(&member_words(change)))
                 .number("wall_time_ms", Some(change.wall_time_ms)),
-            News::Leader(change) => line
+            LiveEvent::Leader(change) => line
                 .text("leader", change.leader.as_deref())
                 .number("term", Some(change.term))
                 .number("heard_ms", Some(self.time_ms)),
-            News::Gap { after, oldest } => line
+            LiveEvent::Gap { after, oldest } => line
                 .number("after", Some(*after))
                 .number("oldest", Some(*oldest)),
         }
@@ -153,9 +153,9 @@ fn leader_words(change: &LeaderChange) -> String {
 }
 
 /// A JSON object builder that omits absent values.
-struct Line(String);
+struct JsonLine(String);
 
-impl Line {
+impl JsonLine {
     fn new(kind: &str) -> Self {
         Self(format!("{{\"type\":\"{kind}\""))
     }
@@ -197,7 +197,7 @@ pub(super) mod tests {
     use super::*;
 
     /// A row of one put.
-    pub(in crate::model::events) fn put(id: u64, key: &str, origin: &str) -> Row {
+    pub(in crate::model::events) fn put(id: u64, key: &str, origin: &str) -> EventRow {
         let change = KeyChange {
             key: key.to_owned(),
             revision: 100 + id,
@@ -208,9 +208,9 @@ pub(super) mod tests {
             previous_bytes: None,
             previous_revision: None,
         };
-        Row {
+        EventRow {
             id,
-            news: News::Key(KeyEvent::Put, change),
+            news: LiveEvent::Key(KeyEvent::Put, change),
             time_ms: 1_000 * id,
             heard_ms: 0.0,
         }
@@ -218,7 +218,7 @@ pub(super) mod tests {
 
     fn with(before: Option<u64>, now: Option<u64>, event: KeyEvent) -> String {
         let mut row = put(0, "a", "n");
-        if let News::Key(kind, change) = &mut row.news {
+        if let LiveEvent::Key(kind, change) = &mut row.news {
             *kind = event;
             change.bytes = now;
             change.previous_bytes = before;
@@ -251,7 +251,7 @@ pub(super) mod tests {
     #[test]
     fn a_gap_says_revisions_and_no_count() {
         let mut row = put(1, "a", "n");
-        row.news = News::Gap {
+        row.news = LiveEvent::Gap {
             after: 48_211,
             oldest: 48_623,
         };

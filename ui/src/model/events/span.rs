@@ -8,7 +8,7 @@ pub const MOST: u64 = 20_000;
 
 /// The current subscription, and since when it has been filtered.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct FeedCoverage {
     interest: Interest,
     /// Revision up to which all events were received; none while the stream is unfiltered.
     all_until: Option<u64>,
@@ -16,15 +16,15 @@ pub struct Heard {
 
 /// A range to backfill: the events after revision `after`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Missed {
+pub struct MissedSpan {
     pub after: u64,
     /// Where the span really begins, when its oldest part is left out.
     pub left_out: Option<u64>,
 }
 
-impl Heard {
+impl FeedCoverage {
     /// Records a subscription change at `revision`. Returns the range to backfill, if any.
-    pub fn want(&mut self, interest: &Interest, revision: u64) -> Option<Missed> {
+    pub fn want(&mut self, interest: &Interest, revision: u64) -> Option<MissedSpan> {
         if self.interest == *interest {
             return None;
         }
@@ -41,7 +41,7 @@ impl Heard {
             return None;
         }
         let after = until.max(revision.saturating_sub(MOST));
-        Some(Missed {
+        Some(MissedSpan {
             after,
             left_out: (after > until).then_some(until),
         })
@@ -79,14 +79,14 @@ mod tests {
 
     #[test]
     fn what_was_missed_is_read_when_the_page_wants_all_again() {
-        let mut heard = Heard::default();
+        let mut heard = FeedCoverage::default();
         assert_eq!(heard.want(&some("a/", &[]), 100), None);
         // Less is heard than before: nothing is missing of it.
         assert_eq!(heard.want(&some("a/b", &["put"]), 150), None);
         let missed = heard.want(&some("", &[]), 200);
         assert_eq!(
             missed,
-            Some(Missed {
+            Some(MissedSpan {
                 after: 100,
                 left_out: None
             })
@@ -96,7 +96,7 @@ mod tests {
         let other = heard.want(&some("c", &[]), 320);
         assert_eq!(
             other,
-            Some(Missed {
+            Some(MissedSpan {
                 after: 300,
                 left_out: None
             })
@@ -105,12 +105,12 @@ mod tests {
 
     #[test]
     fn of_a_long_span_the_newest_part_is_read() {
-        let mut heard = Heard::default();
+        let mut heard = FeedCoverage::default();
         heard.want(&some("", &["lock"]), 100);
         let missed = heard.want(&some("", &[]), 100_000);
         assert_eq!(
             missed,
-            Some(Missed {
+            Some(MissedSpan {
                 after: 80_000,
                 left_out: Some(100)
             })
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn nothing_is_missing_when_nothing_happened() {
-        let mut heard = Heard::default();
+        let mut heard = FeedCoverage::default();
         heard.want(&some("", &["lock"]), 100);
         assert_eq!(heard.want(&some("", &[]), 100), None);
     }

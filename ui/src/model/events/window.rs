@@ -19,7 +19,7 @@ pub struct List {
 
 /// A part of the list.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Part {
+pub struct RowRange {
     pub first: usize,
     /// Exclusive end index.
     pub end: usize,
@@ -54,7 +54,7 @@ impl List {
     /// Returns the part that a view of `height` pixels shows when it begins `from` pixels below the
     /// list's top.
     #[must_use]
-    pub fn part(&self, from: f64, height: f64) -> Part {
+    pub fn part(&self, from: f64, height: f64) -> RowRange {
         let opened = self.open.map_or(f64::INFINITY, |open| self.top(open + 1));
         let from = if from >= opened {
             from - self.more
@@ -65,7 +65,7 @@ impl List {
         let last_first = self.rows.saturating_sub(seen);
         let first = ((from.max(0.0) / self.row) as usize).min(last_first);
         let begin = first.saturating_sub(AROUND);
-        Part {
+        RowRange {
             first: begin,
             end: (first + seen + AROUND).min(self.rows),
             top: self.top(begin),

@@ -10,7 +10,7 @@ const LISTED: usize = 100;
 
 /// How far a deletion is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct DeleteProgress {
     pub prefix: String,
     /// Keys that were counted before it began.
     pub keys: u64,
@@ -22,7 +22,7 @@ pub struct Progress {
     pub is_over: bool,
 }
 
-impl Progress {
+impl DeleteProgress {
     /// A deletion of this many keys that begins now.
     #[must_use]
     pub fn of(prefix: &str, keys: u64) -> Self {
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn the_result_names_what_stayed() {
-        let mut progress = Progress::of("a/", 2_000);
+        let mut progress = DeleteProgress::of("a/", 2_000);
         progress.deleted = 1_200;
         assert_eq!(progress.sentence(), "Deleted 1,200 of 2,000 keys.");
         progress.fail("a/1", "Conflict with another write.");

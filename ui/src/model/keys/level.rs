@@ -7,22 +7,22 @@
 use conclave_shared::KeyPage;
 use std::{collections::BTreeMap, mem};
 
-use super::Change;
+use super::KeyUpdate;
 
 /// Up to this many changes are inserted one by one; more are merged in one pass.
 const FEW: usize = 8;
 
 /// A key or a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct TreeEntry {
     /// The whole key, or the folder's whole prefix with the delimiter.
     pub name: String,
-    pub what: What,
+    pub what: EntryKind,
 }
 
 /// What an entry is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum EntryKind {
     Key {
         revision: u64,
         bytes: u64,
@@ -44,7 +44,7 @@ pub const FIRST_READ: usize = 200_000;
 pub struct Level {
     prefix: String,
     delimiter: String,
-    entries: Vec<Entry>,
+    entries: Vec<TreeEntry>,
     /// Keys that the entries stand for.
     loaded: u64,
     /// The start name and read revision of each range, in order.
@@ -56,7 +56,7 @@ pub struct Level {
     /// All keys below, and the revision up to which that is right.
     count: Option<(u64, u64)>,
     /// Set while a page is being read: the number of the request, and the changes since.
-    meanwhile: Option<(u64, Vec<Change>)>,
+    meanwhile: Option<(u64, Vec<KeyUpdate>)>,
     /// Entry count at which loading pauses.
     most: usize,
     /// Why the last page could not be read.
@@ -88,7 +88,7 @@ impl Level {
     }
 
     #[must_use]
-    pub fn entries(&self) -> &[Entry] {
+    pub fn entries(&self) -> &[TreeEntry] {
         &self.entries
     }
 
@@ -127,9 +127,9 @@ impl Level {
     }
 
     fn sum_up(&mut self) {
-        let keys = |entry: &Entry| match entry.what {
-            What::Key { .. } => 1,
-            What::Folder { count, .. } => count,
+        let keys = |entry: &TreeEntry| match entry.what {
+            EntryKind::Key { .. } => 1,
+            EntryKind::Folder { count, .. } => count,
         };
         self.loaded = self.entries.iter().map(keys).sum();
     }
@@ -209,18 +209,18 @@ impl Level {
         {
             self.edge.clone_from(&next);
         }
-        let here = |change: &&Change| {
+        let here = |change: &&KeyUpdate| {
             let (name, _) = self.entry_name(&change.key);
             name >= start.as_str() && next.as_deref().is_none_or(|next| name < next)
         };
-        let meanwhile: Vec<Change> = meanwhile.iter().filter(here).cloned().collect();
+        let meanwhile: Vec<KeyUpdate> = meanwhile.iter().filter(here).cloned().collect();
         self.apply_entries(&meanwhile);
         self.sum_up();
         self.next = next;
     }
 
     /// Replaces the entries in `start..next` with `fresh`, read at `revision`.
-    fn splice(&mut self, start: &str, next: Option<&str>, fresh: Vec<Entry>, revision: u64) {
+    fn splice(&mut self, start: &str, next: Option<&str>, fresh: Vec<TreeEntry>, revision: u64) {
         let from = self.find(start).unwrap_or_else(|at| at);
         let to = next.map_or(self.entries.len(), |next| {
             self.find(next).unwrap_or_else(|at| at)
@@ -241,7 +241,7 @@ impl Level {
 
     /// Applies changes of keys below this level, oldest first, and returns the names of the entries
     /// that changed or are new.
-    pub fn apply(&mut self, changes: &[Change]) -> Touched {
+    pub fn apply(&mut self, changes: &[KeyUpdate]) -> LevelChanges {
         for change in changes {
             self.recount(change);
         }
@@ -256,7 +256,7 @@ impl Level {
         let Ok(place) = self.find(folder) else { return };
         if keys == 0 {
             self.entries.remove(place);
-        } else if let What::Folder {
+        } else if let EntryKind::Folder {
             count,
             is_capped,
             at,
@@ -291,7 +291,7 @@ impl Level {
         }
     }
 
-    fn recount(&mut self, change: &Change) {
+    fn recount(&mut self, change: &KeyUpdate) {
         if let Some((count, at)) = &mut self.count
             && change.revision > *at
         {
@@ -313,9 +313,9 @@ impl Level {
             .map_or(0, |(_, revision)| *revision)
     }
 
-    fn apply_entries(&mut self, changes: &[Change]) -> Touched {
-        let mut touched = Touched::default();
-        let mut delta: BTreeMap<String, Option<What>> = BTreeMap::new();
+    fn apply_entries(&mut self, changes: &[KeyUpdate]) -> LevelChanges {
+        let mut touched = LevelChanges::default();
+        let mut delta: BTreeMap<String, Option<EntryKind>> = BTreeMap::new();
         for change in changes {
             let (name, is_folder) = self.entry_name(&change.key);
             let is_shown = self.edge.as_deref().is_none_or(|edge| name < edge);
@@ -331,7 +331,7 @@ impl Level {
             } else {
                 key_after(now, change)
             };
-            if let Some(What::Folder {
+            if let Some(EntryKind::Folder {
                 is_capped: true, ..
             }) = then
                 && change.bytes.is_none()
@@ -351,13 +351,13 @@ impl Level {
     }
 
     /// Applies `delta` to the entries; `None` removes an entry.
-    fn settle(&mut self, delta: BTreeMap<String, Option<What>>) {
+    fn settle(&mut self, delta: BTreeMap<String, Option<EntryKind>>) {
         if delta.len() <= FEW {
             for (name, what) in delta {
                 match (self.find(&name), what) {
                     (Ok(at), Some(what)) => self.entries[at].what = what,
                     (Ok(at), None) => drop(self.entries.remove(at)),
-                    (Err(at), Some(what)) => self.entries.insert(at, Entry { name, what }),
+                    (Err(at), Some(what)) => self.entries.insert(at, TreeEntry { name, what }),
                     (Err(_), None) => {}
                 }
             }
@@ -368,40 +368,40 @@ impl Level {
         let mut delta = delta.into_iter().peekable();
         for entry in old {
             while let Some((name, what)) = delta.next_if(|(name, _)| *name < entry.name) {
-                merged.extend(what.map(|what| Entry { name, what }));
+                merged.extend(what.map(|what| TreeEntry { name, what }));
             }
             match delta.next_if(|(name, _)| *name == entry.name) {
-                Some((name, what)) => merged.extend(what.map(|what| Entry { name, what })),
+                Some((name, what)) => merged.extend(what.map(|what| TreeEntry { name, what })),
                 None => merged.push(entry),
             }
         }
-        merged.extend(delta.filter_map(|(name, what)| Some(Entry { name, what: what? })));
+        merged.extend(delta.filter_map(|(name, what)| Some(TreeEntry { name, what: what? })));
         self.entries = merged;
     }
 }
 
 /// What changes did to a level.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Touched {
+pub struct LevelChanges {
     /// Names of entries that changed, are new or are gone.
     pub names: Vec<String>,
     /// Folders with a capped count that lost a key, so the node must recount them.
     pub doubts: Vec<String>,
 }
 
-fn key_after(now: Option<What>, change: &Change) -> Option<What> {
+fn key_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind> {
     match now {
-        Some(What::Key { revision, .. }) if revision >= change.revision => now,
-        _ => change.bytes.map(|bytes| What::Key {
+        Some(EntryKind::Key { revision, .. }) if revision >= change.revision => now,
+        _ => change.bytes.map(|bytes| EntryKind::Key {
             revision: change.revision,
             bytes,
         }),
     }
 }
 
-fn folder_after(now: Option<What>, change: &Change) -> Option<What> {
+fn folder_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind> {
     let (count, is_capped, at) = match now {
-        Some(What::Folder {
+        Some(EntryKind::Folder {
             count,
             is_capped,
             at,
@@ -416,7 +416,7 @@ fn folder_after(now: Option<What>, change: &Change) -> Option<What> {
         (false, false, true) => count + 1,
         _ => count,
     };
-    (count > 0).then_some(What::Folder {
+    (count > 0).then_some(EntryKind::Folder {
         count,
         is_capped,
         at,
@@ -424,19 +424,19 @@ fn folder_after(now: Option<What>, change: &Change) -> Option<What> {
 }
 
 /// Joins the two sequences of a page: each is in byte order.
-fn entries_of(page: KeyPage) -> Vec<Entry> {
+fn entries_of(page: KeyPage) -> Vec<TreeEntry> {
     let at = page.revision;
-    let mut entries: Vec<Entry> = Vec::with_capacity(page.keys.len() + page.folders.len());
-    entries.extend(page.keys.into_iter().map(|line| Entry {
+    let mut entries: Vec<TreeEntry> = Vec::with_capacity(page.keys.len() + page.folders.len());
+    entries.extend(page.keys.into_iter().map(|line| TreeEntry {
         name: line.key,
-        what: What::Key {
+        what: EntryKind::Key {
             revision: line.mod_revision,
             bytes: line.value_bytes.unwrap_or(0),
         },
     }));
-    entries.extend(page.folders.into_iter().map(|folder| Entry {
+    entries.extend(page.folders.into_iter().map(|folder| TreeEntry {
         name: folder.prefix,
-        what: What::Folder {
+        what: EntryKind::Folder {
             count: folder.count,
             is_capped: folder.capped,
             at,
@@ -447,10 +447,10 @@ fn entries_of(page: KeyPage) -> Vec<Entry> {
 }
 
 /// Returns the smallest name that can follow an entry; none when there can be no such name.
-fn after(entry: &Entry) -> Option<String> {
+fn after(entry: &TreeEntry) -> Option<String> {
     match entry.what {
-        What::Key { .. } => Some(format!("{}\0", entry.name)),
-        What::Folder { .. } => after_prefix(&entry.name),
+        EntryKind::Key { .. } => Some(format!("{}\0", entry.name)),
+        EntryKind::Folder { .. } => after_prefix(&entry.name),
     }
 }
 

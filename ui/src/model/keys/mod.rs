@@ -11,11 +11,11 @@ pub mod row;
 pub mod tree;
 pub mod window;
 
-use super::news::{KeyEvent, News};
+use super::news::{KeyEvent, LiveEvent};
 
 /// A change to one key, taken from an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct KeyUpdate {
     pub key: String,
     pub revision: u64,
     /// Size of the value; none when the key is gone.
@@ -24,11 +24,11 @@ pub struct Change {
     pub is_new: bool,
 }
 
-impl Change {
+impl KeyUpdate {
     /// Returns `None` for events that are not about a key.
     #[must_use]
-    pub fn of(news: &News) -> Option<Self> {
-        let News::Key(event, change) = news else {
+    pub fn of(news: &LiveEvent) -> Option<Self> {
+        let LiveEvent::Key(event, change) = news else {
             return None;
         };
         let is_put = *event == KeyEvent::Put;

@@ -2,10 +2,10 @@
 
 /// One row of the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct KeyRow {
     /// Index in the whole list, from 0.
     pub at: usize,
-    /// The full key or folder prefix. A [`Kind::More`] row has its level's prefix.
+    /// The full key or folder prefix. A [`RowKind::More`] row has its level's prefix.
     pub name: String,
     /// The displayed text; the first part may be truncated.
     pub label: (String, String),
@@ -15,13 +15,13 @@ pub struct Row {
     pub place: usize,
     /// Entries of its folder, when they are known.
     pub of: Option<usize>,
-    pub kind: Kind,
-    pub mark: Mark,
+    pub kind: RowKind,
+    pub mark: RowFlags,
 }
 
 /// What the screen adds to a row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Mark {
+pub struct RowFlags {
     /// The active row.
     pub is_active: bool,
     /// The key that the pane shows.
@@ -32,7 +32,7 @@ pub struct Mark {
 
 /// What a row stands for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kind {
+pub enum RowKind {
     Key {
         revision: u64,
         bytes: u64,
@@ -52,14 +52,14 @@ pub enum Kind {
     },
 }
 
-impl Row {
+impl KeyRow {
     /// Returns an id that is unique in the list.
     #[must_use]
     pub fn id(&self) -> String {
         let kind = match self.kind {
-            Kind::Key { .. } => 'k',
-            Kind::Folder { .. } => 'f',
-            Kind::More { .. } => 'm',
+            RowKind::Key { .. } => 'k',
+            RowKind::Folder { .. } => 'f',
+            RowKind::More { .. } => 'm',
         };
         format!("{kind}{}", self.name)
     }

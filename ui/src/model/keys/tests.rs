@@ -4,16 +4,16 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{
-    Change,
-    row::{Kind, Row},
-    tree::{Tree, Wanted},
+    KeyUpdate,
+    row::{KeyRow, RowKind},
+    tree::{PageRequest, Tree},
 };
 use conclave_shared::api::listing::Folder;
 use conclave_shared::{Envelope, KeyPage};
 
 /// Keys of a node with their revisions and sizes.
 #[derive(Default, Clone)]
-struct Node {
+struct FakeKeys {
     keys: BTreeMap<String, (u64, u64)>,
     revision: u64,
 }
@@ -21,11 +21,11 @@ struct Node {
 const PAGE: usize = 3;
 const CAP: u64 = 4;
 
-impl Node {
-    fn put(&mut self, key: &str, bytes: u64) -> Change {
+impl FakeKeys {
+    fn put(&mut self, key: &str, bytes: u64) -> KeyUpdate {
         self.revision += 1;
         let before = self.keys.insert(key.to_owned(), (self.revision, bytes));
-        Change {
+        KeyUpdate {
             key: key.to_owned(),
             revision: self.revision,
             bytes: Some(bytes),
@@ -33,10 +33,10 @@ impl Node {
         }
     }
 
-    fn delete(&mut self, key: &str) -> Option<Change> {
+    fn delete(&mut self, key: &str) -> Option<KeyUpdate> {
         self.keys.remove(key)?;
         self.revision += 1;
-        Some(Change {
+        Some(KeyUpdate {
             key: key.to_owned(),
             revision: self.revision,
             bytes: None,
@@ -100,7 +100,7 @@ impl Node {
 }
 
 /// Reads everything that is wanted at once.
-fn read_all(tree: &mut Tree, node: &Node) {
+fn read_all(tree: &mut Tree, node: &FakeKeys) {
     loop {
         let wanted = tree.wanted();
         for one in &wanted {
@@ -116,15 +116,15 @@ fn read_all(tree: &mut Tree, node: &Node) {
     }
 }
 
-fn tree_of(node: &Node, delimiter: &str, open: &[&str]) -> Tree {
+fn tree_of(node: &FakeKeys, delimiter: &str, open: &[&str]) -> Tree {
     let open: Vec<String> = open.iter().map(|&folder| folder.to_owned()).collect();
     let mut tree = Tree::new("", delimiter, &open, 0);
     read_all(&mut tree, node);
     tree
 }
 
-fn node(keys: &[&str]) -> Node {
-    let mut node = Node::default();
+fn node(keys: &[&str]) -> FakeKeys {
+    let mut node = FakeKeys::default();
     for key in keys {
         node.put(key, 1);
     }
@@ -132,18 +132,18 @@ fn node(keys: &[&str]) -> Node {
 }
 
 fn written(tree: &Tree) -> Vec<String> {
-    let write = |row: Row| {
+    let write = |row: KeyRow| {
         let indent = "  ".repeat(row.depth);
         let label = format!("{}{}", row.label.0, row.label.1);
         match row.kind {
-            Kind::Key { .. } => format!("{indent}{label}"),
-            Kind::Folder {
+            RowKind::Key { .. } => format!("{indent}{label}"),
+            RowKind::Folder {
                 count, is_capped, ..
             } => {
                 let more = if is_capped { "+" } else { "" };
                 format!("{indent}{label} {count}{more}")
             }
-            Kind::More { .. } => format!("{indent}..."),
+            RowKind::More { .. } => format!("{indent}..."),
         }
     };
     tree.rows(0..tree.len()).into_iter().map(write).collect()
@@ -187,7 +187,7 @@ fn a_list_that_is_not_whole_says_how_much_there_is() {
     assert_eq!(written(&tree), ["k0", "k1", "k2", "..."]);
     assert_eq!((tree.len(), tree.size()), (4, 7));
     let more = tree.rows(3..4)[0].clone();
-    let Kind::More { loaded, of, .. } = more.kind else {
+    let RowKind::More { loaded, of, .. } = more.kind else {
         panic!("{more:?}")
     };
     assert_eq!((loaded, of, more.of), (3, Some(7), Some(7)));
@@ -196,7 +196,7 @@ fn a_list_that_is_not_whole_says_how_much_there_is() {
 
 #[test]
 fn a_list_of_nothing_has_no_rows() {
-    let tree = tree_of(&Node::default(), "/", &["a/"]);
+    let tree = tree_of(&FakeKeys::default(), "/", &["a/"]);
     assert!(tree.is_empty());
     assert_eq!((tree.size(), tree.rows(0..1)), (0, Vec::new()));
     for id in ["m", "ma/", "ka", "fa/", ""] {
@@ -239,7 +239,7 @@ fn a_change_shows_on_the_row_that_is_there() {
     let changes = [node.put("a/2", 1), node.put("b/2", 1)];
     assert_eq!(tree.apply(&changes), ["b/", "a/2"]);
     assert_eq!(written(&tree), ["a/ 2", "  1", "  2", "b/ 2"]);
-    let gone: Vec<Change> = ["b/1", "b/2"]
+    let gone: Vec<KeyUpdate> = ["b/1", "b/2"]
         .iter()
         .filter_map(|key| node.delete(key))
         .collect();
@@ -264,9 +264,9 @@ fn an_answer_to_an_older_question_is_not_taken() {
 }
 
 /// A small generator of numbers (`SplitMix64`), so that a seed is all that a failure needs.
-struct Chance(u64);
+struct TreeRandom(u64);
 
-impl Chance {
+impl TreeRandom {
     fn below(&mut self, most: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
@@ -285,18 +285,18 @@ impl Chance {
 }
 
 /// What goes on between a tree and its node.
-struct Story {
-    chance: Chance,
-    node: Node,
+struct TreeScenario {
+    chance: TreeRandom,
+    node: FakeKeys,
     tree: Tree,
     /// Changes that the tree has not heard yet.
-    news: VecDeque<Change>,
-    asked: Vec<Wanted>,
-    answers: Vec<(Wanted, KeyPage)>,
+    news: VecDeque<KeyUpdate>,
+    asked: Vec<PageRequest>,
+    answers: Vec<(PageRequest, KeyPage)>,
     counts: Vec<(String, u64, u64)>,
 }
 
-impl Story {
+impl TreeScenario {
     fn step(&mut self) {
         match self.chance.below(12) {
             0..=3 => {
@@ -354,7 +354,7 @@ impl Story {
 
     fn hear(&mut self) {
         let some = 1 + self.chance.below(self.news.len() + 1);
-        let heard: Vec<Change> = self.news.drain(..some.min(self.news.len())).collect();
+        let heard: Vec<KeyUpdate> = self.news.drain(..some.min(self.news.len())).collect();
         self.tree.apply(&heard);
     }
 }
@@ -362,9 +362,9 @@ impl Story {
 #[test]
 fn in_the_end_the_rows_are_those_of_a_new_tree() {
     for seed in 0..400 {
-        let mut story = Story {
-            chance: Chance(seed),
-            node: Node::default(),
+        let mut story = TreeScenario {
+            chance: TreeRandom(seed),
+            node: FakeKeys::default(),
             tree: Tree::new("", "/", &[], 0),
             news: VecDeque::new(),
             asked: Vec::new(),
@@ -374,7 +374,7 @@ fn in_the_end_the_rows_are_those_of_a_new_tree() {
         for _ in 0..300 {
             story.step();
         }
-        let Story {
+        let TreeScenario {
             node,
             mut tree,
             news,
@@ -394,10 +394,10 @@ fn in_the_end_the_rows_are_those_of_a_new_tree() {
         let mut fresh = Tree::new("", "/", &tree.open_folders(), 0);
         read_all(&mut fresh, &node);
         // A count that is exact is as right as one that is capped.
-        let rows = |tree: &Tree| -> Vec<Row> {
+        let rows = |tree: &Tree| -> Vec<KeyRow> {
             let mut rows = tree.rows(0..tree.len());
             for row in &mut rows {
-                if let Kind::Folder {
+                if let RowKind::Folder {
                     count, is_capped, ..
                 } = &mut row.kind
                 {

@@ -10,15 +10,15 @@ use std::{
 };
 
 use super::{
-    Change,
-    level::{Entry, Level, Touched, What},
+    KeyUpdate,
+    level::{EntryKind, Level, LevelChanges, TreeEntry},
     name::{label_from, split},
-    row::{Kind, Mark, Row},
+    row::{KeyRow, RowFlags, RowKind},
 };
 
 /// A page to be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct PageRequest {
     pub level: String,
     pub start: String,
     /// To be handed back with the page.
@@ -115,7 +115,7 @@ impl Tree {
     }
 
     /// Returns the pages to be fetched now, each once.
-    pub fn wanted(&mut self) -> Vec<Wanted> {
+    pub fn wanted(&mut self) -> Vec<PageRequest> {
         let mut wanted = Vec::new();
         let mut shown = vec![self.root.clone()];
         while let Some(level) = shown.pop() {
@@ -132,7 +132,7 @@ impl Tree {
             if let Some(start) = one.begin(self.requests + 1) {
                 self.requests += 1;
                 let number = self.requests;
-                wanted.push(Wanted {
+                wanted.push(PageRequest {
                     level,
                     start,
                     number,
@@ -176,10 +176,10 @@ impl Tree {
     }
 
     /// Applies changes, oldest first. Returns the names of the rows that show them.
-    pub fn apply(&mut self, changes: &[Change]) -> Vec<String> {
+    pub fn apply(&mut self, changes: &[KeyUpdate]) -> Vec<String> {
         let mut touched = Vec::new();
         for (prefix, level) in &mut self.levels {
-            let here: Vec<Change> = changes
+            let here: Vec<KeyUpdate> = changes
                 .iter()
                 .filter(|change| change.key.starts_with(prefix.as_str()))
                 .cloned()
@@ -187,7 +187,7 @@ impl Tree {
             if here.is_empty() {
                 continue;
             }
-            let Touched { names, doubts } = level.apply(&here);
+            let LevelChanges { names, doubts } = level.apply(&here);
             touched.extend(names);
             let last = here.last().map_or(0, |change| change.revision);
             self.doubts
@@ -273,13 +273,13 @@ impl Tree {
 
     /// Returns the rows in an index range.
     #[must_use]
-    pub fn rows(&self, range: Range<usize>) -> Vec<Row> {
+    pub fn rows(&self, range: Range<usize>) -> Vec<KeyRow> {
         let mut rows = Vec::with_capacity(range.len());
         self.write(&self.root, 0, 0, &range, &mut rows);
         rows
     }
 
-    /// Returns the index of the row with this [`Row::id`], if it is listed.
+    /// Returns the index of the row with this [`KeyRow::id`], if it is listed.
     #[must_use]
     pub fn place(&self, id: &str) -> Option<usize> {
         let mut letters = id.chars();
@@ -316,7 +316,7 @@ impl Tree {
 
     /// Returns the id of the row's parent folder; `None` at the top level.
     #[must_use]
-    pub fn parent(&self, row: &Row) -> Option<String> {
+    pub fn parent(&self, row: &KeyRow) -> Option<String> {
         let mut level = self.root.clone();
         let mut parent = None;
         for _ in 0..row.depth {
@@ -360,19 +360,19 @@ impl Tree {
         depth: usize,
         base: usize,
         range: &Range<usize>,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<KeyRow>,
     ) {
         let Some(level) = self.levels.get(prefix) else {
             return;
         };
         let (mut base, mut done) = (base, 0);
         let of = level.size();
-        let some = |upto: usize, base: usize, done: usize, rows: &mut Vec<Row>| {
+        let some = |upto: usize, base: usize, done: usize, rows: &mut Vec<KeyRow>| {
             let from = range.start.saturating_sub(base).min(upto - done) + done;
             let to = range.end.saturating_sub(base).min(upto - done) + done;
             for place in from..to {
                 let at = base + place - done;
-                rows.push(Row {
+                rows.push(KeyRow {
                     of,
                     ..self.row(level, place, at, depth)
                 });
@@ -395,14 +395,14 @@ impl Tree {
         }
     }
 
-    fn row(&self, level: &Level, place: usize, at: usize, depth: usize) -> Row {
-        let Entry { name, what } = &level.entries()[place];
+    fn row(&self, level: &Level, place: usize, at: usize, depth: usize) -> KeyRow {
+        let TreeEntry { name, what } = &level.entries()[place];
         let from = if depth == 0 {
             label_from(&self.root, &self.delimiter)
         } else {
             level.prefix().len()
         };
-        Row {
+        KeyRow {
             at,
             name: name.clone(),
             label: split(name.get(from..).unwrap_or(name), &self.delimiter),
@@ -410,38 +410,38 @@ impl Tree {
             place: place + 1,
             of: None,
             kind: match *what {
-                What::Key { revision, bytes } => Kind::Key { revision, bytes },
-                What::Folder {
+                EntryKind::Key { revision, bytes } => RowKind::Key { revision, bytes },
+                EntryKind::Folder {
                     count, is_capped, ..
                 } => {
                     // The folder's own level has a more accurate count than its parent's listing.
                     let below = self.levels.get(name).and_then(Level::count);
-                    Kind::Folder {
+                    RowKind::Folder {
                         count: below.unwrap_or(count),
                         is_capped: is_capped && below.is_none(),
                         is_open: self.open.contains(name),
                     }
                 }
             },
-            mark: Mark::default(),
+            mark: RowFlags::default(),
         }
     }
 
-    fn more(&self, level: &Level, prefix: &str, at: usize, depth: usize) -> Row {
-        Row {
+    fn more(&self, level: &Level, prefix: &str, at: usize, depth: usize) -> KeyRow {
+        KeyRow {
             at,
             name: prefix.to_owned(),
             label: (String::new(), String::new()),
             depth,
             place: level.entries().len() + 1,
             of: level.size(),
-            kind: Kind::More {
+            kind: RowKind::More {
                 loaded: level.loaded(),
                 of: level.count(),
                 failure: level.failure().map(str::to_owned),
                 is_held: level.is_held(),
             },
-            mark: Mark::default(),
+            mark: RowFlags::default(),
         }
     }
 }

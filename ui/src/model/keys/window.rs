@@ -9,7 +9,7 @@ const SPARE: usize = 16;
 
 /// The list's viewport, in pixels.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Sight {
+pub struct Viewport {
     /// Scroll offset.
     pub top: f64,
     pub height: f64,
@@ -17,7 +17,7 @@ pub struct Sight {
     pub row: f64,
 }
 
-impl Sight {
+impl Viewport {
     /// Returns the rows to render in a list of `count` rows.
     #[must_use]
     pub fn rows(&self, count: usize) -> Range<usize> {
@@ -88,8 +88,8 @@ fn whole(number: f64) -> usize {
 mod tests {
     use super::*;
 
-    const fn sight(top: f64, height: f64) -> Sight {
-        Sight {
+    const fn sight(top: f64, height: f64) -> Viewport {
+        Viewport {
             top,
             height,
             row: 32.0,

@@ -33,7 +33,7 @@ pub const fn promise(level: ReadLevel) -> &'static str {
 
 /// An answer that shows the key's state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Read {
+pub struct LabRead {
     /// The value's beginning; none when there is no such key.
     pub value: Option<String>,
     /// Letters of the value's hash: equal values have equal ones.
@@ -63,7 +63,7 @@ pub enum Cell {
     #[default]
     Empty,
     Asking,
-    Read(Box<Read>),
+    Read(Box<LabRead>),
     Refused {
         code: Option<ErrorCode>,
         reason: String,
@@ -90,7 +90,7 @@ impl Cell {
 
     /// Returns the answer.
     #[must_use]
-    pub fn read(&self) -> Option<&Read> {
+    pub fn read(&self) -> Option<&LabRead> {
         match self {
             Self::Read(read) => Some(read),
             _ => None,
@@ -98,7 +98,7 @@ impl Cell {
     }
 }
 
-impl Read {
+impl LabRead {
     /// Says how far it is behind the newest answer: `newest`, `2 writes behind`.
     #[must_use]
     pub fn behind(&self, newest: &Self) -> String {
@@ -151,7 +151,7 @@ impl Read {
 
 /// Returns the newest answer among cells.
 #[must_use]
-pub fn newest<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Option<&'a Read> {
+pub fn newest<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Option<&'a LabRead> {
     let reads = cells.into_iter().filter_map(Cell::read);
     reads.max_by_key(|read| (read.revision, read.state))
 }
@@ -212,9 +212,9 @@ fn count(number: u64, noun: &str) -> String {
 pub(super) mod tests {
     use super::*;
 
-    pub(in crate::model::lab) fn read(revision: u64, version: u64, value: &str) -> Read {
+    pub(in crate::model::lab) fn read(revision: u64, version: u64, value: &str) -> LabRead {
         let (letters, hue) = chip(value.as_bytes());
-        Read {
+        LabRead {
             value: Some(value.to_owned()),
             letters,
             hue,
@@ -224,7 +224,7 @@ pub(super) mod tests {
             served_by: "n1".to_owned(),
             leader: Some("n1".to_owned()),
             took_us: 1_200,
-            ..Read::default()
+            ..LabRead::default()
         }
     }
 
@@ -233,9 +233,9 @@ pub(super) mod tests {
         let (old, new) = (read(10, 2, "2"), read(17, 5, "5"));
         assert_eq!(new.behind(&new), "newest");
         assert_eq!(old.behind(&new), "3 writes behind");
-        let absent = Read {
+        let absent = LabRead {
             state: 9,
-            ..Read::default()
+            ..LabRead::default()
         };
         assert_eq!(absent.behind(&read(10, 1, "1")), "1 revision behind");
         // It was deleted and created meanwhile: its writes are counted anew.

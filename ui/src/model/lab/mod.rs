@@ -4,9 +4,9 @@ pub mod cell;
 pub mod strip;
 pub mod verdict;
 
-pub use cell::{Cell, Read, promise};
+pub use cell::{Cell, LabRead, promise};
 pub use strip::Strip;
-pub use verdict::{Line, verdict};
+pub use verdict::{MemberReads, verdict};
 
 /// The key that is offered when none is chosen.
 pub const PROBE_KEY: &str = "lab/probe";

@@ -13,7 +13,7 @@ const CONSISTENT: usize = 2;
 
 /// One member's answers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Line {
+pub struct MemberReads {
     pub node: String,
     pub http: String,
     /// By level, weakest first.
@@ -21,7 +21,7 @@ pub struct Line {
     pub strip: Strip,
 }
 
-impl Line {
+impl MemberReads {
     fn is_cut_off(&self) -> bool {
         let refuses = matches!(
             self.cells[CONSISTENT],
@@ -42,17 +42,20 @@ impl Line {
 
 /// Says what the answers prove; none while some are missing.
 #[must_use]
-pub fn verdict(lines: &[Line]) -> Option<String> {
+pub fn verdict(lines: &[MemberReads]) -> Option<String> {
     let all = || lines.iter().flat_map(|line| &line.cells);
     let is_waiting = all().any(|cell| matches!(cell, Cell::Empty | Cell::Asking));
     if lines.is_empty() || is_waiting {
         return None;
     }
-    let names = |of: fn(&Line) -> bool| {
+    let names = |of: fn(&MemberReads) -> bool| {
         let named = lines.iter().filter(|line| of(line));
         named.map(|line| line.node.as_str()).collect::<Vec<_>>()
     };
-    let (cut_off, gone) = (names(Line::is_cut_off), names(Line::is_out_of_reach));
+    let (cut_off, gone) = (
+        names(MemberReads::is_cut_off),
+        names(MemberReads::is_out_of_reach),
+    );
     let Some(newest) = newest(all()) else {
         return Some(if gone.len() == lines.len() {
             "No node is reachable from this browser, so the results prove nothing about the \
@@ -62,7 +65,7 @@ pub fn verdict(lines: &[Line]) -> Option<String> {
             "No node could read the key.".to_owned()
         });
     };
-    let is_old = |line: &&Line| {
+    let is_old = |line: &&MemberReads| {
         let stale = line.cells[STALE].read();
         stale.is_some_and(|read| read.revision < newest.revision)
     };
@@ -115,7 +118,7 @@ pub fn verdict(lines: &[Line]) -> Option<String> {
     Some(sentence)
 }
 
-fn answering(lines: &[Line]) -> &str {
+fn answering(lines: &[MemberReads]) -> &str {
     let mut answering = lines.iter().filter(|line| !line.is_out_of_reach());
     answering.next().map_or("It", |line| &line.node)
 }
@@ -146,11 +149,11 @@ mod tests {
     use super::*;
     use crate::model::lab::cell::tests::read;
 
-    fn line(node: &str, cells: [Cell; 3]) -> Line {
-        Line {
+    fn line(node: &str, cells: [Cell; 3]) -> MemberReads {
+        MemberReads {
             node: node.to_owned(),
             cells,
-            ..Line::default()
+            ..MemberReads::default()
         }
     }
 

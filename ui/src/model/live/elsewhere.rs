@@ -2,25 +2,25 @@
 
 use conclave_shared::NodeStatus;
 
-use super::trouble::{Probe, Trouble};
+use super::trouble::{StatusProbe, Trouble};
 use crate::model::{
     headline::{Headline, danger, warn},
-    seats::{Seat, own_seat},
+    seats::{NodeRole, own_seat},
 };
 
 /// Returns the probed member that reports itself as confirmed leader.
 #[must_use]
-pub fn leader(probes: &[Probe]) -> Option<&Probe> {
-    let leads = |probe: &&Probe| {
+pub fn leader(probes: &[StatusProbe]) -> Option<&StatusProbe> {
+    let leads = |probe: &&StatusProbe| {
         let status = probe.status.as_deref();
-        status.is_some_and(|status| own_seat(status) == Seat::Leader)
+        status.is_some_and(|status| own_seat(status) == NodeRole::Leader)
     };
     probes.iter().find(leads)
 }
 
 /// Returns the headline that replaces the serving node's outdated one; none if that is still valid.
 #[must_use]
-pub fn headline(trouble: Trouble, status: &NodeStatus, probes: &[Probe]) -> Option<Headline> {
+pub fn headline(trouble: Trouble, status: &NodeStatus, probes: &[StatusProbe]) -> Option<Headline> {
     let node = &status.node;
     let what = match trouble {
         Trouble::NoNetwork => "This browser has no network.".to_owned(),
@@ -51,7 +51,7 @@ mod tests {
     fn a_lost_node_says_that_the_others_go_on() {
         let mut other = status(Role::Leader, 3);
         other.node = "node1".to_owned();
-        let probe = |status| Probe {
+        let probe = |status| StatusProbe {
             node: "node1".to_owned(),
             http: "localhost:11001".to_owned(),
             status,

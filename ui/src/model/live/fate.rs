@@ -5,7 +5,7 @@
 
 use conclave_shared::{ErrorCode, FirstOutcome, RequestOutcome, RequestStatus};
 
-use crate::model::failure::Failure;
+use crate::model::failure::ApiError;
 
 /// How long a write is sent again after its first failure, milliseconds.
 pub const RETRY_FOR_MS: f64 = 5_000.0;
@@ -16,7 +16,7 @@ pub const PAUSE_MS: u32 = 300;
 
 /// The progress shown while a write is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
+pub enum WritePhase {
     /// It was sent; no answer yet.
     Sent,
     /// Its answer was lost: it may have been applied, and the cluster is asked.
@@ -27,7 +27,7 @@ pub enum Phase {
 
 /// What is to be done next.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Step {
+pub enum WriteStep {
     /// Send the same request under the same id, after a pause.
     Send { after_ms: u32 },
     /// Look the id up.
@@ -44,7 +44,7 @@ pub enum Step {
 
 /// The state of one write.
 #[derive(Debug, Clone, Default)]
-pub struct Fate {
+pub struct WriteTracker {
     first_failure_ms: Option<f64>,
     /// An attempt may have been applied.
     is_open: bool,
@@ -52,19 +52,19 @@ pub struct Fate {
     known: Option<RequestOutcome>,
 }
 
-impl Fate {
+impl WriteTracker {
     /// Returns the progress to show.
     #[must_use]
-    pub const fn phase(&self) -> Phase {
+    pub const fn phase(&self) -> WritePhase {
         match (self.first_failure_ms, self.is_open) {
-            (None, _) => Phase::Sent,
-            (Some(_), true) => Phase::Asking,
-            (Some(_), false) => Phase::Retrying,
+            (None, _) => WritePhase::Sent,
+            (Some(_), true) => WritePhase::Asking,
+            (Some(_), false) => WritePhase::Retrying,
         }
     }
 
     /// Decides after an attempt that failed.
-    pub fn failed(&mut self, now_ms: f64, failure: &Failure) -> Step {
+    pub fn failed(&mut self, now_ms: f64, failure: &ApiError) -> WriteStep {
         let since = now_ms - *self.first_failure_ms.get_or_insert(now_ms);
         let is_late = since >= RETRY_FOR_MS;
         if let Some(step) = self.as_known(is_late) {
@@ -72,53 +72,57 @@ impl Fate {
         }
         if failure.may_be_applied() {
             self.is_open = true;
-            return if is_late { settle_now() } else { Step::Ask };
+            return if is_late {
+                settle_now()
+            } else {
+                WriteStep::Ask
+            };
         }
         match (self.is_open, is_transient(failure)) {
-            (_, true) if !is_late => Step::Send { after_ms: PAUSE_MS },
+            (_, true) if !is_late => WriteStep::Send { after_ms: PAUSE_MS },
             (true, true) => settle_now(),
             // Refused before the request id was checked, so the earlier attempt's outcome is still unknown.
             (true, false) if is_before_the_log(failure) => settle_now(),
             // The state machine itself, or a rule that holds for every attempt, said no.
-            (_, false) | (false, true) => Step::Refused,
+            (_, false) | (false, true) => WriteStep::Refused,
         }
     }
 
     /// Decides after a lookup of the request id; `None` means no response.
-    pub fn looked_up(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> Step {
+    pub fn looked_up(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> WriteStep {
         match said {
             Some(said) if said.status != RequestStatus::Unknown => {
                 self.known = Some(said);
-                Step::Send { after_ms: 0 }
+                WriteStep::Send { after_ms: 0 }
             }
             _ if self.is_later_than(now_ms, RETRY_FOR_MS) => settle_now(),
-            _ => Step::Send { after_ms: PAUSE_MS },
+            _ => WriteStep::Send { after_ms: PAUSE_MS },
         }
     }
 
     /// Decides after an attempt to settle the request id; `None` means no response.
-    pub fn settled(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> Step {
+    pub fn settled(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> WriteStep {
         match said {
             // A resend returns the full original response, with the revision or the conflicting record.
             Some(said) if said.outcome.is_some() => {
                 self.known = Some(said);
-                Step::Send { after_ms: 0 }
+                WriteStep::Send { after_ms: 0 }
             }
-            Some(said) if said.status == RequestStatus::NotApplied => Step::Refused,
-            _ if self.is_later_than(now_ms, ASK_FOR_MS) => Step::Unknown,
-            _ => Step::Settle { after_ms: PAUSE_MS },
+            Some(said) if said.status == RequestStatus::NotApplied => WriteStep::Refused,
+            _ if self.is_later_than(now_ms, ASK_FOR_MS) => WriteStep::Unknown,
+            _ => WriteStep::Settle { after_ms: PAUSE_MS },
         }
     }
 
     /// Returns the next step when the outcome is known but the resend failed.
-    fn as_known(&self, is_late: bool) -> Option<Step> {
+    fn as_known(&self, is_late: bool) -> Option<WriteStep> {
         let known = self.known.as_ref()?;
         if !is_late {
-            return Some(Step::Send { after_ms: PAUSE_MS });
+            return Some(WriteStep::Send { after_ms: PAUSE_MS });
         }
         Some(match (&known.outcome, known.status) {
-            (Some(outcome), RequestStatus::Applied) => Step::Applied(outcome.clone()),
-            _ => Step::Refused,
+            (Some(outcome), RequestStatus::Applied) => WriteStep::Applied(outcome.clone()),
+            _ => WriteStep::Refused,
         })
     }
 
@@ -127,12 +131,12 @@ impl Fate {
     }
 }
 
-const fn settle_now() -> Step {
-    Step::Settle { after_ms: 0 }
+const fn settle_now() -> WriteStep {
+    WriteStep::Settle { after_ms: 0 }
 }
 
 /// Returns whether a refusal is caused by a temporary state of the node.
-fn is_transient(failure: &Failure) -> bool {
+fn is_transient(failure: &ApiError) -> bool {
     matches!(
         failure.code(),
         Some(
@@ -146,7 +150,7 @@ fn is_transient(failure: &Failure) -> bool {
 }
 
 /// Returns whether the node refused the request before it reached the log, regardless of its content.
-fn is_before_the_log(failure: &Failure) -> bool {
+fn is_before_the_log(failure: &ApiError) -> bool {
     matches!(
         failure.code(),
         Some(
@@ -163,8 +167,8 @@ mod tests {
     use super::*;
     use crate::model::failure::tests::refused;
 
-    fn lost() -> Failure {
-        Failure::Unreachable("reset".to_owned())
+    fn lost() -> ApiError {
+        ApiError::Unreachable("reset".to_owned())
     }
 
     fn said(status: RequestStatus, http: Option<u16>) -> Option<RequestOutcome> {
@@ -181,93 +185,111 @@ mod tests {
 
     #[test]
     fn a_write_without_a_leader_is_sent_again_for_five_seconds_and_then_refused() {
-        let mut fate = Fate::default();
-        assert_eq!(fate.phase(), Phase::Sent);
+        let mut fate = WriteTracker::default();
+        assert_eq!(fate.phase(), WritePhase::Sent);
         let none = refused(ErrorCode::NoLeader);
-        assert_eq!(fate.failed(100.0, &none), Step::Send { after_ms: PAUSE_MS });
-        assert_eq!(fate.phase(), Phase::Retrying);
+        assert_eq!(
+            fate.failed(100.0, &none),
+            WriteStep::Send { after_ms: PAUSE_MS }
+        );
+        assert_eq!(fate.phase(), WritePhase::Retrying);
         assert_eq!(
             fate.failed(5_000.0, &none),
-            Step::Send { after_ms: PAUSE_MS }
+            WriteStep::Send { after_ms: PAUSE_MS }
         );
-        assert_eq!(fate.failed(5_100.0, &none), Step::Refused);
+        assert_eq!(fate.failed(5_100.0, &none), WriteStep::Refused);
     }
 
     #[test]
     fn what_the_request_itself_is_refused_for_is_said_at_once() {
-        let mut fate = Fate::default();
+        let mut fate = WriteTracker::default();
         let refusal = refused(ErrorCode::PreconditionFailed);
-        assert_eq!(fate.failed(0.0, &refusal), Step::Refused);
+        assert_eq!(fate.failed(0.0, &refusal), WriteStep::Refused);
     }
 
     #[test]
     fn a_lost_answer_is_asked_for_and_then_had_again() {
-        let mut fate = Fate::default();
-        assert_eq!(fate.failed(0.0, &lost()), Step::Ask);
-        assert_eq!(fate.phase(), Phase::Asking);
+        let mut fate = WriteTracker::default();
+        assert_eq!(fate.failed(0.0, &lost()), WriteStep::Ask);
+        assert_eq!(fate.phase(), WritePhase::Asking);
         let applied = said(RequestStatus::Applied, Some(200));
-        assert_eq!(fate.looked_up(10.0, applied), Step::Send { after_ms: 0 });
+        assert_eq!(
+            fate.looked_up(10.0, applied),
+            WriteStep::Send { after_ms: 0 }
+        );
     }
 
     #[test]
     fn an_id_that_nobody_knows_is_sent_again() {
-        let mut fate = Fate::default();
+        let mut fate = WriteTracker::default();
         fate.failed(0.0, &lost());
         let unknown = said(RequestStatus::Unknown, None);
         assert_eq!(
             fate.looked_up(10.0, unknown),
-            Step::Send { after_ms: PAUSE_MS }
+            WriteStep::Send { after_ms: PAUSE_MS }
         );
     }
 
     #[test]
     fn after_a_lost_answer_no_leader_is_no_refusal() {
-        let mut fate = Fate::default();
+        let mut fate = WriteTracker::default();
         fate.failed(0.0, &lost());
         let none = refused(ErrorCode::NoLeader);
-        assert_eq!(fate.failed(900.0, &none), Step::Send { after_ms: PAUSE_MS });
-        assert_eq!(fate.failed(5_000.0, &none), Step::Settle { after_ms: 0 });
-        assert_eq!(fate.phase(), Phase::Asking);
+        assert_eq!(
+            fate.failed(900.0, &none),
+            WriteStep::Send { after_ms: PAUSE_MS }
+        );
+        assert_eq!(
+            fate.failed(5_000.0, &none),
+            WriteStep::Settle { after_ms: 0 }
+        );
+        assert_eq!(fate.phase(), WritePhase::Asking);
     }
 
     #[test]
     fn a_settled_id_is_certain_either_way() {
-        let mut fate = Fate::default();
+        let mut fate = WriteTracker::default();
         fate.failed(0.0, &lost());
         let withdrawn = said(RequestStatus::NotApplied, None);
-        assert_eq!(fate.settled(6_000.0, withdrawn), Step::Refused);
+        assert_eq!(fate.settled(6_000.0, withdrawn), WriteStep::Refused);
         let applied = said(RequestStatus::Applied, Some(201));
-        assert_eq!(fate.settled(6_000.0, applied), Step::Send { after_ms: 0 });
+        assert_eq!(
+            fate.settled(6_000.0, applied),
+            WriteStep::Send { after_ms: 0 }
+        );
         let outcome = FirstOutcome {
             status: 201,
             revision: Some(7),
             keys: None,
         };
-        assert_eq!(fate.failed(6_100.0, &lost()), Step::Applied(outcome));
+        assert_eq!(fate.failed(6_100.0, &lost()), WriteStep::Applied(outcome));
     }
 
     #[test]
     fn a_refusal_that_is_kept_is_no_success() {
-        let mut fate = Fate::default();
+        let mut fate = WriteTracker::default();
         fate.failed(0.0, &lost());
         let kept = said(RequestStatus::NotApplied, Some(412));
-        assert_eq!(fate.settled(6_000.0, kept), Step::Send { after_ms: 0 });
-        assert_eq!(fate.failed(6_100.0, &lost()), Step::Refused);
+        assert_eq!(fate.settled(6_000.0, kept), WriteStep::Send { after_ms: 0 });
+        assert_eq!(fate.failed(6_100.0, &lost()), WriteStep::Refused);
     }
 
     #[test]
     fn without_any_answer_the_outcome_stays_unknown() {
-        let mut fate = Fate::default();
+        let mut fate = WriteTracker::default();
         fate.failed(0.0, &lost());
         assert_eq!(
             fate.looked_up(4_000.0, None),
-            Step::Send { after_ms: PAUSE_MS }
+            WriteStep::Send { after_ms: PAUSE_MS }
         );
-        assert_eq!(fate.looked_up(6_000.0, None), Step::Settle { after_ms: 0 });
+        assert_eq!(
+            fate.looked_up(6_000.0, None),
+            WriteStep::Settle { after_ms: 0 }
+        );
         assert_eq!(
             fate.settled(7_000.0, None),
-            Step::Settle { after_ms: PAUSE_MS }
+            WriteStep::Settle { after_ms: PAUSE_MS }
         );
-        assert_eq!(fate.settled(15_000.0, None), Step::Unknown);
+        assert_eq!(fate.settled(15_000.0, None), WriteStep::Unknown);
     }
 }

@@ -7,7 +7,7 @@ const HEARTBEATS: u32 = 2;
 
 /// One observation of the node.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Look {
+pub struct HealthSample {
     /// When, by the browser's steady clock, milliseconds.
     pub at_ms: f64,
     /// The page shows a problem.
@@ -24,7 +24,7 @@ pub struct Look {
 
 /// What was caught up.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Recovered {
+pub struct CatchUp {
     pub entries: u64,
     /// Time from the end of the outage to the heartbeat that showed the node caught up, milliseconds.
     pub took_ms: f64,
@@ -32,15 +32,15 @@ pub struct Recovered {
 
 /// Follows a node through trouble and back.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Recovery(Course);
+pub struct Recovery(RecoveryPhase);
 
 #[derive(Debug, Clone, Copy, Default)]
-enum Course {
+enum RecoveryPhase {
     #[default]
     Well,
-    Ill(Illness),
+    Ill(Downtime),
     Healing {
-        from: Illness,
+        from: Downtime,
         healed_ms: f64,
         heartbeats: u32,
         said_ms: u64,
@@ -48,7 +48,7 @@ enum Course {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Illness {
+struct Downtime {
     since_ms: f64,
     /// Applied index at the start of the outage.
     applied: u64,
@@ -57,19 +57,19 @@ struct Illness {
 impl Recovery {
     /// Records an observation and returns the recovery that it completes, if any. May be called several times per
     /// heartbeat.
-    pub fn look(&mut self, look: Look) -> Option<Recovered> {
+    pub fn look(&mut self, look: HealthSample) -> Option<CatchUp> {
         let (next, recovered) = self.0.after(look);
         self.0 = next;
         recovered
     }
 }
 
-impl Course {
-    fn after(self, look: Look) -> (Self, Option<Recovered>) {
+impl RecoveryPhase {
+    fn after(self, look: HealthSample) -> (Self, Option<CatchUp>) {
         if look.is_ill {
             let illness = match self {
                 Self::Ill(illness) | Self::Healing { from: illness, .. } => illness,
-                Self::Well => Illness {
+                Self::Well => Downtime {
                     since_ms: look.at_ms,
                     applied: look.applied,
                 },
@@ -102,7 +102,7 @@ impl Course {
             } => {
                 let heartbeats = heartbeats + u32::from(said_ms != look.said_ms);
                 if heartbeats >= HEARTBEATS && look.goal.is_some_and(|goal| look.applied >= goal) {
-                    let recovered = Recovered {
+                    let recovered = CatchUp {
                         entries: look.applied.saturating_sub(from.applied),
                         took_ms: look.at_ms - healed_ms,
                     };
@@ -125,8 +125,8 @@ mod tests {
     use super::*;
 
     /// A look at second `second` at a node that is well.
-    fn well(second: u32, applied: u64, goal: Option<u64>) -> Look {
-        Look {
+    fn well(second: u32, applied: u64, goal: Option<u64>) -> HealthSample {
+        HealthSample {
             at_ms: f64::from(second) * 1_000.0,
             is_ill: false,
             is_heard: true,
@@ -136,14 +136,14 @@ mod tests {
         }
     }
 
-    fn ill(second: u32, applied: u64) -> Look {
-        Look {
+    fn ill(second: u32, applied: u64) -> HealthSample {
+        HealthSample {
             is_ill: true,
             ..well(second, applied, None)
         }
     }
 
-    fn told(looks: &[Look]) -> Vec<Recovered> {
+    fn told(looks: &[HealthSample]) -> Vec<CatchUp> {
         let mut recovery = Recovery::default();
         looks
             .iter()
@@ -162,7 +162,7 @@ mod tests {
             well(8, 50, Some(50)),
             well(9, 60, Some(60)),
         ];
-        let recovered = Recovered {
+        let recovered = CatchUp {
             entries: 40,
             took_ms: 2_000.0,
         };
@@ -190,7 +190,7 @@ mod tests {
             well(7, 10, None),
             well(8, 12, Some(12)),
         ];
-        let recovered = Recovered {
+        let recovered = CatchUp {
             entries: 2,
             took_ms: 1_000.0,
         };
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_node_that_is_not_heard_has_not_recovered() {
-        let unheard = Look {
+        let unheard = HealthSample {
             is_heard: false,
             ..well(6, 50, Some(50))
         };

@@ -1,19 +1,19 @@
 //! One event stream over any number of connections: when to connect, and which changes are new.
 //!
 //! A state machine without I/O: inputs carry their time, and the caller polls for actions. Each change is delivered
-//! once and in revision order, or a [`News::Gap`] reports the loss. All changes of a revision arrive together and
+//! once and in revision order, or a [`LiveEvent::Gap`] reports the loss. All changes of a revision arrive together and
 //! only the last has an id. They are buffered until that id arrives, and the next connection resumes after the last
 //! id.
 
 use conclave_shared::api::events::{Heartbeat, Lagged, Progress};
 use serde::de::DeserializeOwned;
 
-use super::sse::Message;
+use super::sse::SseMessage;
 use crate::model::order::sort;
 use crate::model::{
     address::escape,
-    connection::Connection,
-    news::{Interest, KeyEvent, News},
+    connection::StreamStatus,
+    news::{Interest, KeyEvent, LiveEvent},
 };
 
 /// Delays between attempts, milliseconds; the last one repeats.
@@ -47,7 +47,7 @@ enum Stage {
 
 /// How a connection attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
+pub enum Hangup {
     /// The connection broke, closed, or could not be opened.
     Broken,
     /// The answer had this status, or was no event stream.
@@ -69,8 +69,8 @@ pub enum Action {
 
 /// Events and heartbeat received from the stream.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Brought {
-    pub news: Vec<News>,
+pub struct Inbox {
+    pub news: Vec<LiveEvent>,
     pub heartbeat: Option<Box<Heartbeat>>,
 }
 
@@ -89,7 +89,7 @@ pub struct Resume {
     /// Events after this revision were lost; a gap is reported at the next `hello`.
     lost_after: Option<u64>,
     /// Changes of the revision that has no id yet.
-    held: Vec<News>,
+    held: Vec<LiveEvent>,
     interest: Interest,
     cluster_id: String,
     attempts: u32,
@@ -98,7 +98,7 @@ pub struct Resume {
     trouble_ms: Option<f64>,
     hidden_ms: Option<f64>,
     is_online: bool,
-    shown: Connection,
+    shown: StreamStatus,
     refused: Option<u16>,
     action: Option<Action>,
 }
@@ -122,7 +122,7 @@ impl Resume {
             trouble_ms: Some(now_ms),
             hidden_ms: None,
             is_online: true,
-            shown: Connection::Reconnecting(0),
+            shown: StreamStatus::Reconnecting(0),
             refused: None,
             action: None,
         };
@@ -137,7 +137,7 @@ impl Resume {
 
     /// The connection state to display.
     #[must_use]
-    pub const fn connection(&self) -> Connection {
+    pub const fn connection(&self) -> StreamStatus {
         self.shown
     }
 
@@ -182,12 +182,12 @@ impl Resume {
         match self.stage {
             Stage::Waiting(until) if now_ms >= until => self.open(now_ms),
             Stage::Opening { since } if now_ms - since >= SILENT_MS => {
-                self.fail(now_ms, chance, End::Broken);
+                self.fail(now_ms, chance, Hangup::Broken);
             }
             Stage::Open { .. } if now_ms - self.heard_ms >= SILENT_MS => {
                 // Backdate the outage so that it is shown at once.
                 self.trouble_ms = Some(self.heard_ms);
-                self.fail(now_ms, chance, End::Broken);
+                self.fail(now_ms, chance, Hangup::Broken);
             }
             _ => {}
         }
@@ -195,17 +195,17 @@ impl Resume {
     }
 
     /// Handles a connection that closed or failed to open. `chance` is a random number from 0 to 1.
-    pub fn ended(&mut self, now_ms: f64, chance: f64, number: u64, end: End) -> Brought {
-        let mut brought = Brought::default();
+    pub fn ended(&mut self, now_ms: f64, chance: f64, number: u64, end: Hangup) -> Inbox {
+        let mut brought = Inbox::default();
         if number != self.number {
             return brought;
         }
         match (end, self.told) {
-            (End::Gone(Some(oldest)), Some(told)) if oldest > told + 1 => {
+            (Hangup::Gone(Some(oldest)), Some(told)) if oldest > told + 1 => {
                 self.skip(told, oldest, &mut brought);
                 self.open(now_ms);
             }
-            (End::Gone(_), told) => {
+            (Hangup::Gone(_), told) => {
                 // No usable oldest revision: restart from the current one.
                 self.lost_after = self.lost_after.or(told);
                 self.told = None;
@@ -263,8 +263,8 @@ impl Resume {
     }
 
     /// Reads what a connection brought.
-    pub fn receive(&mut self, now_ms: f64, number: u64, messages: Vec<Message>) -> Brought {
-        let mut brought = Brought::default();
+    pub fn receive(&mut self, now_ms: f64, number: u64, messages: Vec<SseMessage>) -> Inbox {
+        let mut brought = Inbox::default();
         for message in messages {
             // A message may end the connection; ignore the messages after it.
             if number != self.number
@@ -279,14 +279,14 @@ impl Resume {
         brought
     }
 
-    fn read(&mut self, now_ms: f64, message: &Message, brought: &mut Brought) {
+    fn read(&mut self, now_ms: f64, message: &SseMessage, brought: &mut Inbox) {
         let data = message.data.as_str();
         let id = message.id.as_ref().and_then(|id| id.parse::<u64>().ok());
         let number = self.number;
         match message.event.as_str() {
             "hello" => self.hello(now_ms, data, id, brought),
             "hb" => self.heartbeat(now_ms, data, brought),
-            "leader" => brought.news.extend(parse(data).map(News::Leader)),
+            "leader" => brought.news.extend(parse(data).map(LiveEvent::Leader)),
             "lagged" | "reset" => {
                 if let Some(Lagged { revision, oldest }) = parse(data) {
                     let told = self.told.unwrap_or_default();
@@ -307,7 +307,7 @@ impl Resume {
     }
 
     /// `place` is where the stream begins.
-    fn hello(&mut self, now_ms: f64, data: &str, place: Option<u64>, brought: &mut Brought) {
+    fn hello(&mut self, now_ms: f64, data: &str, place: Option<u64>, brought: &mut Inbox) {
         let Some(Progress { revision }) = parse(data) else {
             return;
         };
@@ -324,13 +324,13 @@ impl Resume {
             self.greeted.get_or_insert(place);
             if let Some(after) = self.lost_after.take() {
                 let oldest = revision + 1;
-                brought.news.push(News::Gap { after, oldest });
+                brought.news.push(LiveEvent::Gap { after, oldest });
             }
         }
     }
 
     /// Handles a heartbeat. A changed cluster id invalidates the resume point.
-    fn heartbeat(&mut self, now_ms: f64, data: &str, brought: &mut Brought) {
+    fn heartbeat(&mut self, now_ms: f64, data: &str, brought: &mut Inbox) {
         let Some(heartbeat) = parse::<Heartbeat>(data) else {
             return;
         };
@@ -345,11 +345,11 @@ impl Resume {
     }
 
     /// Keeps a change back until its revision is complete.
-    fn hold(&mut self, change: Option<News>) {
+    fn hold(&mut self, change: Option<LiveEvent>) {
         self.held.extend(change);
     }
 
-    fn complete(&mut self, revision: u64, brought: &mut Brought) {
+    fn complete(&mut self, revision: u64, brought: &mut Inbox) {
         let is_new = self.told.is_none_or(|told| revision > told);
         if is_new {
             brought.news.append(&mut self.held);
@@ -359,19 +359,19 @@ impl Resume {
     }
 
     /// Skips to `oldest` and reports the gap.
-    fn skip(&mut self, after: u64, oldest: u64, brought: &mut Brought) {
+    fn skip(&mut self, after: u64, oldest: u64, brought: &mut Inbox) {
         self.told = Some(after.max(oldest.saturating_sub(1)));
-        brought.news.push(News::Gap { after, oldest });
+        brought.news.push(LiveEvent::Gap { after, oldest });
     }
 
-    fn fail(&mut self, now_ms: f64, chance: f64, end: End) {
+    fn fail(&mut self, now_ms: f64, chance: f64, end: Hangup) {
         if matches!(self.stage, Stage::Open { since } if now_ms - since >= STEADY_MS) {
             self.attempts = 0;
         }
         self.trouble_ms.get_or_insert(now_ms);
         self.refused = match end {
-            End::Refused(status) => Some(status),
-            End::Broken | End::Gone(_) => None,
+            Hangup::Refused(status) => Some(status),
+            Hangup::Broken | Hangup::Gone(_) => None,
         };
         let place = (self.attempts as usize).min(BACKOFF_MS.len() - 1);
         self.attempts += 1;
@@ -445,14 +445,14 @@ impl Resume {
     fn show(&mut self, now_ms: f64) {
         let attempts = self.attempts;
         self.shown = match (self.stage, self.trouble_ms) {
-            (Stage::Paused, _) => Connection::Paused,
-            (Stage::Open { .. }, None) => Connection::Live,
+            (Stage::Paused, _) => StreamStatus::Paused,
+            (Stage::Open { .. }, None) => StreamStatus::Live,
             (_, Some(since)) => {
                 let is_old = now_ms - since >= OFFLINE_MS;
                 if is_old || !self.is_online {
-                    Connection::Offline
+                    StreamStatus::Offline
                 } else if now_ms - since >= UNSEEN_MS {
-                    Connection::Reconnecting(attempts)
+                    StreamStatus::Reconnecting(attempts)
                 } else {
                     self.shown
                 }
@@ -465,15 +465,15 @@ impl Resume {
 
 /// Parses a change event; none for other messages.
 #[must_use]
-pub fn change(message: &Message) -> Option<News> {
+pub fn change(message: &SseMessage) -> Option<LiveEvent> {
     let data = message.data.as_str();
-    let key = |event| parse(data).map(|change| News::Key(event, change));
+    let key = |event| parse(data).map(|change| LiveEvent::Key(event, change));
     match message.event.as_str() {
         "put" => key(KeyEvent::Put),
         "delete" => key(KeyEvent::Delete),
         "expire" => key(KeyEvent::Expire),
-        "lock" => parse(data).map(News::Lock),
-        "member" => parse(data).map(News::Member),
+        "lock" => parse(data).map(LiveEvent::Lock),
+        "member" => parse(data).map(LiveEvent::Member),
         _ => None,
     }
 }

@@ -310,9 +310,9 @@ fn other_wishes_open_another_stream_from_where_this_one_is() {
 }
 
 /// A source of chance that a seed repeats.
-struct Chance(u64);
+struct Prng(u64);
 
-impl Chance {
+impl Prng {
     fn below(&mut self, limit: u64) -> u64 {
         self.0 = self
             .0
@@ -323,12 +323,12 @@ impl Chance {
 }
 
 /// A node's history: revision `at * 3 + 5` has `at % 3 + 1` changes.
-struct Node {
+struct FakeLog {
     changes: u64,
     oldest: u64,
 }
 
-impl Node {
+impl FakeLog {
     const fn revision(at: u64) -> u64 {
         at * 3 + 5
     }
@@ -355,13 +355,13 @@ fn every_revision_comes_once_or_in_a_gap_whatever_happens_f_7() {
     for round in 0..300 {
         let seed = seed.wrapping_add(round);
         println!("seed {seed}");
-        one_life(&mut Chance(seed));
+        one_life(&mut Prng(seed));
     }
 }
 
 /// One tab and its node.
-struct Life {
-    node: Node,
+struct Tab {
+    node: FakeLog,
     resume: Resume,
     /// The connection that is open, and what it is still to be sent.
     connection: Option<(u64, Vec<Message>)>,
@@ -371,9 +371,9 @@ struct Life {
     has_resumed: bool,
 }
 
-impl Life {
+impl Tab {
     /// Does what the tab wants; the node may refuse.
-    fn connect(&mut self, chance: &mut Chance, now: f64, is_calm: bool) {
+    fn connect(&mut self, chance: &mut Prng, now: f64, is_calm: bool) {
         let Some(action) = self.resume.take_action() else {
             return;
         };
@@ -391,7 +391,7 @@ impl Life {
         } else if !is_calm && chance.below(4) == 0 {
             self.resume.ended(now, 0.0, number, End::Refused(503));
         } else {
-            let from = since.unwrap_or(Node::revision(self.node.changes));
+            let from = since.unwrap_or(FakeLog::revision(self.node.changes));
             self.has_resumed |= since.is_some();
             if !self.has_resumed {
                 self.started = from;
@@ -401,14 +401,15 @@ impl Life {
     }
 
     /// Something is written, and an open stream is told.
-    fn write(&mut self, chance: &mut Chance) {
+    fn write(&mut self, chance: &mut Prng) {
         self.node.changes += 1;
-        let newest = Node::revision(self.node.changes - 1);
+        let newest = FakeLog::revision(self.node.changes - 1);
         if let Some((_, rest)) = &mut self.connection {
             rest.extend(self.node.stream(newest - 1).split_off(1));
         }
         if chance.below(40) == 0 {
-            self.node.oldest = Node::revision(self.node.changes).saturating_sub(chance.below(20));
+            self.node.oldest =
+                FakeLog::revision(self.node.changes).saturating_sub(chance.below(20));
         }
     }
 
@@ -422,10 +423,10 @@ impl Life {
     }
 }
 
-fn one_life(chance: &mut Chance) {
+fn one_life(chance: &mut Prng) {
     let mut now = 0.0;
-    let mut life = Life {
-        node: Node {
+    let mut life = Tab {
+        node: FakeLog {
             changes: 3,
             oldest: 0,
         },
@@ -470,7 +471,7 @@ fn one_life(chance: &mut Chance) {
 }
 
 /// Each change of the node is in what was seen, once and in order, or in a gap.
-fn check(node: &Node, started: u64, seen: &[News]) {
+fn check(node: &FakeLog, started: u64, seen: &[News]) {
     let mut got = keys(seen);
     let gaps: Vec<(u64, u64)> = seen
         .iter()

@@ -5,7 +5,7 @@ pub const LINE_LIMIT: usize = 4 << 20;
 
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Message {
+pub struct SseMessage {
     /// Its name; `message` when it has none.
     pub event: String,
     pub data: String,
@@ -19,9 +19,9 @@ pub struct TooLong;
 
 /// Reads one stream from its first byte.
 #[derive(Debug, Default)]
-pub struct Parser {
+pub struct SseParser {
     line: Vec<u8>,
-    message: Message,
+    message: SseMessage,
     has_data: bool,
     /// The last byte was a CR, so that a LF belongs to the line end before it.
     after_cr: bool,
@@ -29,13 +29,13 @@ pub struct Parser {
     has_begun: bool,
 }
 
-impl Parser {
+impl SseParser {
     /// Reads a piece and returns the events that end in it.
     ///
     /// # Errors
     ///
     /// [`TooLong`]; the parser is of no use afterwards.
-    pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<Message>, TooLong> {
+    pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<SseMessage>, TooLong> {
         let mut messages = Vec::new();
         let mut rest = bytes;
         while let Some((&first, behind)) = rest.split_first() {
@@ -57,7 +57,7 @@ impl Parser {
         Ok(messages)
     }
 
-    fn end_line(&mut self) -> Option<Message> {
+    fn end_line(&mut self) -> Option<SseMessage> {
         let mut bytes = std::mem::take(&mut self.line);
         if !std::mem::replace(&mut self.has_begun, true) && bytes.starts_with(b"\xEF\xBB\xBF") {
             bytes.drain(..3);
@@ -86,7 +86,7 @@ impl Parser {
     }
 
     /// Events without data are discarded.
-    fn dispatch(&mut self) -> Option<Message> {
+    fn dispatch(&mut self) -> Option<SseMessage> {
         let mut message = std::mem::take(&mut self.message);
         if !std::mem::take(&mut self.has_data) {
             return None;
@@ -102,8 +102,8 @@ impl Parser {
 mod tests {
     use super::*;
 
-    fn message(event: &str, data: &str, id: Option<&str>) -> Message {
-        Message {
+    fn message(event: &str, data: &str, id: Option<&str>) -> SseMessage {
+        SseMessage {
             event: event.to_owned(),
             data: data.to_owned(),
             id: id.map(str::to_owned),
@@ -113,7 +113,7 @@ mod tests {
     const STREAM: &[u8] = b"\xEF\xBB\xBFretry: 1000\n\n: \n\nid: 7\nevent: put\ndata: {\"key\":\"gr\xC3\xBC\xC3\x9Fe \xF0\x9F\x97\x9D\"}\n\n\
         event:hb\r\ndata: a\r\ndata:  b\r\n\r\nevent: nothing\rid: 8\r\rdata\n\nid: a\0b\ndata: last\n\ndata: cut";
 
-    fn events() -> Vec<Message> {
+    fn events() -> Vec<SseMessage> {
         vec![
             message("put", "{\"key\":\"gr\u{fc}\u{df}e \u{1f5dd}\"}", Some("7")),
             message("hb", "a\n b", None),
@@ -124,14 +124,14 @@ mod tests {
 
     #[test]
     fn a_stream_is_read_as_the_standard_says() {
-        assert_eq!(Parser::default().push(STREAM), Ok(events()));
+        assert_eq!(SseParser::default().push(STREAM), Ok(events()));
     }
 
     #[test]
     fn the_pieces_it_comes_in_make_no_difference() {
         for first in 0..STREAM.len() {
             for second in first..STREAM.len() {
-                let mut parser = Parser::default();
+                let mut parser = SseParser::default();
                 let mut seen = Vec::new();
                 for piece in [&STREAM[..first], &STREAM[first..second], &STREAM[second..]] {
                     seen.extend(parser.push(piece).unwrap());
@@ -139,9 +139,9 @@ mod tests {
                 assert_eq!(seen, events(), "cut at {first} and {second}");
             }
         }
-        let mut parser = Parser::default();
+        let mut parser = SseParser::default();
         let bytes = STREAM.iter();
-        let seen: Vec<Message> = bytes
+        let seen: Vec<SseMessage> = bytes
             .flat_map(|&byte| parser.push(&[byte]).unwrap())
             .collect();
         assert_eq!(seen, events());
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn a_line_without_end_is_refused() {
-        let mut parser = Parser::default();
+        let mut parser = SseParser::default();
         let piece = vec![b'x'; LINE_LIMIT / 2];
         assert_eq!(parser.push(&piece), Ok(Vec::new()));
         assert_eq!(parser.push(&piece), Ok(Vec::new()));

@@ -3,13 +3,13 @@
 use conclave_shared::{NodeStatus, Role, api::events::LeaderChange};
 
 use crate::model::{
-    connection::Connection,
-    seats::{Seat, UNREACHABLE_AFTER_MS, own_seat},
+    connection::StreamStatus,
+    seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat},
 };
 
 /// Explains why nothing can be written at this moment; none when it can.
 #[must_use]
-pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option<String> {
+pub fn writes_off(status: Option<&NodeStatus>, connection: StreamStatus) -> Option<String> {
     let Some(status) = status else {
         return Some("Not connected to the node yet.".to_owned());
     };
@@ -24,13 +24,13 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option
     }
     if matches!(
         connection,
-        Connection::Reconnecting(_) | Connection::Offline
+        StreamStatus::Reconnecting(_) | StreamStatus::Offline
     ) {
         return Some(format!("The connection to {node} is lost."));
     }
     match &status.leader {
         None => Some(format!("{node} has no leader.")),
-        Some(_) if own_seat(status) == Seat::Unconfirmed => Some(format!(
+        Some(_) if own_seat(status) == NodeRole::Unconfirmed => Some(format!(
             "Leader {node} has reached no majority for over 2 s."
         )),
         Some(leader) if is_cut_off(status) => Some(format!(
@@ -45,7 +45,7 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: Connection) -> Option
 pub fn is_cut_off(status: &NodeStatus) -> bool {
     match (status.role, &status.leader) {
         (Role::Removed, _) => false,
-        (Role::Leader, _) => own_seat(status) == Seat::Unconfirmed,
+        (Role::Leader, _) => own_seat(status) == NodeRole::Unconfirmed,
         (_, None) => true,
         (_, Some(_)) => status
             .leader_contact_age_ms
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use crate::model::seats::tests::status;
 
-    fn off(status: &NodeStatus, connection: Connection) -> String {
+    fn off(status: &NodeStatus, connection: StreamStatus) -> String {
         writes_off(Some(status), connection).unwrap_or_default()
     }
 
@@ -96,26 +96,26 @@ mod tests {
 
     #[test]
     fn a_confirmed_leader_and_its_followers_write() {
-        assert_eq!(off(&follower(), Connection::Live), "");
-        assert_eq!(off(&status(Role::Leader, 3), Connection::Live), "");
-        assert_eq!(off(&status(Role::Leader, 1), Connection::Paused), "");
+        assert_eq!(off(&follower(), StreamStatus::Live), "");
+        assert_eq!(off(&status(Role::Leader, 3), StreamStatus::Live), "");
+        assert_eq!(off(&status(Role::Leader, 1), StreamStatus::Paused), "");
     }
 
     #[test]
     fn each_reason_is_said_in_words() {
-        assert!(writes_off(None, Connection::Live).is_some());
-        assert!(off(&follower(), Connection::Reconnecting(1)).contains("is lost"));
-        assert!(off(&status(Role::Candidate, 3), Connection::Live).contains("has no leader"));
+        assert!(writes_off(None, StreamStatus::Live).is_some());
+        assert!(off(&follower(), StreamStatus::Reconnecting(1)).contains("is lost"));
+        assert!(off(&status(Role::Candidate, 3), StreamStatus::Live).contains("has no leader"));
         let mut status = status(Role::Leader, 3);
         status.quorum_ack_age_ms = Some(3_200);
-        assert!(off(&status, Connection::Live).contains("no majority"));
+        assert!(off(&status, StreamStatus::Live).contains("no majority"));
         status.role = Role::Removed;
-        assert!(off(&status, Connection::Live).contains("no longer a member"));
+        assert!(off(&status, StreamStatus::Live).contains("no longer a member"));
         let mut status = follower();
         status.leader_contact_age_ms = Some(2_001);
-        assert!(off(&status, Connection::Live).contains("had no contact with leader node1"));
+        assert!(off(&status, StreamStatus::Live).contains("had no contact with leader node1"));
         status.read_only = true;
-        assert!(off(&status, Connection::Live).contains("read-only"));
+        assert!(off(&status, StreamStatus::Live).contains("read-only"));
     }
 
     #[test]
@@ -125,9 +125,9 @@ mod tests {
             term,
         };
         let told = as_told(&follower(), &change(Some("node0"), 9)).unwrap();
-        assert_eq!(own_seat(&told), Seat::Leader);
+        assert_eq!(own_seat(&told), NodeRole::Leader);
         let told = as_told(&told, &change(Some("node2"), 10)).unwrap();
-        assert_eq!(own_seat(&told), Seat::Follower);
+        assert_eq!(own_seat(&told), NodeRole::Follower);
         assert!(!is_cut_off(&told));
         let told = as_told(&told, &change(None, 11)).unwrap();
         assert!(is_cut_off(&told));

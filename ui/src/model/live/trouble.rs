@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use conclave_shared::{NodeStatus, Role};
 
-use super::{recovery::Recovered, status::is_cut_off};
+use super::{recovery::CatchUp, status::is_cut_off};
 use crate::model::{
-    connection::Connection,
-    seats::{Seat, own_seat},
+    connection::StreamStatus,
+    seats::{NodeRole, own_seat},
     text::{age, grouped},
 };
 
@@ -56,7 +56,7 @@ impl Trouble {
 
 /// A member's response to a direct request from this browser.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Probe {
+pub struct StatusProbe {
     pub node: String,
     /// Its HTTP address.
     pub http: String,
@@ -64,7 +64,7 @@ pub struct Probe {
     pub status: Option<Arc<NodeStatus>>,
 }
 
-impl Probe {
+impl StatusProbe {
     /// Describes the member: `leader of term 9`, `follower`, `no response`.
     #[must_use]
     pub fn word(&self) -> String {
@@ -73,8 +73,8 @@ impl Probe {
             return "no response".to_owned();
         };
         match own_seat(status) {
-            Seat::Leader => format!("leader of term {}", status.term),
-            Seat::Unconfirmed => format!("leader of term {}, unconfirmed", status.term),
+            NodeRole::Leader => format!("leader of term {}", status.term),
+            NodeRole::Unconfirmed => format!("leader of term {}, unconfirmed", status.term),
             _ if is_cut_off(status) => "without a leader".to_owned(),
             seat => seat.word().to_lowercase(),
         }
@@ -86,16 +86,16 @@ impl Probe {
 #[must_use]
 pub fn trouble(
     status: &NodeStatus,
-    connection: Connection,
+    connection: StreamStatus,
     is_online: bool,
     refused: Option<u16>,
     ill_ms: u64,
-    probes: &[Probe],
+    probes: &[StatusProbe],
 ) -> Option<Trouble> {
     // The first attempt, also of a page that was just opened, has not failed yet.
     if matches!(
         connection,
-        Connection::Reconnecting(1..) | Connection::Offline
+        StreamStatus::Reconnecting(1..) | StreamStatus::Offline
     ) {
         return Some(match (is_online, refused) {
             (false, _) => Trouble::NoNetwork,
@@ -109,9 +109,9 @@ pub fn trouble(
     if !is_cut_off(status) || ill_ms < ELECTION_MS {
         return None;
     }
-    let has_majority = |probe: &Probe| {
+    let has_majority = |probe: &StatusProbe| {
         let status = probe.status.as_deref();
-        status.is_some_and(|status| own_seat(status) == Seat::Leader)
+        status.is_some_and(|status| own_seat(status) == NodeRole::Leader)
     };
     // Until all members are probed, assume that the others have a quorum.
     let are_asked = probes.len() + 1 >= status.members.len();
@@ -128,7 +128,7 @@ pub fn sentence(
     trouble: Trouble,
     status: &NodeStatus,
     old_ms: Option<u64>,
-    probes: &[Probe],
+    probes: &[StatusProbe],
 ) -> String {
     let node = &status.node;
     let applied = grouped(status.applied_index);
@@ -184,7 +184,7 @@ pub fn announced(trouble: Trouble, node: &str) -> String {
     clippy::cast_sign_loss,
     reason = "milliseconds between two events of a page"
 )]
-pub fn caught_up(node: &str, recovered: Recovered) -> String {
+pub fn caught_up(node: &str, recovered: CatchUp) -> String {
     let took = age(recovered.took_ms.max(0.0) as u64);
     match recovered.entries {
         0 => format!("{node} is back and up to date."),
@@ -211,7 +211,7 @@ pub fn copy_age_ms(status: &NodeStatus) -> Option<u64> {
     }
 }
 
-fn answering_voters(status: &NodeStatus, probes: &[Probe]) -> usize {
+fn answering_voters(status: &NodeStatus, probes: &[StatusProbe]) -> usize {
     let answers = |node: &str| {
         let probe = probes.iter().find(|probe| probe.node == node);
         probe.is_some_and(|probe| probe.status.is_some())
@@ -229,8 +229,8 @@ mod tests {
         status(Role::Candidate, 3)
     }
 
-    fn probe(node: &str, status: Option<NodeStatus>) -> Probe {
-        Probe {
+    fn probe(node: &str, status: Option<NodeStatus>) -> StatusProbe {
+        StatusProbe {
             node: node.to_owned(),
             http: "localhost:11001".to_owned(),
             status: status.map(Arc::new),
@@ -243,8 +243,8 @@ mod tests {
         status
     }
 
-    fn said(status: &NodeStatus, ill_ms: u64, probes: &[Probe]) -> Option<Trouble> {
-        trouble(status, Connection::Live, true, None, ill_ms, probes)
+    fn said(status: &NodeStatus, ill_ms: u64, probes: &[StatusProbe]) -> Option<Trouble> {
+        trouble(status, StreamStatus::Live, true, None, ill_ms, probes)
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
         let leader = probe("node1", Some(named("node1", Role::Leader)));
         let silent = probe("node2", None);
         let alone = probe("node2", Some(named("node2", Role::Candidate)));
-        let of = |probes: &[Probe]| said(&cut_off(), 5_000, probes);
+        let of = |probes: &[StatusProbe]| said(&cut_off(), 5_000, probes);
         assert_eq!(of(&[leader, silent.clone()]), Some(Trouble::CutOff));
         let none = [probe("node1", None), alone];
         assert_eq!(of(&none), Some(Trouble::NoQuorum));
@@ -288,7 +288,7 @@ mod tests {
         let of = |is_online, refused| {
             trouble(
                 &status,
-                Connection::Reconnecting(2),
+                StreamStatus::Reconnecting(2),
                 is_online,
                 refused,
                 0,
@@ -304,9 +304,9 @@ mod tests {
     fn a_page_that_was_just_opened_is_in_no_trouble() {
         let status = status(Role::Leader, 3);
         let of = |connection| trouble(&status, connection, true, None, 0, &[]);
-        assert_eq!(of(Connection::Reconnecting(0)), None);
-        assert_eq!(of(Connection::Reconnecting(1)), Some(Trouble::Lost));
-        assert_eq!(of(Connection::Offline), Some(Trouble::Lost));
+        assert_eq!(of(StreamStatus::Reconnecting(0)), None);
+        assert_eq!(of(StreamStatus::Reconnecting(1)), Some(Trouble::Lost));
+        assert_eq!(of(StreamStatus::Offline), Some(Trouble::Lost));
     }
 
     #[test]
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn what_was_missed_is_counted() {
-        let said = |entries, took_ms| caught_up("n2", Recovered { entries, took_ms });
+        let said = |entries, took_ms| caught_up("n2", CatchUp { entries, took_ms });
         assert_eq!(
             said(1_204, 800.0),
             "n2 is back and caught up 1,204 entries in 0.8 s."

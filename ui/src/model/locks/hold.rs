@@ -18,7 +18,7 @@ const LONGEST_MS: f64 = 10_000.0;
 
 /// One claim.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Hold {
+pub struct TabClaim {
     /// Unique among the tab's claims.
     pub number: u64,
     pub name: String,
@@ -28,7 +28,7 @@ pub struct Hold {
     pub id: String,
     /// The session id, once the node has assigned one.
     pub session: Option<String>,
-    pub standing: Standing,
+    pub standing: HoldState,
     /// When it was asked for.
     pub since: f64,
     /// The message to show after the release.
@@ -43,7 +43,7 @@ pub struct Hold {
 
 /// The state of a claim.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Standing {
+pub enum HoldState {
     /// The first request is in flight.
     Asking,
     /// In the queue; 1 is next.
@@ -58,14 +58,14 @@ pub enum Standing {
         is_unsure: bool,
     },
     /// Gone without being released.
-    Lost(Lost),
+    Lost(LostClaim),
     /// Released or abandoned; holds the message for the user.
     Over(String),
 }
 
 /// A claim that is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lost {
+pub struct LostClaim {
     /// `None` if the claim was still queued.
     pub token: Option<u64>,
     /// The lock's token now, as far as it is known.
@@ -77,7 +77,7 @@ pub struct Lost {
 
 /// An acquire or renew request for the caller to send.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Ask {
+pub struct ClaimCall {
     pub number: u64,
     pub name: String,
     pub owner: String,
@@ -92,7 +92,7 @@ pub struct Ask {
 
 /// The outcome of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Said {
+pub enum ClaimReply {
     Granted {
         session: String,
         token: u64,
@@ -112,7 +112,7 @@ pub enum Said {
     Refused(String),
 }
 
-impl Hold {
+impl TabClaim {
     /// Starts acquiring a lock.
     #[must_use]
     pub const fn new(
@@ -130,7 +130,7 @@ impl Hold {
             ttl_ms,
             id,
             session: None,
-            standing: Standing::Asking,
+            standing: HoldState::Asking,
             since: now,
             parting: String::new(),
             unclear: None,
@@ -142,18 +142,18 @@ impl Hold {
     /// Returns whether the tab may act as the holder at this moment.
     #[must_use]
     pub fn holds(&self, now: f64) -> bool {
-        matches!(self.standing, Standing::Held { until, .. } if now < until)
+        matches!(self.standing, HoldState::Held { until, .. } if now < until)
     }
 
     /// Returns whether the claim is acquiring, queued or held.
     #[must_use]
     pub const fn is_open(&self) -> bool {
-        !matches!(self.standing, Standing::Lost(_) | Standing::Over(_))
+        !matches!(self.standing, HoldState::Lost(_) | HoldState::Over(_))
     }
 
     /// Lets time pass. Returns a request that is due.
-    pub fn tick(&mut self, now: f64) -> Option<Ask> {
-        if let Standing::Held { token, until, .. } = self.standing
+    pub fn tick(&mut self, now: f64) -> Option<ClaimCall> {
+        if let HoldState::Held { token, until, .. } = self.standing
             && now >= until
         {
             self.lose(Some(token), None, until, "expired");
@@ -163,11 +163,11 @@ impl Hold {
         }
         if self.session.is_none() && now - self.since > CLAIM_MS {
             let text = "No response. If the lock was granted, it expires after its TTL.";
-            self.standing = Standing::Over(text.to_owned());
+            self.standing = HoldState::Over(text.to_owned());
             return None;
         }
         self.asked = Some(now);
-        Some(Ask {
+        Some(ClaimCall {
             number: self.number,
             name: self.name.clone(),
             owner: self.owner.clone(),
@@ -179,18 +179,20 @@ impl Hold {
     }
 
     /// Handles the response to the in-flight request. Returns a session to release if the claim has ended meanwhile.
-    pub fn answered(&mut self, said: Said, now: f64) -> Option<String> {
+    pub fn answered(&mut self, said: ClaimReply, now: f64) -> Option<String> {
         let asked = self.asked.take()?;
         self.unclear = match &said {
-            Said::Nothing(why) => Some(why.clone()),
+            ClaimReply::Nothing(why) => Some(why.clone()),
             _ => None,
         };
         if !self.is_open() {
             let known = self.session.take();
             let unwanted = match said {
-                Said::Granted { session, .. } | Said::Queued { session, .. } => Some(session),
-                Said::Lost { .. } => None,
-                Said::Nothing(_) | Said::Refused(_) => known,
+                ClaimReply::Granted { session, .. } | ClaimReply::Queued { session, .. } => {
+                    Some(session)
+                }
+                ClaimReply::Lost { .. } => None,
+                ClaimReply::Nothing(_) | ClaimReply::Refused(_) => known,
             };
             if unwanted.is_none() {
                 self.end();
@@ -200,7 +202,7 @@ impl Hold {
         let third = third(self.ttl_ms);
         self.due = asked + third;
         match said {
-            Said::Granted {
+            ClaimReply::Granted {
                 session,
                 token,
                 ttl_ms,
@@ -213,31 +215,31 @@ impl Hold {
                     return None;
                 }
                 let since = match self.standing {
-                    Standing::Held { since, .. } => since,
+                    HoldState::Held { since, .. } => since,
                     _ => now,
                 };
-                self.standing = Standing::Held {
+                self.standing = HoldState::Held {
                     token,
                     until,
                     since,
                     is_unsure: false,
                 };
             }
-            Said::Queued { session, place } => {
+            ClaimReply::Queued { session, place } => {
                 self.session = Some(session);
-                self.standing = Standing::Waiting { place };
+                self.standing = HoldState::Waiting { place };
             }
-            Said::Lost { newer } => self.lose(self.token(), newer, now, "expired"),
-            Said::Nothing(_) => {
+            ClaimReply::Lost { newer } => self.lose(self.token(), newer, now, "expired"),
+            ClaimReply::Nothing(_) => {
                 self.due = now + (third / 2.0).clamp(AGAIN_MS.0, AGAIN_MS.1);
-                if let Standing::Held { is_unsure, .. } = &mut self.standing {
+                if let HoldState::Held { is_unsure, .. } = &mut self.standing {
                     *is_unsure = true;
                 }
             }
-            Said::Refused(why) => match self.token() {
+            ClaimReply::Refused(why) => match self.token() {
                 // This refusal does not mean that the lock is lost: it stays held until its TTL expires.
                 Some(_) => self.due = now + third,
-                None => self.standing = Standing::Over(why),
+                None => self.standing = HoldState::Over(why),
             },
         }
         None
@@ -257,14 +259,14 @@ impl Hold {
         }
         let is_own = self.session.as_deref() == Some(change.session.as_str());
         match (&mut self.standing, change.change.as_str()) {
-            (Standing::Waiting { .. }, "granted") if is_own => self.due = now,
-            (Standing::Waiting { place }, "granted") => *place = place.saturating_sub(1).max(1),
+            (HoldState::Waiting { .. }, "granted") if is_own => self.due = now,
+            (HoldState::Waiting { place }, "granted") => *place = place.saturating_sub(1).max(1),
             // Another waiter left; only the node has the new queue position.
-            (Standing::Waiting { .. }, "left") if !is_own => self.due = now,
-            (Standing::Waiting { .. }, "left" | "expired") if is_own => {
+            (HoldState::Waiting { .. }, "left") if !is_own => self.due = now,
+            (HoldState::Waiting { .. }, "left" | "expired") if is_own => {
                 self.lose(None, None, now, "expired");
             }
-            (Standing::Held { token, .. }, "released" | "expired" | "broken") if is_own => {
+            (HoldState::Held { token, .. }, "released" | "expired" | "broken") if is_own => {
                 let token = *token;
                 let why = match change.change.as_str() {
                     "released" => "released",
@@ -273,11 +275,13 @@ impl Hold {
                 };
                 self.lose(Some(token), None, now, why);
             }
-            (Standing::Held { token, .. }, "granted") if !is_own && change.token > Some(*token) => {
+            (HoldState::Held { token, .. }, "granted")
+                if !is_own && change.token > Some(*token) =>
+            {
                 let token = *token;
                 self.lose(Some(token), change.token, now, "expired");
             }
-            (Standing::Lost(lost), "granted") if change.token > lost.token => {
+            (HoldState::Lost(lost), "granted") if change.token > lost.token => {
                 lost.newer = change.token.max(lost.newer);
             }
             _ => {}
@@ -288,7 +292,7 @@ impl Hold {
     /// is in flight, [`Self::answered`] returns the session instead, so that the two requests cannot race.
     pub fn leave(&mut self, words: &str) -> Option<String> {
         words.clone_into(&mut self.parting);
-        self.standing = Standing::Over("Releasing…".to_owned());
+        self.standing = HoldState::Over("Releasing…".to_owned());
         if self.asked.is_some() {
             return None;
         }
@@ -307,7 +311,7 @@ impl Hold {
 
     /// Records the result of the release; `problem` explains why it is not confirmed.
     pub fn given_back(&mut self, problem: Option<&str>) {
-        if let Standing::Over(words) = &mut self.standing
+        if let HoldState::Over(words) = &mut self.standing
             && !self.parting.is_empty()
         {
             *words = match problem {
@@ -333,7 +337,7 @@ impl Hold {
     #[must_use]
     pub const fn token(&self) -> Option<u64> {
         match self.standing {
-            Standing::Held { token, .. } => Some(token),
+            HoldState::Held { token, .. } => Some(token),
             _ => None,
         }
     }
@@ -345,7 +349,7 @@ impl Hold {
             reason = "milliseconds since the tab was opened"
         )]
         let at = at.max(0.0) as u64;
-        self.standing = Standing::Lost(Lost {
+        self.standing = HoldState::Lost(LostClaim {
             token,
             newer,
             at,
@@ -374,12 +378,12 @@ fn timeout(ttl_ms: u64) -> u32 {
 mod tests {
     use super::*;
 
-    fn hold() -> Hold {
-        Hold::new(1, "jobs".into(), "me".into(), 9_000, "id".into(), 0.0)
+    fn hold() -> TabClaim {
+        TabClaim::new(1, "jobs".into(), "me".into(), 9_000, "id".into(), 0.0)
     }
 
-    fn granted(token: u64) -> Said {
-        Said::Granted {
+    fn granted(token: u64) -> ClaimReply {
+        ClaimReply::Granted {
             session: "7".into(),
             token,
             ttl_ms: 9_000,
@@ -400,7 +404,7 @@ mod tests {
         }
     }
 
-    fn held(token: u64) -> Hold {
+    fn held(token: u64) -> TabClaim {
         let mut hold = hold();
         assert!(hold.tick(0.0).is_some());
         hold.answered(granted(token), 50.0);
@@ -425,10 +429,10 @@ mod tests {
         let mut now = 0.0;
         while now < 9_000.0 {
             if hold.tick(now).is_some() {
-                hold.answered(Said::Nothing("cut off".into()), now + 1.0);
+                hold.answered(ClaimReply::Nothing("cut off".into()), now + 1.0);
                 assert!(matches!(
                     hold.standing,
-                    Standing::Held {
+                    HoldState::Held {
                         is_unsure: true,
                         ..
                     }
@@ -437,12 +441,12 @@ mod tests {
             now += 50.0;
         }
         assert_eq!(hold.tick(9_000.0), None);
-        let Standing::Lost(lost) = &hold.standing else {
+        let HoldState::Lost(lost) = &hold.standing else {
             panic!("{hold:?}");
         };
         assert_eq!((lost.token, lost.newer, lost.at), (Some(41), None, 9_000));
         hold.heard(&news("granted", "8", Some(42)), 9_100.0);
-        let Standing::Lost(lost) = &hold.standing else {
+        let HoldState::Lost(lost) = &hold.standing else {
             panic!("{hold:?}");
         };
         assert_eq!(lost.newer, Some(42));
@@ -474,13 +478,13 @@ mod tests {
     fn one_who_waits_moves_up_and_asks_when_it_is_its_turn() {
         let mut hold = hold();
         assert!(hold.tick(0.0).is_some());
-        let queued = Said::Queued {
+        let queued = ClaimReply::Queued {
             session: "7".into(),
             place: 3,
         };
         hold.answered(queued, 10.0);
         hold.heard(&news("granted", "5", Some(40)), 20.0);
-        assert_eq!(hold.standing, Standing::Waiting { place: 2 });
+        assert_eq!(hold.standing, HoldState::Waiting { place: 2 });
         hold.heard(&news("granted", "7", Some(41)), 30.0);
         assert!(!hold.holds(30.0), "the news do not say until when");
         assert!(hold.tick(30.0).is_some());
@@ -494,10 +498,10 @@ mod tests {
         let mut now = 0.0;
         while let Some(ask) = hold.tick(now) {
             assert_eq!(ask.id.as_deref(), Some("id"));
-            hold.answered(Said::Nothing("no leader".into()), now);
+            hold.answered(ClaimReply::Nothing("no leader".into()), now);
             now += 1_000.0;
         }
-        assert!(matches!(hold.standing, Standing::Over(_)) && now > CLAIM_MS);
+        assert!(matches!(hold.standing, HoldState::Over(_)) && now > CLAIM_MS);
     }
 
     #[test]
@@ -510,14 +514,14 @@ mod tests {
         assert!(!hold.holds(3_001.0) && !hold.is_open());
         let mut hold = held(41);
         assert_eq!(hold.leave("Released."), Some("7".to_owned()));
-        assert_ne!(hold.standing, Standing::Over("Released.".to_owned()));
+        assert_ne!(hold.standing, HoldState::Over("Released.".to_owned()));
         hold.given_back(None);
-        assert_eq!(hold.standing, Standing::Over("Released.".to_owned()));
+        assert_eq!(hold.standing, HoldState::Over("Released.".to_owned()));
         let mut hold = held(41);
         hold.leave("Released.");
         hold.given_back(Some("There is no leader."));
         assert!(
-            matches!(&hold.standing, Standing::Over(words) if words.contains("not confirmed")),
+            matches!(&hold.standing, HoldState::Over(words) if words.contains("not confirmed")),
             "{hold:?}"
         );
     }
@@ -530,9 +534,9 @@ mod tests {
             hold.leave("Released.");
             hold
         };
-        let unknown = Said::Nothing("no answer".into());
+        let unknown = ClaimReply::Nothing("no answer".into());
         assert_eq!(given_up().answered(unknown, 4_000.0), Some("7".to_owned()));
-        let lost = Said::Lost { newer: None };
+        let lost = ClaimReply::Lost { newer: None };
         assert_eq!(given_up().answered(lost, 4_000.0), None);
         let mut hold = held(41);
         assert!(hold.tick(3_000.0).is_some());
@@ -558,9 +562,9 @@ mod tests {
 
     #[test]
     fn a_long_claim_is_asked_about_often_and_at_once_when_news_are_missing() {
-        let mut hold = Hold::new(1, "jobs".into(), "me".into(), 3_600_000, "id".into(), 0.0);
+        let mut hold = TabClaim::new(1, "jobs".into(), "me".into(), 3_600_000, "id".into(), 0.0);
         assert!(hold.tick(0.0).is_some());
-        let said = || Said::Granted {
+        let said = || ClaimReply::Granted {
             session: "7".into(),
             token: 7,
             ttl_ms: 3_600_000,

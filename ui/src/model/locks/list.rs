@@ -6,7 +6,7 @@ use conclave_shared::{LockInfo, LockList};
 
 /// The last list and when it was read.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Locks {
+pub struct LockTable {
     pub revision: u64,
     pub all: Vec<LockInfo>,
     /// There are more than the list has.
@@ -17,7 +17,7 @@ pub struct Locks {
     longest: BTreeMap<String, u64>,
 }
 
-impl Locks {
+impl LockTable {
     /// Takes a list, unless it is older than what is shown: tokens never go back on a screen.
     pub fn take(&mut self, list: LockList, now: f64) {
         if list.revision < self.revision {
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn an_older_list_changes_nothing() {
-        let mut locks = Locks::default();
+        let mut locks = LockTable::default();
         locks.take(list(10, 9, 1_000), 0.0);
         locks.take(list(8, 7, 1_000), 1.0);
         assert_eq!(locks.get("jobs").unwrap().token, Some(9));
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn a_ttl_runs_down_from_its_longest() {
-        let mut locks = Locks::default();
+        let mut locks = LockTable::default();
         locks.take(list(10, 9, 10_000), 0.0);
         locks.take(list(11, 9, 8_000), 100.0);
         let lock = locks.get("jobs").unwrap();

@@ -1,6 +1,6 @@
 //! Messages about locks and claims.
 
-use super::hold::Lost;
+use super::hold::LostClaim;
 use crate::model::{address::escape, text::grouped};
 
 /// Formats a queue position: `next in the queue`, `3rd in the queue`.
@@ -21,7 +21,7 @@ pub fn place(place: u64) -> String {
 
 /// Returns the message for a lost claim, as the parts before and after the elapsed time.
 #[must_use]
-pub fn lost(name: &str, lost: &Lost) -> (String, String) {
+pub fn lost(name: &str, lost: &LostClaim) -> (String, String) {
     let Some(token) = lost.token else {
         let before = format!("You are no longer queued for {name} ({} ", lost.why);
         return (before, " ago).".to_owned());
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_loss_says_both_tokens() {
-        let what = Lost {
+        let what = LostClaim {
             token: Some(41),
             newer: Some(42),
             at: 1_000,

@@ -30,7 +30,7 @@ pub enum Followers {
 
 /// One line of a chart.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Line<'a> {
+pub struct ChartLine<'a> {
     pub name: Cow<'static, str>,
     pub points: &'a [Option<f64>],
     pub aggregation: Aggregation,
@@ -183,15 +183,15 @@ impl Chart {
 
     /// Returns its lines, each with as many points as there are times.
     #[must_use]
-    pub fn lines<'a>(&self, data: &'a MetricsSeries) -> Vec<Line<'a>> {
+    pub fn lines<'a>(&self, data: &'a MetricsSeries) -> Vec<ChartLine<'a>> {
         let own = self.series.iter().filter_map(|(series, word)| {
-            Some(Line {
+            Some(ChartLine {
                 name: Cow::Borrowed(word),
                 points: data.get(*series)?,
                 aggregation: series.aggregation(),
             })
         });
-        let followers = data.follower_lag.iter().map(|(node, points)| Line {
+        let followers = data.follower_lag.iter().map(|(node, points)| ChartLine {
             name: Cow::Owned(format!("{node} lag")),
             points,
             aggregation: Aggregation::Last,

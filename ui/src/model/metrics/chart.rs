@@ -13,7 +13,7 @@ pub const ROWS: u32 = 1_000;
 pub fn path(points: &[Option<f64>], top: f64) -> String {
     let mut out = String::with_capacity(points.len() * 8);
     let last = points.len().saturating_sub(1).max(1);
-    let mut writer = Pen::new(&mut out);
+    let mut writer = PathWriter::new(&mut out);
     for (at, point) in points.iter().enumerate() {
         match point {
             Some(value) => writer.point(small(at * COLUMNS / last), height(*value, top)),
@@ -65,7 +65,7 @@ pub fn tick(max: f64, most: u32, least: f64) -> f64 {
 }
 
 /// Writes points as path data, a column at a time.
-struct Pen<'a> {
+struct PathWriter<'a> {
     out: &'a mut String,
     /// The column that is being gathered: first and last of its lowest and highest point.
     column: Option<Column>,
@@ -80,7 +80,7 @@ struct Column {
     later: u32,
 }
 
-impl<'a> Pen<'a> {
+impl<'a> PathWriter<'a> {
     const fn new(out: &'a mut String) -> Self {
         Self {
             out,

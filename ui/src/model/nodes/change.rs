@@ -5,12 +5,12 @@ use conclave_shared::{
     api::cluster::{MemberPlan, QuorumStatus},
 };
 
-use super::Row;
-use crate::model::seats::Seat;
+use super::NodeRow;
+use crate::model::seats::NodeRole;
 
 /// What can be done with the membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Action {
+pub enum MemberCommand {
     Remove,
     Promote,
     /// Transfer leadership to this voter.
@@ -20,11 +20,11 @@ pub enum Action {
     Add,
 }
 
-impl Action {
+impl MemberCommand {
     /// Returns what can be done with a member as it is, the most harmless first.
     #[must_use]
-    pub fn offered(row: &Row) -> Vec<Self> {
-        let leads = matches!(row.seat, Seat::Leader | Seat::Unconfirmed);
+    pub fn offered(row: &NodeRow) -> Vec<Self> {
+        let leads = matches!(row.seat, NodeRole::Leader | NodeRole::Unconfirmed);
         let first = match (row.voter, leads) {
             (false, _) => Self::Promote,
             (true, false) => Self::Hand,

@@ -9,8 +9,8 @@ pub mod probe;
 pub mod row;
 pub mod story;
 
-pub use change::Action;
-pub use position::Position;
-pub use probe::{Probe, Word};
-pub use row::{Evidence, Row, rows};
-pub use story::{Change, Story};
+pub use change::MemberCommand;
+pub use position::LogBar;
+pub use probe::{Probe, ProbeResult};
+pub use row::{Evidence, NodeRow, rows};
+pub use story::{ClusterHistory, RoleChange};

@@ -7,7 +7,7 @@ pub const SHOWN: u64 = 256;
 
 /// What a part of the log is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum LogPart {
     /// In the node's state.
     Applied,
     /// Committed and on its disk, not yet in its state.
@@ -18,7 +18,7 @@ pub enum Part {
     Missing,
 }
 
-impl Part {
+impl LogPart {
     /// Returns the value of `data-part`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -33,15 +33,15 @@ impl Part {
 
 /// The bar: parts of it by where they begin and end, in entries from its left edge.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Position {
+pub struct LogBar {
     /// Log index at the left edge; the right edge is `from + SHOWN`.
     pub from: u64,
-    pub parts: Vec<(Part, u64, u64)>,
+    pub parts: Vec<(LogPart, u64, u64)>,
     /// Where the snapshot ends, when the bar shows it.
     pub snapshot: Option<u64>,
 }
 
-impl Position {
+impl LogBar {
     /// Lays out a node's log against the newest index that any member reported.
     #[must_use]
     pub fn of(status: &NodeStatus, newest: u64) -> Self {
@@ -50,10 +50,10 @@ impl Position {
         let place = |index: u64| (index + 1).saturating_sub(from).min(SHOWN);
         let committed = status.commit_index.min(status.last_log_index);
         let ends = [
-            (Part::Applied, status.applied_index),
-            (Part::Committed, committed),
-            (Part::Stored, status.last_log_index),
-            (Part::Missing, newest),
+            (LogPart::Applied, status.applied_index),
+            (LogPart::Committed, committed),
+            (LogPart::Stored, status.last_log_index),
+            (LogPart::Missing, newest),
         ];
         let mut begin = 0;
         let mut parts = Vec::new();
@@ -75,12 +75,12 @@ impl Position {
     /// Returns the text alternative of the bar.
     #[must_use]
     pub fn sentence(&self) -> String {
-        let of = |part: Part| {
+        let of = |part: LogPart| {
             let found = self.parts.iter().find(|(p, _, _)| *p == part);
             found.map_or(0, |(_, begin, end)| end - begin)
         };
-        let waiting = of(Part::Committed) + of(Part::Stored);
-        let missing = of(Part::Missing);
+        let waiting = of(LogPart::Committed) + of(LogPart::Stored);
+        let missing = of(LogPart::Missing);
         match (waiting, missing) {
             (0, 0) => "Up to date.".to_owned(),
             (0, missing) => format!("{} missing.", entries(missing)),
@@ -118,22 +118,22 @@ mod tests {
 
     #[test]
     fn a_node_that_has_everything_fills_the_bar() {
-        let position = Position::of(&log(1_000, 1_000, 1_000), 1_000);
+        let position = LogBar::of(&log(1_000, 1_000, 1_000), 1_000);
         assert_eq!(position.from, 745);
-        assert_eq!(position.parts, [(Part::Applied, 0, 256)]);
+        assert_eq!(position.parts, [(LogPart::Applied, 0, 256)]);
         assert!(position.sentence().contains("Up to date"));
     }
 
     #[test]
     fn each_part_follows_the_one_before() {
-        let position = Position::of(&log(990, 995, 998), 1_000);
+        let position = LogBar::of(&log(990, 995, 998), 1_000);
         assert_eq!(
             position.parts,
             [
-                (Part::Applied, 0, 246),
-                (Part::Committed, 246, 251),
-                (Part::Stored, 251, 254),
-                (Part::Missing, 254, 256),
+                (LogPart::Applied, 0, 246),
+                (LogPart::Committed, 246, 251),
+                (LogPart::Stored, 251, 254),
+                (LogPart::Missing, 254, 256),
             ]
         );
         assert_eq!(
@@ -144,15 +144,15 @@ mod tests {
 
     #[test]
     fn a_young_log_fills_a_part_of_the_bar() {
-        let position = Position::of(&log(10, 10, 10), 10);
+        let position = LogBar::of(&log(10, 10, 10), 10);
         assert_eq!(position.from, 0);
-        assert_eq!(position.parts, [(Part::Applied, 0, 11)]);
+        assert_eq!(position.parts, [(LogPart::Applied, 0, 11)]);
     }
 
     #[test]
     fn a_node_far_behind_has_nothing_of_what_is_shown() {
-        let position = Position::of(&log(10, 10, 10), 10_000);
-        assert_eq!(position.parts, [(Part::Missing, 0, 256)]);
+        let position = LogBar::of(&log(10, 10, 10), 10_000);
+        assert_eq!(position.parts, [(LogPart::Missing, 0, 256)]);
         assert!(position.sentence().contains("256 entries or more"));
     }
 }

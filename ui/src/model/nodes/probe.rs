@@ -17,7 +17,7 @@ pub const SKEW_MS: u64 = 2_000;
 
 /// Result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Word {
+pub enum ProbeResult {
     /// Its own view.
     Answered(Arc<NodeStatus>),
     /// No usable response, with the reason.
@@ -29,7 +29,7 @@ pub enum Word {
 /// One probe of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
-    pub word: Word,
+    pub word: ProbeResult,
     /// Consecutive failed probes, including this one.
     pub misses: u32,
     /// The page's time when it came, milliseconds since 1970.
@@ -56,8 +56,8 @@ impl Probe {
     #[must_use]
     pub const fn status(&self) -> Option<&Arc<NodeStatus>> {
         match &self.word {
-            Word::Answered(status) => Some(status),
-            Word::Silent(_) | Word::NotAllowed => None,
+            ProbeResult::Answered(status) => Some(status),
+            ProbeResult::Silent(_) | ProbeResult::NotAllowed => None,
         }
     }
 }
@@ -116,7 +116,7 @@ pub(super) mod tests {
         let mut status = status(role, 3);
         status.node = name.to_owned();
         Probe {
-            word: Word::Answered(Arc::new(status)),
+            word: ProbeResult::Answered(Arc::new(status)),
             misses: 0,
             at_ms: 1_000,
             took_us: 1_200,

@@ -8,11 +8,11 @@ use conclave_shared::{
 };
 
 use super::{
-    Probe, Story, Word,
+    ClusterHistory, Probe, ProbeResult,
     probe::{MISSES, millis, skews},
 };
 use crate::model::{
-    seats::{Seat, own_seat},
+    seats::{NodeRole, own_seat},
     text::{age, grouped},
 };
 
@@ -30,7 +30,7 @@ pub struct Sources<'a> {
     pub cluster: Option<&'a ClusterStatus>,
     /// What each member answered this browser.
     pub probes: &'a BTreeMap<String, Probe>,
-    pub story: &'a Story,
+    pub story: &'a ClusterHistory,
     /// The page's time, milliseconds since 1970.
     pub now_ms: u64,
 }
@@ -38,7 +38,7 @@ pub struct Sources<'a> {
 /// A view of a member, from the serving node or from the browser.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evidence {
-    pub seat: Seat,
+    pub seat: NodeRole,
     pub word: String,
     /// How long it took or how old it is; empty when there is nothing to add.
     pub more: String,
@@ -46,7 +46,7 @@ pub struct Evidence {
 
 /// One member, formatted for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct NodeRow {
     pub name: String,
     pub id: u64,
     pub http: String,
@@ -55,7 +55,7 @@ pub struct Row {
     /// It serves this page.
     pub serving: bool,
     /// What it is as far as either observer knows.
-    pub seat: Seat,
+    pub seat: NodeRole,
     /// As the serving node sees it.
     pub here: Evidence,
     /// As this browser sees it.
@@ -77,7 +77,7 @@ pub struct Row {
 
 /// Returns a row for each member, in the order of the names.
 #[must_use]
-pub fn rows(sources: Sources<'_>) -> Vec<Row> {
+pub fn rows(sources: Sources<'_>) -> Vec<NodeRow> {
     let mut newest: BTreeMap<&str, &MemberAddress> = BTreeMap::new();
     for member in &sources.status.members {
         let known = newest.entry(&member.node).or_insert(member);
@@ -96,7 +96,7 @@ pub fn rows(sources: Sources<'_>) -> Vec<Row> {
     newest.values().map(row).collect()
 }
 
-fn row(sources: Sources<'_>, member: &MemberAddress) -> Row {
+fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
     let Sources { status, story, .. } = sources;
     let name = &member.node;
     let seen = seen_by_serving(sources, member);
@@ -106,19 +106,22 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> Row {
     let is_lost = match *name == status.node {
         true => is_old,
         false => {
-            here.seat == Seat::Unreachable && probe.is_some_and(|probe| probe.misses >= MISSES)
+            here.seat == NodeRole::Unreachable && probe.is_some_and(|probe| probe.misses >= MISSES)
         }
     };
     let browser = browser(sources, probe, is_lost);
     let seat = match (here.seat, browser.seat) {
-        (Seat::Unreachable | Seat::Unknown, seen @ (Seat::Unreachable | Seat::Unknown)) => {
-            if here.seat == Seat::Unreachable || is_old {
-                Seat::Unreachable
+        (
+            NodeRole::Unreachable | NodeRole::Unknown,
+            seen @ (NodeRole::Unreachable | NodeRole::Unknown),
+        ) => {
+            if here.seat == NodeRole::Unreachable || is_old {
+                NodeRole::Unreachable
             } else {
                 seen
             }
         }
-        (Seat::Unreachable | Seat::Unknown, seen) => seen,
+        (NodeRole::Unreachable | NodeRole::Unknown, seen) => seen,
         (_, seen) if is_old && probe.is_some() => seen,
         (seen, _) => seen,
     };
@@ -137,7 +140,7 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> Row {
         .filter(|age| *age > OLD_MS);
     let mut notes = notes(sources, member, seen, probe);
     notes.extend(own_age.map(|ms| format!("This status is {} old.", age(ms))));
-    Row {
+    NodeRow {
         notes,
         id: member.id,
         http: member.http.clone(),
@@ -181,21 +184,21 @@ fn newer(
 }
 
 /// Returns a node's self-reported state. Of two leaders, the one with the older term is unconfirmed.
-fn seat_of(sources: Sources<'_>, own: &NodeStatus) -> Seat {
+fn seat_of(sources: Sources<'_>, own: &NodeStatus) -> NodeRole {
     let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
     let passed_on = passed_on.filter_map(|member| member.status.as_ref());
     let asked = sources.probes.values().filter_map(Probe::status);
     let mut others = passed_on.chain(asked.map(|status| &**status));
     let outvoted = others.any(|other| other.role == Role::Leader && other.term > own.term);
     match own_seat(own) {
-        Seat::Leader if outvoted => Seat::Unconfirmed,
+        NodeRole::Leader if outvoted => NodeRole::Unconfirmed,
         seat => seat,
     }
 }
 
-fn word(seat: Seat, own: &NodeStatus) -> String {
+fn word(seat: NodeRole, own: &NodeStatus) -> String {
     match (seat, own.quorum_ack_age_ms) {
-        (Seat::Unconfirmed, Some(ms)) => format!("{} {}", seat.word(), age(ms)),
+        (NodeRole::Unconfirmed, Some(ms)) => format!("{} {}", seat.word(), age(ms)),
         _ => seat.word().to_owned(),
     }
 }
@@ -230,11 +233,11 @@ fn here(sources: Sources<'_>, member: &MemberAddress, seen: Option<&MemberStatus
     let word = match seen.state {
         MemberState::Dead => "Unreachable from the leader",
         MemberState::Ok | MemberState::Behind | MemberState::Unreachable => {
-            Seat::Unreachable.word()
+            NodeRole::Unreachable.word()
         }
     };
     Evidence {
-        seat: Seat::Unreachable,
+        seat: NodeRole::Unreachable,
         word: word.to_owned(),
         more: silence,
     }
@@ -248,20 +251,20 @@ fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Eviden
     let ago = sources.now_ms.saturating_sub(probe.at_ms);
     let ago = format!("{} ago", age(ago));
     match &probe.word {
-        Word::Answered(own) => {
+        ProbeResult::Answered(own) => {
             let seat = seat_of(sources, own);
             let word = word(seat, own);
             let more = format!("{}, {ago}", millis(probe.took_us));
             Evidence { seat, word, more }
         }
-        Word::Silent(why) if is_lost => Evidence {
-            seat: Seat::Unreachable,
+        ProbeResult::Silent(why) if is_lost => Evidence {
+            seat: NodeRole::Unreachable,
             word: why.clone(),
             more: ago,
         },
         // Its address may be one that only the nodes reach.
-        Word::Silent(why) => unknown(why, ago),
-        Word::NotAllowed => unknown(
+        ProbeResult::Silent(why) => unknown(why, ago),
+        ProbeResult::NotAllowed => unknown(
             "Not checked",
             "joined after this page was opened".to_owned(),
         ),
@@ -270,7 +273,7 @@ fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Eviden
 
 fn unknown(word: &str, more: String) -> Evidence {
     Evidence {
-        seat: Seat::Unknown,
+        seat: NodeRole::Unknown,
         word: word.to_owned(),
         more,
     }
@@ -299,7 +302,7 @@ fn heard(sources: Sources<'_>, member: &MemberAddress) -> String {
 }
 
 /// Describes how far a node is behind: `0`, `12 entries, 0.4 s`.
-fn behind(story: &Story, applied: u64, now_ms: u64) -> String {
+fn behind(story: &ClusterHistory, applied: u64, now_ms: u64) -> String {
     let entries = story.newest().saturating_sub(applied);
     match (entries, story.behind_ms(applied, now_ms)) {
         (0, _) => "0 behind".to_owned(),
@@ -322,7 +325,10 @@ fn notes(
     } else if let Some(old) = sources.story.replaced(&member.node) {
         notes.push(format!("Replaced id {old}: same name, new data directory."));
     }
-    if matches!(probe.map(|probe| &probe.word), Some(Word::NotAllowed)) {
+    if matches!(
+        probe.map(|probe| &probe.word),
+        Some(ProbeResult::NotAllowed)
+    ) {
         notes.push("Reload the page to check this node from your browser.".to_owned());
     }
     notes
@@ -339,7 +345,7 @@ fn difference(
     let probe = probe?;
     if serving == name {
         let said = sources.now_ms.saturating_sub(sources.status.now_ms);
-        return matches!(probe.word, Word::Silent(_)).then(|| {
+        return matches!(probe.word, ProbeResult::Silent(_)).then(|| {
             format!(
                 "Your browser cannot reach {name}, which serves this page. The data shown is {} old.",
                 age(said)
@@ -348,14 +354,14 @@ fn difference(
     }
     let seen = seen?;
     match (&probe.word, &seen.status) {
-        (Word::Answered(_), None) => {
+        (ProbeResult::Answered(_), None) => {
             Some(format!("{serving} cannot reach {name}; your browser can."))
         }
-        (Word::Silent(_), Some(_)) if probe.misses >= MISSES => Some(format!(
+        (ProbeResult::Silent(_), Some(_)) if probe.misses >= MISSES => Some(format!(
             "{serving} reaches {name}; your browser cannot reach it at {}.",
             member.http
         )),
-        (Word::Answered(own), Some(_)) if own.term == sources.status.term => {
+        (ProbeResult::Answered(own), Some(_)) if own.term == sources.status.term => {
             let says = |leader: &Option<String>| match leader {
                 Some(leader) => format!("{leader} as leader"),
                 None => "no leader".to_owned(),
@@ -415,15 +421,15 @@ mod tests {
         }
     }
 
-    struct Seen {
+    struct RowFixture {
         status: NodeStatus,
         cluster: ClusterStatus,
         probes: BTreeMap<String, Probe>,
-        story: Story,
+        story: ClusterHistory,
         now_ms: u64,
     }
 
-    impl Seen {
+    impl RowFixture {
         fn whole() -> Self {
             let mut status = status(Role::Leader, 3);
             status.now_ms = 1_000;
@@ -435,7 +441,7 @@ mod tests {
                     Role::Follower
                 };
                 let mut probe = answered(name, role, 0);
-                if let Word::Answered(own) = &mut probe.word {
+                if let ProbeResult::Answered(own) = &mut probe.word {
                     let mut changed = (**own).clone();
                     changed.leader = Some("node0".to_owned());
                     *own = Arc::new(changed);
@@ -444,7 +450,7 @@ mod tests {
             };
             let mut seen = Self {
                 probes: ["node0", "node1", "node2"].map(probe).into(),
-                story: Story::default(),
+                story: ClusterHistory::default(),
                 status,
                 cluster,
                 now_ms: 1_200,
@@ -463,11 +469,11 @@ mod tests {
 
         fn silence(&mut self, name: &str) {
             let probe = self.probes.get_mut(name).unwrap();
-            probe.word = Word::Silent("No answer within 2 s".to_owned());
+            probe.word = ProbeResult::Silent("No answer within 2 s".to_owned());
             probe.misses = MISSES;
         }
 
-        fn rows(&self) -> Vec<Row> {
+        fn rows(&self) -> Vec<NodeRow> {
             rows(Sources {
                 status: &self.status,
                 cluster: Some(&self.cluster),
@@ -480,9 +486,12 @@ mod tests {
 
     #[test]
     fn in_a_whole_cluster_both_observers_agree_and_say_nothing() {
-        let rows = Seen::whole().rows();
+        let rows = RowFixture::whole().rows();
         let seats: Vec<_> = rows.iter().map(|row| row.seat).collect();
-        assert_eq!(seats, [Seat::Leader, Seat::Follower, Seat::Follower]);
+        assert_eq!(
+            seats,
+            [NodeRole::Leader, NodeRole::Follower, NodeRole::Follower]
+        );
         assert!(rows.iter().all(|row| row.notes.is_empty()), "{rows:?}");
         assert_eq!(rows[1].here.word, "Follower");
         assert_eq!(rows[1].browser.more, "1.2 ms, 0.2 s ago");
@@ -496,22 +505,22 @@ mod tests {
 
     #[test]
     fn a_member_that_only_the_browser_hears_is_what_it_says_of_itself() {
-        let mut seen = Seen::whole();
+        let mut seen = RowFixture::whole();
         seen.kill("node2");
         let row = seen.rows().remove(2);
-        assert_eq!(row.seat, Seat::Follower);
-        assert_eq!(row.here.seat, Seat::Unreachable);
+        assert_eq!(row.seat, NodeRole::Follower);
+        assert_eq!(row.here.seat, NodeRole::Unreachable);
         assert_eq!(row.here.more, "for 38 s");
         assert_eq!(row.notes, ["node0 cannot reach node2; your browser can."]);
     }
 
     #[test]
     fn a_member_that_only_the_node_hears_says_which_address_fails() {
-        let mut seen = Seen::whole();
+        let mut seen = RowFixture::whole();
         seen.silence("node1");
         let row = seen.rows().remove(1);
-        assert_eq!(row.seat, Seat::Follower);
-        assert_eq!(row.browser.seat, Seat::Unknown, "nobody else misses it");
+        assert_eq!(row.seat, NodeRole::Follower);
+        assert_eq!(row.browser.seat, NodeRole::Unknown, "nobody else misses it");
         assert_eq!(
             row.notes,
             ["node0 reaches node1; your browser cannot reach it at localhost:11001."]
@@ -522,15 +531,15 @@ mod tests {
 
     #[test]
     fn a_dead_member_keeps_its_last_figures_with_their_age() {
-        let mut seen = Seen::whole();
+        let mut seen = RowFixture::whole();
         seen.kill("node2");
         seen.silence("node2");
         seen.now_ms = 40_000;
         seen.status.now_ms = 39_500;
         let rows = seen.rows();
         assert_eq!(rows.len(), 3);
-        assert_eq!(rows[2].seat, Seat::Unreachable);
-        assert_eq!(rows[2].browser.seat, Seat::Unreachable);
+        assert_eq!(rows[2].seat, NodeRole::Unreachable);
+        assert_eq!(rows[2].browser.seat, NodeRole::Unreachable);
         assert!(rows[2].is_old);
         assert_eq!(rows[2].applied, "41");
         assert_eq!(rows[2].notes, ["This status is 39 s old."]);
@@ -538,11 +547,11 @@ mod tests {
 
     #[test]
     fn a_page_that_lost_its_node_says_so_on_its_row_and_believes_the_others() {
-        let mut seen = Seen::whole();
+        let mut seen = RowFixture::whole();
         seen.silence("node0");
         seen.now_ms = 15_000;
         let rows = seen.rows();
-        assert_eq!(rows[0].seat, Seat::Unreachable);
+        assert_eq!(rows[0].seat, NodeRole::Unreachable);
         assert_eq!(
             rows[0].notes,
             [
@@ -551,27 +560,27 @@ mod tests {
             ]
         );
         assert_eq!(rows[1].here.more, "14 s ago");
-        assert_eq!(rows[1].seat, Seat::Follower);
+        assert_eq!(rows[1].seat, NodeRole::Follower);
     }
 
     #[test]
     fn of_two_leaders_the_older_one_is_unconfirmed() {
-        let mut seen = Seen::whole();
+        let mut seen = RowFixture::whole();
         let mut probe = answered("node1", Role::Leader, 0);
-        if let Word::Answered(own) = &mut probe.word {
+        if let ProbeResult::Answered(own) = &mut probe.word {
             let mut newer = (**own).clone();
             newer.term = 9;
             *own = Arc::new(newer);
         }
         seen.probes.insert("node1".to_owned(), probe);
         let rows = seen.rows();
-        assert_eq!(rows[0].seat, Seat::Unconfirmed);
-        assert_eq!(rows[1].browser.seat, Seat::Leader);
+        assert_eq!(rows[0].seat, NodeRole::Unconfirmed);
+        assert_eq!(rows[1].browser.seat, NodeRole::Leader);
     }
 
     #[test]
     fn two_ids_of_one_name_are_one_row() {
-        let mut seen = Seen::whole();
+        let mut seen = RowFixture::whole();
         let mut new = seen.status.members[0].clone();
         (new.id, new.voter) = (9, false);
         seen.status.members.push(new);
@@ -591,16 +600,16 @@ mod tests {
 
     #[test]
     fn before_the_first_answers_every_member_has_its_row() {
-        let seen = Seen::whole();
+        let seen = RowFixture::whole();
         let rows = rows(Sources {
             status: &seen.status,
             cluster: None,
             probes: &BTreeMap::new(),
-            story: &Story::default(),
+            story: &ClusterHistory::default(),
             now_ms: 1_000,
         });
         assert_eq!(rows.len(), 3);
-        assert_eq!(rows[1].seat, Seat::Unknown);
+        assert_eq!(rows[1].seat, NodeRole::Unknown);
         assert_eq!(rows[1].applied, NOTHING);
     }
 }

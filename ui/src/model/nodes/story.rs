@@ -16,7 +16,7 @@ const LATE_MS: u64 = 5_000;
 
 /// One entry in a member's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct RoleChange {
     /// The serving node's wall clock, milliseconds since 1970.
     pub at_ms: u64,
     pub text: String,
@@ -24,25 +24,25 @@ pub struct Change {
 
 /// What is remembered of one member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Member {
+struct MemberHistory {
     id: u64,
     replaced: Option<u64>,
     part: Option<(Role, u64)>,
     reachable: Option<bool>,
     last: Option<(Arc<NodeStatus>, u64)>,
-    changes: VecDeque<Change>,
+    changes: VecDeque<RoleChange>,
 }
 
 /// The history of all members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Story {
-    members: BTreeMap<String, Member>,
+pub struct ClusterHistory {
+    members: BTreeMap<String, MemberHistory>,
     /// HTTP addresses of the membership at page load: those that the content security policy allows.
     first: Option<Vec<String>>,
     commits: VecDeque<(u64, u64)>,
 }
 
-impl Story {
+impl ClusterHistory {
     /// Records the serving node's status and its view of the other members.
     pub fn see(&mut self, status: &NodeStatus, cluster: Option<&ClusterStatus>) {
         let now_ms = status.now_ms;
@@ -136,7 +136,7 @@ impl Story {
         }
     }
 
-    fn member(&mut self, node: &str) -> &mut Member {
+    fn member(&mut self, node: &str) -> &mut MemberHistory {
         self.members.entry(node.to_owned()).or_default()
     }
 
@@ -161,7 +161,7 @@ impl Story {
 
     /// Returns a member's changes, newest first.
     #[must_use]
-    pub fn changes(&self, node: &str) -> Vec<Change> {
+    pub fn changes(&self, node: &str) -> Vec<RoleChange> {
         let member = self.members.get(node);
         let changes = member.map(|member| member.changes.iter().rev().cloned().collect());
         changes.unwrap_or_default()
@@ -188,8 +188,8 @@ fn is_older(own: &NodeStatus, last: &NodeStatus) -> bool {
     own.id == last.id && (own.term < last.term || (own.term == last.term && is_late))
 }
 
-fn push(member: &mut Member, at_ms: u64, text: String) {
-    member.changes.push_back(Change { at_ms, text });
+fn push(member: &mut MemberHistory, at_ms: u64, text: String) {
+    member.changes.push_back(RoleChange { at_ms, text });
     if member.changes.len() > CHANGES {
         member.changes.pop_front();
     }
@@ -197,7 +197,7 @@ fn push(member: &mut Member, at_ms: u64, text: String) {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::api::events::OneMember;
+    use conclave_shared::api::events::MemberUpdate;
 
     use super::*;
     use crate::model::seats::tests::status;
@@ -208,14 +208,14 @@ mod tests {
         Arc::new(own)
     }
 
-    fn texts(story: &Story, node: &str) -> Vec<String> {
+    fn texts(story: &ClusterHistory, node: &str) -> Vec<String> {
         let changes = story.changes(node).into_iter();
         changes.map(|change| change.text).collect()
     }
 
     #[test]
     fn the_first_word_is_no_change_and_the_next_ones_are() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         story.see_own(&own(Role::Follower, 7, 1), 10);
         assert!(story.changes("node0").is_empty());
         story.see_own(&own(Role::Leader, 8, 1), 20);
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn an_older_word_that_comes_late_changes_nothing() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         story.see_own(&own(Role::Follower, 9, 5), 20);
         story.see_own(&own(Role::Leader, 8, 4), 30);
         assert!(story.changes("node0").is_empty());
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_new_id_under_a_known_name_replaces_the_old_one() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         let mut seen = status(Role::Leader, 3);
         story.see(&seen, None);
         assert_eq!(story.replaced("node2"), None);
@@ -253,10 +253,10 @@ mod tests {
 
     #[test]
     fn the_news_and_the_membership_tell_a_replacement_once() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         let mut seen = status(Role::Leader, 3);
         story.see(&seen, None);
-        let one = |id, change: &str| OneMember {
+        let one = |id, change: &str| MemberUpdate {
             node: "node2".to_owned(),
             id,
             change: change.to_owned(),
@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn a_node_is_behind_since_the_first_commit_that_it_lacks() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         for (at, commit) in [(1_000, 10), (2_000, 12), (3_000, 15)] {
             story.see_own(&own(Role::Leader, 1, commit), at);
         }
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn changes_are_bounded() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         for term in 0..100_u64 {
             let role = [Role::Leader, Role::Follower][usize::from(term % 2 == 0)];
             story.see_own(&own(role, term, 1), term * 10_000);
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn only_the_members_of_the_beginning_may_be_asked() {
-        let mut story = Story::default();
+        let mut story = ClusterHistory::default();
         let mut seen = status(Role::Leader, 3);
         story.see(&seen, None);
         seen.members[0].http = "localhost:1".to_owned();

@@ -2,7 +2,7 @@
 
 use crate::model::{
     address::{Address, Screen},
-    news::{KeyEvent, News},
+    news::{KeyEvent, LiveEvent},
     text::size,
 };
 
@@ -10,7 +10,7 @@ use crate::model::{
 pub const SHOWN: usize = 8;
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
+pub struct RecentEvent {
     /// Unique id.
     pub number: u64,
     pub revision: Option<u64>,
@@ -26,9 +26,9 @@ pub struct Line {
 
 /// Formats an event as one line with the unique id `number`.
 #[must_use]
-pub fn line(number: u64, news: &News) -> Line {
+pub fn line(number: u64, news: &LiveEvent) -> RecentEvent {
     let (kind, what, more, to) = match news {
-        News::Key(event, change) => (
+        LiveEvent::Key(event, change) => (
             event.as_str(),
             change.key.clone(),
             match (event, change.bytes) {
@@ -37,13 +37,13 @@ pub fn line(number: u64, news: &News) -> Line {
             },
             Address::of(Screen::Keys).with("key", Some(&change.key)),
         ),
-        News::Lock(change) => (
+        LiveEvent::Lock(change) => (
             change.change.as_str(),
             change.lock.clone(),
             change.owner.clone(),
             Address::of(Screen::Locks).with("lock", Some(&change.lock)),
         ),
-        News::Member(change) => {
+        LiveEvent::Member(change) => {
             let words = change
                 .changes
                 .iter()
@@ -55,7 +55,7 @@ pub fn line(number: u64, news: &News) -> Line {
                 Address::of(Screen::Nodes),
             )
         }
-        News::Leader(change) => (
+        LiveEvent::Leader(change) => (
             "leader",
             change
                 .leader
@@ -64,14 +64,14 @@ pub fn line(number: u64, news: &News) -> Line {
             format!("term {}", change.term),
             Address::of(Screen::Nodes),
         ),
-        News::Gap { after, oldest } => (
+        LiveEvent::Gap { after, oldest } => (
             "gap",
             format!("{after} to {oldest} no longer kept"),
             String::new(),
             Address::of(Screen::Events),
         ),
     };
-    Line {
+    RecentEvent {
         number,
         revision: news.revision(),
         kind: kind.to_owned(),
@@ -87,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    fn put(revision: u64) -> News {
+    fn put(revision: u64) -> LiveEvent {
         let change = KeyChange {
             key: format!("k{revision}"),
             revision,
@@ -98,7 +98,7 @@ mod tests {
             previous_bytes: None,
             previous_revision: None,
         };
-        News::Key(KeyEvent::Put, change)
+        LiveEvent::Key(KeyEvent::Put, change)
     }
 
     #[test]
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_lost_leader_is_an_event() {
-        let lost = News::Leader(LeaderChange {
+        let lost = LiveEvent::Leader(LeaderChange {
             leader: None,
             term: 8,
         });

@@ -1,6 +1,6 @@
 //! The log ribbon: which of the last entries each member has, in columns of one index each.
 
-use super::seen::Log;
+use super::seen::LogSpan;
 
 /// Indexes that the ribbon shows.
 pub const COLUMNS: u64 = 256;
@@ -21,7 +21,7 @@ pub struct Extent {
 
 /// Returns a member's row below a ribbon that ends at `head`.
 #[must_use]
-pub fn extent(log: &Log, head: u64) -> Extent {
+pub fn extent(log: &LogSpan, head: u64) -> Extent {
     let column = |index: u64| column(index, head).map_or(0, |column| column + 1);
     let applied = column(log.applied.min(log.commit));
     Extent {
@@ -79,8 +79,8 @@ pub fn ticks(head: u64) -> Vec<u64> {
 mod tests {
     use super::*;
 
-    const fn log(last: u64, commit: u64, applied: u64, snapshot: u64) -> Log {
-        Log {
+    const fn log(last: u64, commit: u64, applied: u64, snapshot: u64) -> LogSpan {
+        LogSpan {
             last,
             commit,
             applied,

@@ -13,7 +13,7 @@ use conclave_shared::{
 };
 
 use crate::model::order::sort;
-use crate::model::seats::{Seat, UNREACHABLE_AFTER_MS, own_seat};
+use crate::model::seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat};
 
 /// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
@@ -26,7 +26,7 @@ const TERMS: usize = 4;
 
 /// How far a member's log goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Log {
+pub struct LogSpan {
     pub last: u64,
     pub commit: u64,
     pub applied: u64,
@@ -42,17 +42,17 @@ pub struct Span {
 
 /// One member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct NodeView {
     pub node: String,
     pub http: String,
     /// Index in name order, out of `of` members.
     pub at: usize,
     pub of: usize,
-    pub seat: Seat,
+    pub seat: NodeRole,
     pub voter: bool,
     pub serving: bool,
     /// None if never reported.
-    pub log: Option<Log>,
+    pub log: Option<LogSpan>,
     /// Time of the last contact, if any.
     pub heard: Option<u64>,
     /// Acknowledgements to the leader that this page saw.
@@ -67,7 +67,7 @@ pub struct Place {
 
 /// The current leader's tenure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reign {
+pub struct TermInfo {
     pub leader: String,
     pub term: u64,
     /// It leads at least since then.
@@ -78,9 +78,9 @@ pub struct Reign {
 
 /// The cluster state observed by this page.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Seen {
+pub struct Topology {
     /// In the order of the names.
-    pub places: Vec<Place>,
+    pub places: Vec<NodeView>,
     pub serving: String,
     pub term: u64,
     /// Last index of any log that is known: the ribbon's end.
@@ -88,7 +88,7 @@ pub struct Seen {
     /// Highest known commit index, including the serving node's own, more recent status.
     pub commit: u64,
     /// None while the serving node knows no leader.
-    pub tenure: Option<Reign>,
+    pub tenure: Option<TermInfo>,
     /// Since when the serving node has had no leader.
     pub leaderless: Option<u64>,
     /// Approximate first index and number of each term that began while the page was open.
@@ -99,7 +99,7 @@ pub struct Seen {
     samples: VecDeque<(u64, u64)>,
 }
 
-impl Seen {
+impl Topology {
     /// Records a heartbeat received at `now`.
     pub fn hear(&mut self, status: &NodeStatus, cluster: &ClusterStatus, now: u64) {
         let term = cluster.term.max(status.term);
@@ -161,7 +161,7 @@ impl Seen {
 
     /// Returns the member that is leader.
     #[must_use]
-    pub fn leader(&self) -> Option<&Place> {
+    pub fn leader(&self) -> Option<&NodeView> {
         let tenure = self.tenure.as_ref()?;
         self.places.iter().find(|place| place.node == tenure.leader)
     }
@@ -173,7 +173,7 @@ impl Seen {
         let (mut all, mut here) = (0, 0);
         for voter in voters {
             all += 1;
-            here += usize::from(voter.seat != Seat::Unreachable);
+            here += usize::from(voter.seat != NodeRole::Unreachable);
         }
         here > all / 2
     }
@@ -185,11 +185,11 @@ impl Seen {
             return;
         };
         self.leaderless = None;
-        let same = |tenure: &Reign| {
+        let same = |tenure: &TermInfo| {
             tenure.leader == leader && (tenure.term == self.term || tenure.term == 0)
         };
         if !self.tenure.as_ref().is_some_and(same) {
-            self.tenure = Some(Reign {
+            self.tenure = Some(TermInfo {
                 leader: leader.to_owned(),
                 term: self.term,
                 since: now,
@@ -200,7 +200,7 @@ impl Seen {
 
     /// Computes each member's lag.
     fn measure(&mut self, asked: u64) {
-        let known = |pick: fn(&Log) -> u64| {
+        let known = |pick: fn(&LogSpan) -> u64| {
             let logs = self.places.iter().filter_map(|place| place.log.as_ref());
             logs.map(pick).max().unwrap_or_default()
         };
@@ -247,13 +247,13 @@ fn asked(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
 /// Builds the view of a member. All log positions come from the same poll: the serving node's newer status would make
 /// the others appear to lag.
 fn place(
-    old: Option<&Place>,
+    old: Option<&NodeView>,
     (at, of): (usize, usize),
     member: &MemberStatus,
     status: &NodeStatus,
     leading: Option<&NodeStatus>,
     asked: u64,
-) -> Place {
+) -> NodeView {
     let node = &member.address.node;
     let serving = *node == status.node;
     let said = match &member.status {
@@ -270,12 +270,14 @@ fn place(
     let seat = match said {
         Some(_) if serving => own_seat(status),
         Some(said) => match own_seat(said) {
-            Seat::Leader if leading.is_some_and(|leader| leader.node != *node) => Seat::Unconfirmed,
+            NodeRole::Leader if leading.is_some_and(|leader| leader.node != *node) => {
+                NodeRole::Unconfirmed
+            }
             seat => seat,
         },
-        None if is_heard && status.leader.as_ref() == Some(node) => Seat::Leader,
-        None if is_heard => Seat::Unknown,
-        None => Seat::Unreachable,
+        None if is_heard && status.leader.as_ref() == Some(node) => NodeRole::Leader,
+        None if is_heard => NodeRole::Unknown,
+        None => NodeRole::Unreachable,
     };
     let heard = match said {
         Some(_) => Some(asked),
@@ -296,7 +298,7 @@ fn place(
     });
     let last_ack = old.and_then(|old| old.ack);
     let acked = matches!((ack, last_ack), (Some(ack), Some(last)) if ack > last + SAME_ACK_MS);
-    Place {
+    NodeView {
         node: node.clone(),
         http: member.address.http.clone(),
         at,
@@ -321,13 +323,13 @@ fn place(
 /// Returns a member's log position: as reported, or else its last position advanced by the leader's match index. For
 /// an unreachable member, stored and committed entries count as applied, as they will be once it runs.
 fn log(
-    old: Option<Log>,
+    old: Option<LogSpan>,
     said: Option<&NodeStatus>,
     matched: Option<u64>,
     committed: u64,
-) -> Option<Log> {
+) -> Option<LogSpan> {
     if let Some(said) = said {
-        return Some(Log {
+        return Some(LogSpan {
             last: said.last_log_index,
             commit: said.commit_index,
             applied: said.applied_index,
@@ -431,13 +433,13 @@ pub(crate) mod tests {
         status
     }
 
-    fn hear(seen: &mut Seen, status: &NodeStatus) {
+    fn hear(seen: &mut Topology, status: &NodeStatus) {
         seen.hear(status, &cluster(status), status.now_ms);
     }
 
     #[test]
     fn members_sit_in_the_order_of_their_names() {
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         hear(&mut seen, &at(1_000, 41));
         let names: Vec<_> = seen
             .places
@@ -446,13 +448,13 @@ pub(crate) mod tests {
             .collect();
         assert_eq!(names, ["node0", "node1", "node2"]);
         assert_eq!(seen.places[2].at, 2);
-        assert_eq!(seen.places[0].seat, Seat::Leader);
+        assert_eq!(seen.places[0].seat, NodeRole::Leader);
     }
 
     #[test]
     fn each_new_acknowledgement_is_one_beat() {
-        let mut seen = Seen::default();
-        let beats = |seen: &Seen| seen.places[1].beats;
+        let mut seen = Topology::default();
+        let beats = |seen: &Topology| seen.places[1].beats;
         hear(&mut seen, &at(1_000, 41));
         assert_eq!(beats(&seen), 0, "nothing came while this page looked");
         hear(&mut seen, &at(2_000, 41));
@@ -466,7 +468,7 @@ pub(crate) mod tests {
 
     #[test]
     fn the_serving_nodes_newer_word_makes_nobody_late() {
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         let newer = at(1_900, 60);
         seen.hear(&newer, &cluster(&at(1_000, 41)), 1_900);
         assert_eq!(seen.commit, 60);
@@ -477,14 +479,14 @@ pub(crate) mod tests {
 
     #[test]
     fn a_silent_member_keeps_its_last_word() {
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         hear(&mut seen, &at(1_000, 41));
         let mut status = at(60_000, 90);
         let mut cluster = cluster(&status);
         silence(&mut status, &mut cluster, "node1");
         seen.hear(&status, &cluster, 60_000);
         let silent = &seen.places[1];
-        assert_eq!(silent.seat, Seat::Unreachable);
+        assert_eq!(silent.seat, NodeRole::Unreachable);
         assert_eq!(silent.log.map(|log| log.applied), Some(41));
         assert_eq!(silent.heard, Some(51_000), "the leader heard it last");
         assert_eq!(silent.lag, Some(49));
@@ -503,7 +505,7 @@ pub(crate) mod tests {
         let mut status = at(1_000, 90);
         let mut cluster = cluster(&status);
         silence(&mut status, &mut cluster, "node1");
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         seen.hear(&status, &cluster, 1_000);
         assert_eq!(seen.places[1].log.map(|log| log.last), Some(40));
         assert_eq!(seen.places[1].lag, Some(50), "and nothing else is missing");
@@ -520,14 +522,14 @@ pub(crate) mod tests {
                 member.status = Some(status.clone());
             }
         });
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         seen.hear(&status, &cluster, 1_000);
-        assert_eq!(seen.places[1].seat, Seat::Unknown);
+        assert_eq!(seen.places[1].seat, NodeRole::Unknown);
     }
 
     #[test]
     fn the_rate_is_that_of_the_last_seconds() {
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         hear(&mut seen, &at(1_000, 100));
         assert_eq!(seen.rate(), None);
         hear(&mut seen, &at(3_000, 300));
@@ -551,16 +553,16 @@ pub(crate) mod tests {
     fn a_removed_node_knows_of_no_election() {
         let mut removed = at(1_000, 41);
         (removed.role, removed.leader) = (Role::Removed, None);
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         hear(&mut seen, &removed);
         assert_eq!((seen.tenure, seen.leaderless), (None, None));
     }
 
     #[test]
     fn a_reign_that_began_before_the_page_is_learned_or_a_least() {
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         hear(&mut seen, &at(100_000, 41));
-        let tenure = |seen: &Seen| {
+        let tenure = |seen: &Topology| {
             seen.tenure
                 .clone()
                 .map(|tenure| (tenure.since, tenure.at_least))
@@ -579,7 +581,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_change_of_leader_begins_a_reign_and_a_term() {
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         hear(&mut seen, &at(1_000, 41));
         let mut without = at(2_000, 41);
         without.leader = None;

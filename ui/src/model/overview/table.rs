@@ -45,7 +45,7 @@ impl Anchor {
 
 /// One seat.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Seat {
+pub struct SeatLayout {
     pub x: f64,
     pub y: f64,
     /// Clockwise from the top, degrees.
@@ -55,7 +55,7 @@ pub struct Seat {
     pub anchor: Anchor,
 }
 
-impl Seat {
+impl SeatLayout {
     /// Returns how far down a label's first line begins when it has only two of its three lines.
     #[must_use]
     pub fn short_by(&self) -> f64 {
@@ -86,7 +86,7 @@ pub struct Layout {
     pub x: f64,
     pub y: f64,
     pub radius: f64,
-    pub seats: Vec<Seat>,
+    pub seats: Vec<SeatLayout>,
 }
 
 impl Layout {
@@ -95,7 +95,7 @@ impl Layout {
     pub fn of(count: usize, width: f64) -> Self {
         let width = width.max(MIN_WIDTH);
         let radius = ((width / 2.0) - GAP - LABEL.0).min(LARGEST_RADIUS);
-        let mut seats: Vec<Seat> = (0..count).map(|at| seat(at, count, radius)).collect();
+        let mut seats: Vec<SeatLayout> = (0..count).map(|at| seat(at, count, radius)).collect();
         for side in [Anchor::Start, Anchor::End] {
             spread(&mut seats, side);
         }
@@ -146,7 +146,7 @@ impl Layout {
 
 /// Places one seat round the origin, with its label beside it.
 #[expect(clippy::cast_precision_loss, reason = "a cluster has few members")]
-fn seat(at: usize, count: usize, radius: f64) -> Seat {
+fn seat(at: usize, count: usize, radius: f64) -> SeatLayout {
     let angle = TAU * at as f64 / count as f64;
     let (sin, cos) = angle.sin_cos();
     let (x, y) = (radius * sin, -radius * cos);
@@ -162,7 +162,7 @@ fn seat(at: usize, count: usize, radius: f64) -> Seat {
     } else {
         ((x - GAP - LABEL.0, y - LABEL.1 / 2.0), Anchor::End)
     };
-    Seat {
+    SeatLayout {
         x,
         y,
         angle: angle.to_degrees(),
@@ -172,7 +172,7 @@ fn seat(at: usize, count: usize, radius: f64) -> Seat {
 }
 
 /// Moves the labels of one side apart until none overlaps the next.
-fn spread(seats: &mut [Seat], side: Anchor) {
+fn spread(seats: &mut [SeatLayout], side: Anchor) {
     let mut places: Vec<usize> = (0..seats.len())
         .filter(|at| seats[*at].anchor == side)
         .collect();
@@ -192,9 +192,9 @@ fn spread(seats: &mut [Seat], side: Anchor) {
 }
 
 /// Moves a label outwards until it touches no seat.
-fn clear_of_seats(seats: &mut [Seat], at: usize) {
-    let Seat { label, anchor, .. } = seats[at];
-    let beside = |other: &&Seat| {
+fn clear_of_seats(seats: &mut [SeatLayout], at: usize) {
+    let SeatLayout { label, anchor, .. } = seats[at];
+    let beside = |other: &&SeatLayout| {
         let y = other.y;
         y + SEAT > label.1 && y - SEAT < label.1 + LABEL.1
     };
@@ -214,7 +214,7 @@ mod tests {
     /// Left, top, right, bottom.
     type Rect = (f64, f64, f64, f64);
 
-    fn label(seat: &Seat) -> Rect {
+    fn label(seat: &SeatLayout) -> Rect {
         let (x, y) = seat.label;
         (x, y, x + LABEL.0, y + LABEL.1)
     }

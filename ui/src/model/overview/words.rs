@@ -1,8 +1,8 @@
 //! Texts of the Overview screen.
 
-use super::seen::{Place, Seen, Span};
+use super::seen::{NodeView, Span, Topology};
 use crate::model::{
-    seats::Seat,
+    seats::NodeRole,
     text::{age, grouped},
 };
 
@@ -26,25 +26,27 @@ pub const fn freshness(heard: Option<u64>, now: u64) -> Option<&'static str> {
 
 /// Says what a member is, and for how long it has been silent: `Unreachable 38 s`.
 #[must_use]
-pub fn role(place: &Place, now: u64) -> String {
+pub fn role(place: &NodeView, now: u64) -> String {
     let word = place.seat.word();
     match (place.seat, place.heard) {
-        (Seat::Unreachable, Some(heard)) => format!("{word} {}", age(now.saturating_sub(heard))),
+        (NodeRole::Unreachable, Some(heard)) => {
+            format!("{word} {}", age(now.saturating_sub(heard)))
+        }
         _ => word.to_owned(),
     }
 }
 
 /// Describes how far a member is behind: `3 behind, 0.4 s`. Empty for the leader.
 #[must_use]
-pub fn lag(place: &Place) -> String {
+pub fn lag(place: &NodeView) -> String {
     match (place.seat, place.lag) {
-        (Seat::Leader, _) => String::new(),
+        (NodeRole::Leader, _) => String::new(),
         (_, None) => "Lag unknown".to_owned(),
         (_, Some(0)) => "Up to date".to_owned(),
         (seat, Some(lag)) => match place.behind {
             // Omit the time if the role label already shows one, or if it is a lower bound under a second.
             Some(behind)
-                if seat != Seat::Unreachable && !(behind.at_least && behind.ms < 1_000) =>
+                if seat != NodeRole::Unreachable && !(behind.at_least && behind.ms < 1_000) =>
             {
                 format!("{} behind, {}", grouped(lag), span(behind))
             }
@@ -56,9 +58,9 @@ pub fn lag(place: &Place) -> String {
 /// Returns the share of the lag's arc that is filled, 0 to 100: a third for 10 entries, all from 1,000 on.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a logarithm of it")]
-pub fn arc(place: &Place) -> f64 {
+pub fn arc(place: &NodeView) -> f64 {
     match place.lag {
-        Some(lag) if place.seat != Seat::Leader => {
+        Some(lag) if place.seat != NodeRole::Leader => {
             ((lag as f64 + 1.0).log10() / 3.0 * 100.0).min(100.0)
         }
         _ => 0.0,
@@ -101,7 +103,7 @@ fn whole(number: f64) -> u64 {
 
 /// Describes how far the log is committed.
 #[must_use]
-pub fn commit(seen: &Seen) -> String {
+pub fn commit(seen: &Topology) -> String {
     let commit = grouped(seen.commit);
     match seen.tenure {
         Some(_) => format!("{commit} committed"),
@@ -112,7 +114,7 @@ pub fn commit(seen: &Seen) -> String {
 
 /// Describes the leader's tenure, or how long there has been no leader.
 #[must_use]
-pub fn tenure(seen: &Seen, now: u64) -> String {
+pub fn tenure(seen: &Topology, now: u64) -> String {
     if let Some(tenure) = &seen.tenure {
         let time = age(now.saturating_sub(tenure.since));
         let over = if tenure.at_least { "over " } else { "" };
@@ -141,7 +143,7 @@ pub fn clipped(name: &str) -> String {
 
 /// Describes the picture in words: the headline, then a line per member.
 #[must_use]
-pub fn picture(headline: &str, seen: &Seen, now: u64) -> String {
+pub fn picture(headline: &str, seen: &Topology, now: u64) -> String {
     let mut text = format!("Cluster diagram. {headline} Term {}.", seen.term);
     for place in &seen.places {
         text.push_str(&format!("\n{}: {}", place.node, role(place, now)));
@@ -164,9 +166,9 @@ mod tests {
     use super::*;
     use crate::model::{overview::seen::tests::cluster, seats::tests::status};
 
-    fn seen(role: Role) -> Seen {
+    fn seen(role: Role) -> Topology {
         let status = status(role, 3);
-        let mut seen = Seen::default();
+        let mut seen = Topology::default();
         seen.hear(&status, &cluster(&status), 10_000);
         seen
     }
@@ -220,7 +222,7 @@ mod tests {
         let mut seen = seen(Role::Candidate);
         assert_eq!(tenure(&seen, 11_200), "Electing, 1.2 s");
         for place in &mut seen.places[1..] {
-            place.seat = Seat::Unreachable;
+            place.seat = NodeRole::Unreachable;
         }
         assert_eq!(tenure(&seen, 11_200), "No majority, 1.2 s");
     }

@@ -13,7 +13,7 @@ const WORDS_WITHIN: usize = 2_000;
 
 /// A place where two sequences differ: this range of the old one became that range of the new one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Block {
+pub struct Hunk {
     pub old: Range<usize>,
     pub new: Range<usize>,
 }
@@ -26,7 +26,7 @@ pub fn lines(text: &str) -> Vec<&str> {
 
 /// Finds the places where two sequences of lines or words differ, in order, none touching another.
 #[must_use]
-pub fn blocks(old: &[&str], new: &[&str]) -> Vec<Block> {
+pub fn blocks(old: &[&str], new: &[&str]) -> Vec<Hunk> {
     let mut numbers = HashMap::new();
     let mut number = |text| {
         let next = numbers.len();
@@ -34,7 +34,7 @@ pub fn blocks(old: &[&str], new: &[&str]) -> Vec<Block> {
     };
     let old_numbers: Vec<usize> = old.iter().map(|text| number(*text)).collect();
     let new_numbers: Vec<usize> = new.iter().map(|text| number(*text)).collect();
-    let mut search = Search {
+    let mut search = Differ {
         old: &old_numbers,
         new: &new_numbers,
         forward: Vec::new(),
@@ -46,17 +46,17 @@ pub fn blocks(old: &[&str], new: &[&str]) -> Vec<Block> {
     search.found
 }
 
-struct Search<'a> {
+struct Differ<'a> {
     old: &'a [usize],
     new: &'a [usize],
     /// Furthest reach on each diagonal, from the start and from the end.
     forward: Vec<isize>,
     backward: Vec<isize>,
     steps: usize,
-    found: Vec<Block>,
+    found: Vec<Hunk>,
 }
 
-impl Search<'_> {
+impl Differ<'_> {
     fn conquer(&mut self, mut old: Range<usize>, mut new: Range<usize>) {
         while !old.is_empty() && !new.is_empty() && self.old[old.start] == self.new[new.start] {
             old.start += 1;
@@ -88,7 +88,7 @@ impl Search<'_> {
                 last.old.end = old.end;
                 last.new.end = new.end;
             }
-            _ => self.found.push(Block { old, new }),
+            _ => self.found.push(Hunk { old, new }),
         }
     }
 
@@ -170,7 +170,7 @@ fn unsigned(number: isize) -> usize {
 
 /// A piece of a line, and whether it is what differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Piece {
+pub struct Token {
     pub text: String,
     pub is_changed: bool,
 }
@@ -178,9 +178,9 @@ pub struct Piece {
 /// Marks the words in which a line and its successor differ. Without enough in common, each is one
 /// piece that is not marked: the line as a whole is what differs.
 #[must_use]
-pub fn words(old: &str, new: &str) -> (Vec<Piece>, Vec<Piece>) {
+pub fn words(old: &str, new: &str) -> (Vec<Token>, Vec<Token>) {
     let whole = |text: &str| {
-        vec![Piece {
+        vec![Token {
             text: text.to_owned(),
             is_changed: false,
         }]
@@ -209,12 +209,12 @@ pub fn words(old: &str, new: &str) -> (Vec<Piece>, Vec<Piece>) {
     )
 }
 
-fn marked(words: &[&str], changed: impl Iterator<Item = Range<usize>>) -> Vec<Piece> {
+fn marked(words: &[&str], changed: impl Iterator<Item = Range<usize>>) -> Vec<Token> {
     let mut pieces = Vec::new();
     let mut add = |range: Range<usize>, is_changed| {
         if !range.is_empty() {
             let text = words[range].concat();
-            pieces.push(Piece { text, is_changed });
+            pieces.push(Token { text, is_changed });
         }
     };
     let mut at = 0;
@@ -253,7 +253,7 @@ fn split(line: &str) -> Vec<&str> {
 
 /// What a row of a shown difference is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum DiffOp {
     Same,
     /// In the old text only.
     Old,
@@ -265,16 +265,16 @@ pub enum Kind {
 
 /// One row of a shown difference. Lines are counted from 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
-    pub kind: Kind,
+pub struct DiffRow {
+    pub kind: DiffOp,
     pub old: Option<usize>,
     pub new: Option<usize>,
-    pub pieces: Vec<Piece>,
+    pub pieces: Vec<Token>,
 }
 
 /// Lays out a difference, with this many equal lines around each block.
 #[must_use]
-pub fn rows(old: &str, new: &str, context: usize) -> Vec<Row> {
+pub fn rows(old: &str, new: &str, context: usize) -> Vec<DiffRow> {
     let (old, new) = (lines(old), lines(new));
     let mut rows = Vec::new();
     let mut at = (0, 0);
@@ -284,16 +284,16 @@ pub fn rows(old: &str, new: &str, context: usize) -> Vec<Row> {
         let pairs: Vec<_> = (0..paired)
             .map(|line| words(old[block.old.start + line], new[block.new.start + line]))
             .collect();
-        let row = |kind, number: usize, pieces| Row {
+        let row = |kind, number: usize, pieces| DiffRow {
             kind,
-            old: (kind == Kind::Old).then_some(number + 1),
-            new: (kind == Kind::New).then_some(number + 1),
+            old: (kind == DiffOp::Old).then_some(number + 1),
+            new: (kind == DiffOp::New).then_some(number + 1),
             pieces,
         };
         for (line, number) in block.old.clone().enumerate() {
             let pieces = pairs.get(line).map(|(old, _)| old.clone());
             rows.push(row(
-                Kind::Old,
+                DiffOp::Old,
                 number,
                 pieces.unwrap_or_else(|| plain(old[number])),
             ));
@@ -301,7 +301,7 @@ pub fn rows(old: &str, new: &str, context: usize) -> Vec<Row> {
         for (line, number) in block.new.clone().enumerate() {
             let pieces = pairs.get(line).map(|(_, new)| new.clone());
             rows.push(row(
-                Kind::New,
+                DiffOp::New,
                 number,
                 pieces.unwrap_or_else(|| plain(new[number])),
             ));
@@ -312,15 +312,15 @@ pub fn rows(old: &str, new: &str, context: usize) -> Vec<Row> {
     rows
 }
 
-fn plain(line: &str) -> Vec<Piece> {
-    vec![Piece {
+fn plain(line: &str) -> Vec<Token> {
+    vec![Token {
         text: line.to_owned(),
         is_changed: false,
     }]
 }
 
 /// Adds equal lines from `at` (old and new) to `end` of the old text, without those far from a block.
-fn same(rows: &mut Vec<Row>, old: &[&str], at: (usize, usize), end: usize, context: usize) {
+fn same(rows: &mut Vec<DiffRow>, old: &[&str], at: (usize, usize), end: usize, context: usize) {
     let head = if at == (0, 0) {
         at.0
     } else {
@@ -331,8 +331,8 @@ fn same(rows: &mut Vec<Row>, old: &[&str], at: (usize, usize), end: usize, conte
     } else {
         end.saturating_sub(context).max(head)
     };
-    let row = |number: usize| Row {
-        kind: Kind::Same,
+    let row = |number: usize| DiffRow {
+        kind: DiffOp::Same,
         old: Some(number + 1),
         new: Some(number - at.0 + at.1 + 1),
         pieces: plain(old[number]),
@@ -342,8 +342,8 @@ fn same(rows: &mut Vec<Row>, old: &[&str], at: (usize, usize), end: usize, conte
     let head = if skipped < 2 { tail } else { head };
     rows.extend((at.0..head).map(row));
     if skipped >= 2 {
-        rows.push(Row {
-            kind: Kind::Skipped(skipped),
+        rows.push(DiffRow {
+            kind: DiffOp::Skipped(skipped),
             old: None,
             new: None,
             pieces: Vec::new(),
@@ -357,9 +357,9 @@ pub(super) mod tests {
     use super::*;
 
     /// A small generator, so that a failing seed can be run again.
-    pub(in super::super) struct Random(pub(in super::super) u64);
+    pub(in super::super) struct DiffRng(pub(in super::super) u64);
 
-    impl Random {
+    impl DiffRng {
         pub(in super::super) fn below(&mut self, most: usize) -> usize {
             self.0 ^= self.0 << 13;
             self.0 ^= self.0 >> 7;
@@ -379,7 +379,7 @@ pub(super) mod tests {
         }
     }
 
-    fn applied(old: &[&str], new: &[&str], blocks: &[Block]) -> String {
+    fn applied(old: &[&str], new: &[&str], blocks: &[Hunk]) -> String {
         let mut out = String::new();
         let mut at = 0;
         for block in blocks {
@@ -393,7 +393,7 @@ pub(super) mod tests {
     #[test]
     fn the_blocks_turn_one_text_into_the_other() {
         for seed in 1..3_000 {
-            let mut random = Random(seed);
+            let mut random = DiffRng(seed);
             let (old, new) = (random.text(30), random.text(30));
             let (a, b) = (lines(&old), lines(&new));
             let blocks = blocks(&a, &b);
@@ -410,7 +410,7 @@ pub(super) mod tests {
     #[test]
     fn a_difference_is_as_small_as_the_table_of_all_ways_says() {
         for seed in 1..500 {
-            let mut random = Random(seed * 77);
+            let mut random = DiffRng(seed * 77);
             let (old, new) = (random.text(14), random.text(14));
             let (a, b) = (lines(&old), lines(&new));
             let mut table = vec![vec![0; b.len() + 1]; a.len() + 1];
@@ -453,7 +453,7 @@ pub(super) mod tests {
             "{\"port\": 8080, \"host\": \"a\"}\n",
             "{\"port\": 8443, \"host\": \"a\"}\n",
         );
-        let marked = |pieces: &[Piece]| -> Vec<String> {
+        let marked = |pieces: &[Token]| -> Vec<String> {
             let changed = pieces.iter().filter(|piece| piece.is_changed);
             changed.map(|piece| piece.text.clone()).collect()
         };
@@ -474,10 +474,10 @@ pub(super) mod tests {
         let shown: Vec<String> = rows(&old, &new, 2)
             .into_iter()
             .map(|row| match row.kind {
-                Kind::Skipped(count) => format!("skip {count}"),
-                Kind::Same => format!("{}={}", row.old.unwrap(), row.new.unwrap()),
-                Kind::Old => format!("-{}", row.old.unwrap()),
-                Kind::New => format!("+{}", row.new.unwrap()),
+                DiffOp::Skipped(count) => format!("skip {count}"),
+                DiffOp::Same => format!("{}={}", row.old.unwrap(), row.new.unwrap()),
+                DiffOp::Old => format!("-{}", row.old.unwrap()),
+                DiffOp::New => format!("+{}", row.new.unwrap()),
             })
             .collect();
         let expected = [

@@ -7,16 +7,16 @@ use std::sync::Arc;
 
 use super::{
     merge::{Chunk, Side, chunks, merged},
-    record::Record,
+    record::KeyRecord,
 };
 use crate::model::news::KeyEvent;
 
 /// What is known of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
+pub enum KeyState {
     Loading,
     /// As it was opened: what edits are based on.
-    Here(Arc<Record>),
+    Here(Arc<KeyRecord>),
     /// It did not exist at this revision.
     Absent(u64),
     /// It could not be read; a sentence.
@@ -36,7 +36,7 @@ pub enum Draft {
 
 /// A change by somebody, newer than what was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct RemoteEdit {
     pub event: KeyEvent,
     pub revision: u64,
     /// The node that received the write; empty if a read, not an event, revealed the change.
@@ -47,7 +47,7 @@ pub struct Change {
 
 /// How far a write is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Saving {
+pub enum SaveState {
     Idle,
     Sent,
     /// The response was lost; the outcome is being looked up by request id.
@@ -62,9 +62,9 @@ pub enum Saving {
 
 /// The draft beside what the cluster has now.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Compared {
+pub struct DraftMerge {
     /// None: it is deleted.
-    pub theirs: Option<Arc<Record>>,
+    pub theirs: Option<Arc<KeyRecord>>,
     /// Revision of their write or deletion.
     pub revision: u64,
     /// Name of the node that took it; empty when that is not known.
@@ -77,45 +77,45 @@ pub struct Compared {
 
 /// A deletion that can be undone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Deleted {
-    pub record: Arc<Record>,
+pub struct Deletion {
+    pub record: Arc<KeyRecord>,
     /// Until when, by the page's monotonic clock, milliseconds.
     pub until_ms: u64,
 }
 
 /// The editing state of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Editing {
-    pub found: Found,
+pub struct EditState {
+    pub found: KeyState,
     pub draft: Option<Draft>,
     /// A draft that "take theirs" or "discard" dropped.
     pub dropped: Option<Draft>,
-    pub change: Option<Change>,
-    pub saving: Saving,
-    pub compared: Option<Compared>,
-    pub deleted: Option<Deleted>,
+    pub change: Option<RemoteEdit>,
+    pub saving: SaveState,
+    pub compared: Option<DraftMerge>,
+    pub deleted: Option<Deletion>,
 }
 
-impl Default for Editing {
+impl Default for EditState {
     fn default() -> Self {
         Self {
-            found: Found::Loading,
+            found: KeyState::Loading,
             draft: None,
             dropped: None,
             change: None,
-            saving: Saving::Idle,
+            saving: SaveState::Idle,
             compared: None,
             deleted: None,
         }
     }
 }
 
-impl Editing {
+impl EditState {
     /// Returns what was opened.
     #[must_use]
-    pub const fn opened(&self) -> Option<&Arc<Record>> {
+    pub const fn opened(&self) -> Option<&Arc<KeyRecord>> {
         match &self.found {
-            Found::Here(record) => Some(record),
+            KeyState::Here(record) => Some(record),
             _ => None,
         }
     }
@@ -126,8 +126,8 @@ impl Editing {
         match (&self.draft, &self.found) {
             (Some(Draft::Text(text)), _) => Some(text),
             (Some(Draft::File { .. }), _) => None,
-            (None, Found::Here(record)) => record.text(),
-            (None, Found::Absent(_)) => Some(""),
+            (None, KeyState::Here(record)) => record.text(),
+            (None, KeyState::Absent(_)) => Some(""),
             (None, _) => None,
         }
     }
@@ -136,7 +136,7 @@ impl Editing {
     pub const fn is_writing(&self) -> bool {
         matches!(
             self.saving,
-            Saving::Sent | Saving::Asking | Saving::Retrying
+            SaveState::Sent | SaveState::Asking | SaveState::Retrying
         )
     }
 
@@ -165,28 +165,28 @@ impl Editing {
 
     fn found_revision(&self) -> u64 {
         match &self.found {
-            Found::Here(record) => record.revision,
-            Found::Absent(revision) => *revision,
-            Found::Loading | Found::Failed(_) => 0,
+            KeyState::Here(record) => record.revision,
+            KeyState::Absent(revision) => *revision,
+            KeyState::Loading | KeyState::Failed(_) => 0,
         }
     }
 
     /// Handles an event for the key and returns whether to reload it. With a draft, the user is notified instead. A
     /// deletion needs no reload.
-    pub fn heard(&mut self, change: Change) -> bool {
+    pub fn heard(&mut self, change: RemoteEdit) -> bool {
         if change.revision <= self.newest() {
             return false;
         }
         let (event, revision) = (change.event, change.revision);
         self.change = Some(change);
         // What is being read may be older.
-        if matches!(self.found, Found::Loading) || self.draft.is_some() || self.is_writing() {
+        if matches!(self.found, KeyState::Loading) || self.draft.is_some() || self.is_writing() {
             return false;
         }
         if event == KeyEvent::Put {
             return true;
         }
-        self.found = Found::Absent(revision);
+        self.found = KeyState::Absent(revision);
         false
     }
 
@@ -199,24 +199,24 @@ impl Editing {
 
     #[must_use]
     pub const fn is_absent(&self) -> bool {
-        matches!(self.found, Found::Absent(_))
+        matches!(self.found, KeyState::Absent(_))
     }
 
     /// Handles what the first read found. Returns whether the key has changed meanwhile, so that it is to be
     /// read again.
-    pub fn arrived_first(&mut self, read: Result<Arc<Record>, u64>) -> bool {
-        let is_first = matches!(self.found, Found::Loading);
+    pub fn arrived_first(&mut self, read: Result<Arc<KeyRecord>, u64>) -> bool {
+        let is_first = matches!(self.found, KeyState::Loading);
         self.arrived(read);
         is_first && self.is_behind()
     }
 
     /// Handles what a read found: a record, or that there was none at a revision.
-    pub fn arrived(&mut self, read: Result<Arc<Record>, u64>) {
+    pub fn arrived(&mut self, read: Result<Arc<KeyRecord>, u64>) {
         let revision = match &read {
             Ok(record) => record.revision,
             Err(revision) => *revision,
         };
-        let is_first = matches!(self.found, Found::Loading | Found::Failed(_));
+        let is_first = matches!(self.found, KeyState::Loading | KeyState::Failed(_));
         if !is_first && revision < self.found_revision() {
             // A copy that is behind what was shown already.
             return;
@@ -226,16 +226,16 @@ impl Editing {
             self.deleted = None;
         }
         if self.draft.is_none() || is_first {
-            self.found = read.map_or_else(Found::Absent, Found::Here);
-            let newer = |change: &Change| change.revision > revision;
+            self.found = read.map_or_else(KeyState::Absent, KeyState::Here);
+            let newer = |change: &RemoteEdit| change.revision > revision;
             if is_first && !self.change.as_ref().is_some_and(newer) {
                 self.change = None;
             }
             return;
         }
         let is_same = match (&read, &self.found) {
-            (Ok(read), Found::Here(opened)) => read.revision == opened.revision,
-            (Err(_), Found::Absent(_)) => true,
+            (Ok(read), KeyState::Here(opened)) => read.revision == opened.revision,
+            (Err(_), KeyState::Absent(_)) => true,
             _ => false,
         };
         let is_told = self
@@ -249,7 +249,7 @@ impl Editing {
                 KeyEvent::Delete
             };
             let (origin, wall_time_ms) = (String::new(), 0);
-            self.change = Some(Change {
+            self.change = Some(RemoteEdit {
                 event,
                 revision,
                 origin,
@@ -260,17 +260,17 @@ impl Editing {
 
     /// Records a failed read. A displayed value is kept.
     pub fn failed(&mut self, sentence: String) {
-        if matches!(self.found, Found::Loading | Found::Failed(_)) {
-            self.found = Found::Failed(sentence);
+        if matches!(self.found, KeyState::Loading | KeyState::Failed(_)) {
+            self.found = KeyState::Failed(sentence);
         }
     }
 
     /// Updates the draft from the editor's text.
     pub fn typed(&mut self, text: &str) {
         let opened = match &self.found {
-            Found::Here(record) => record.text(),
-            Found::Absent(_) => Some(""),
-            Found::Loading | Found::Failed(_) => None,
+            KeyState::Here(record) => record.text(),
+            KeyState::Absent(_) => Some(""),
+            KeyState::Loading | KeyState::Failed(_) => None,
         };
         let is_opened = opened == Some(text);
         self.draft = (!is_opened).then(|| Draft::Text(text.into()));
@@ -286,11 +286,11 @@ impl Editing {
     /// Clears the last write's result, which does not apply to a new draft.
     fn settle(&mut self) {
         if !self.is_writing() {
-            self.saving = Saving::Idle;
+            self.saving = SaveState::Idle;
         }
     }
 
-    /// Discards the draft; [`Editing::fetch_back`] restores it.
+    /// Discards the draft; [`EditState::fetch_back`] restores it.
     pub fn discard(&mut self) {
         if let Some(draft) = self.draft.take() {
             self.dropped = Some(draft);
@@ -307,10 +307,10 @@ impl Editing {
     }
 
     /// Records that `draft` was saved as `record`.
-    pub fn saved(&mut self, record: Arc<Record>, draft: Option<&Draft>) {
+    pub fn saved(&mut self, record: Arc<KeyRecord>, draft: Option<&Draft>) {
         let revision = record.revision;
-        self.found = Found::Here(record);
-        self.saving = Saving::Idle;
+        self.found = KeyState::Here(record);
+        self.saving = SaveState::Idle;
         self.compared = None;
         self.dropped = None;
         self.deleted = None;
@@ -325,9 +325,9 @@ impl Editing {
     }
 
     /// Records a deletion that can be undone for a while. Returns whether the key changed since and needs a reload.
-    pub fn gone(&mut self, revision: u64, deleted: Deleted) -> bool {
-        self.found = Found::Absent(revision);
-        self.saving = Saving::Idle;
+    pub fn gone(&mut self, revision: u64, deleted: Deletion) -> bool {
+        self.found = KeyState::Absent(revision);
+        self.saving = SaveState::Idle;
         self.compared = None;
         self.change = self
             .change
@@ -338,7 +338,7 @@ impl Editing {
     }
 
     /// Compares the draft with the current record, or with the key's absence at a revision.
-    pub fn compare(&mut self, read: Result<Arc<Record>, u64>) {
+    pub fn compare(&mut self, read: Result<Arc<KeyRecord>, u64>) {
         let (theirs, revision) = match read {
             Ok(record) => (Some(Arc::clone(&record)), record.revision),
             Err(revision) => (None, revision),
@@ -356,7 +356,7 @@ impl Editing {
             .change
             .as_ref()
             .filter(|change| change.revision == revision);
-        self.compared = Some(Compared {
+        self.compared = Some(DraftMerge {
             theirs,
             revision,
             origin: known
@@ -405,28 +405,28 @@ impl Editing {
         self.typed(text);
     }
 
-    fn rebase(&mut self, compared: &Compared) {
+    fn rebase(&mut self, compared: &DraftMerge) {
         self.found = match &compared.theirs {
-            Some(record) => Found::Here(Arc::clone(record)),
-            None => Found::Absent(compared.revision),
+            Some(record) => KeyState::Here(Arc::clone(record)),
+            None => KeyState::Absent(compared.revision),
         };
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{super::record::Stamps, *};
+    use super::{super::record::RecordStamps, *};
 
-    fn record(text: &str, revision: u64) -> Arc<Record> {
-        let stamps = Stamps {
+    fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
+        let stamps = RecordStamps {
             revision,
-            ..Stamps::default()
+            ..RecordStamps::default()
         };
-        Arc::new(Record::new(text.into(), "text/plain".to_owned(), stamps))
+        Arc::new(KeyRecord::new(text.into(), "text/plain".to_owned(), stamps))
     }
 
-    fn change(revision: u64) -> Change {
-        Change {
+    fn change(revision: u64) -> RemoteEdit {
+        RemoteEdit {
             event: KeyEvent::Put,
             revision,
             origin: "n3".to_owned(),
@@ -434,8 +434,8 @@ mod tests {
         }
     }
 
-    fn opened(text: &str, revision: u64) -> Editing {
-        let mut editing = Editing::default();
+    fn opened(text: &str, revision: u64) -> EditState {
+        let mut editing = EditState::default();
         editing.arrived(Ok(record(text, revision)));
         editing
     }
@@ -456,12 +456,12 @@ mod tests {
 
     #[test]
     fn a_change_that_is_heard_before_the_first_read_ends_is_read() {
-        let mut editing = Editing::default();
+        let mut editing = EditState::default();
         assert!(!editing.heard(change(6)));
         assert!(editing.arrived_first(Ok(record("a", 5))));
         assert!(!editing.arrived_first(Ok(record("b", 6))));
         assert_eq!(editing.text(), Some("b"));
-        let mut editing = Editing::default();
+        let mut editing = EditState::default();
         assert!(!editing.heard(change(6)));
         assert!(!editing.arrived_first(Ok(record("b", 6))));
     }
@@ -481,25 +481,25 @@ mod tests {
     #[test]
     fn what_the_news_tell_is_gone_is_not_read_again() {
         let mut editing = opened("a", 5);
-        let deleted = Change {
+        let deleted = RemoteEdit {
             event: KeyEvent::Delete,
             ..change(6)
         };
         assert!(!editing.heard(deleted.clone()));
-        assert_eq!(editing.found, Found::Absent(6));
+        assert_eq!(editing.found, KeyState::Absent(6));
         assert_eq!(editing.change, Some(deleted));
         assert!(editing.heard(change(7)), "it was created again");
     }
 
     #[test]
     fn a_key_that_came_back_behind_its_deletion_is_read_again() {
-        let deleted = |record| Deleted {
+        let deleted = |record| Deletion {
             record,
             until_ms: 0,
         };
         for (newest, is_back) in [(6, false), (7, true)] {
             let mut editing = opened("a", 5);
-            editing.saving = Saving::Sent;
+            editing.saving = SaveState::Sent;
             assert!(!editing.heard(change(newest)));
             assert_eq!(editing.gone(6, deleted(record("a", 5))), is_back);
         }
@@ -547,7 +547,7 @@ mod tests {
         let mut editing = opened("a", 5);
         editing.typed("b");
         let sent = editing.draft.clone();
-        editing.saving = Saving::Sent;
+        editing.saving = SaveState::Sent;
         editing.typed("bc");
         assert!(
             !editing.heard(change(6)),

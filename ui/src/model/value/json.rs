@@ -8,7 +8,7 @@ const DEEPEST: usize = 200;
 
 /// Where a text stops being JSON (RFC 8259). Lines and columns count from 1, columns in characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
+pub struct JsonError {
     pub line: usize,
     pub column: usize,
     pub what: &'static str,
@@ -19,7 +19,7 @@ pub struct Fault {
 /// # Errors
 ///
 /// The fault.
-pub fn check(text: &str) -> Result<(), Fault> {
+pub fn check(text: &str) -> Result<(), JsonError> {
     read(text, |_, _| {})
 }
 
@@ -28,7 +28,7 @@ pub fn check(text: &str) -> Result<(), Fault> {
 /// # Errors
 ///
 /// The first fault; nesting of more than 200 levels counts as one.
-pub fn format(text: &str) -> Result<String, Fault> {
+pub fn format(text: &str) -> Result<String, JsonError> {
     check(text)?;
     let mut out = String::with_capacity(text.len() * 2);
     let mut depth = 0_usize;
@@ -79,7 +79,7 @@ pub fn is_document(text: &str) -> bool {
 
 /// What may come next.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Next {
+enum JsonState {
     Value,
     /// A value, or the end of an array that has none.
     ValueOrEnd,
@@ -92,10 +92,10 @@ enum Next {
 }
 
 /// Walks over the tokens; `take` gets where each begins. Nesting costs memory, not stack.
-fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), Fault> {
+fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), JsonError> {
     let bytes = text.as_bytes();
     let mut open = Vec::new();
-    let mut next = Next::Value;
+    let mut next = JsonState::Value;
     let mut at = 0;
     loop {
         while matches!(bytes.get(at), Some(b' ' | b'\t' | b'\n' | b'\r')) {
@@ -103,7 +103,7 @@ fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), Fault> {
         }
         let Some(&byte) = bytes.get(at) else {
             return match next {
-                Next::Nothing => Ok(()),
+                JsonState::Nothing => Ok(()),
                 _ => Err(fault(text, at, expected(next, &open))),
             };
         };
@@ -111,28 +111,28 @@ fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), Fault> {
         let wrong = || Err(fault(text, at, expected(next, &open)));
         let is_value = !matches!(byte, b'}' | b']' | b',' | b':');
         let after = if open.is_empty() {
-            Next::Nothing
+            JsonState::Nothing
         } else {
-            Next::CommaOrEnd
+            JsonState::CommaOrEnd
         };
         next = match (next, byte) {
-            (Next::Value | Next::ValueOrEnd, b'{' | b'[') => {
+            (JsonState::Value | JsonState::ValueOrEnd, b'{' | b'[') => {
                 open.push(byte);
                 if byte == b'{' {
-                    Next::NameOrEnd
+                    JsonState::NameOrEnd
                 } else {
-                    Next::ValueOrEnd
+                    JsonState::ValueOrEnd
                 }
             }
-            (Next::Value | Next::ValueOrEnd, _) if is_value => after,
-            (Next::Name | Next::NameOrEnd, b'"') => Next::Colon,
-            (Next::Colon, b':') => Next::Value,
-            (Next::CommaOrEnd, b',') if open.last() == Some(&b'{') => Next::Name,
-            (Next::CommaOrEnd, b',') => Next::Value,
-            (Next::CommaOrEnd | Next::NameOrEnd, b'}') if open.last() == Some(&b'{') => {
+            (JsonState::Value | JsonState::ValueOrEnd, _) if is_value => after,
+            (JsonState::Name | JsonState::NameOrEnd, b'"') => JsonState::Colon,
+            (JsonState::Colon, b':') => JsonState::Value,
+            (JsonState::CommaOrEnd, b',') if open.last() == Some(&b'{') => JsonState::Name,
+            (JsonState::CommaOrEnd, b',') => JsonState::Value,
+            (JsonState::CommaOrEnd | JsonState::NameOrEnd, b'}') if open.last() == Some(&b'{') => {
                 closed(&mut open)
             }
-            (Next::CommaOrEnd | Next::ValueOrEnd, b']') if open.last() == Some(&b'[') => {
+            (JsonState::CommaOrEnd | JsonState::ValueOrEnd, b']') if open.last() == Some(&b'[') => {
                 closed(&mut open)
             }
             _ => return wrong(),
@@ -142,32 +142,32 @@ fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), Fault> {
     }
 }
 
-fn closed(open: &mut Vec<u8>) -> Next {
+fn closed(open: &mut Vec<u8>) -> JsonState {
     open.pop();
     if open.is_empty() {
-        Next::Nothing
+        JsonState::Nothing
     } else {
-        Next::CommaOrEnd
+        JsonState::CommaOrEnd
     }
 }
 
-const fn expected(next: Next, open: &[u8]) -> &'static str {
+const fn expected(next: JsonState, open: &[u8]) -> &'static str {
     match next {
-        Next::Value => "expected a value",
-        Next::ValueOrEnd => "expected a value or ]",
-        Next::Name => "expected a quoted name",
-        Next::NameOrEnd => "expected a quoted name or }",
-        Next::Colon => "expected a colon",
-        Next::CommaOrEnd => match open {
+        JsonState::Value => "expected a value",
+        JsonState::ValueOrEnd => "expected a value or ]",
+        JsonState::Name => "expected a quoted name",
+        JsonState::NameOrEnd => "expected a quoted name or }",
+        JsonState::Colon => "expected a colon",
+        JsonState::CommaOrEnd => match open {
             [.., b'{'] => "expected a comma or }",
             _ => "expected a comma or ]",
         },
-        Next::Nothing => "unexpected text after the value",
+        JsonState::Nothing => "unexpected text after the value",
     }
 }
 
 /// Returns where the token that begins at `start` ends.
-fn token(text: &str, start: usize) -> Result<usize, Fault> {
+fn token(text: &str, start: usize) -> Result<usize, JsonError> {
     let rest = &text[start..];
     match rest.as_bytes()[0] {
         b'{' | b'}' | b'[' | b']' | b',' | b':' => Ok(start + 1),
@@ -183,7 +183,7 @@ fn token(text: &str, start: usize) -> Result<usize, Fault> {
     }
 }
 
-fn string(text: &str, start: usize) -> Result<usize, Fault> {
+fn string(text: &str, start: usize) -> Result<usize, JsonError> {
     let bytes = text.as_bytes();
     let mut at = start + 1;
     loop {
@@ -214,7 +214,7 @@ fn string(text: &str, start: usize) -> Result<usize, Fault> {
     }
 }
 
-fn number(text: &str, start: usize) -> Result<usize, Fault> {
+fn number(text: &str, start: usize) -> Result<usize, JsonError> {
     let bytes = text.as_bytes();
     let digits = |from: usize| {
         from + bytes[from.min(bytes.len())..]
@@ -249,10 +249,10 @@ fn number(text: &str, start: usize) -> Result<usize, Fault> {
     }
 }
 
-fn fault(text: &str, at: usize, what: &'static str) -> Fault {
+fn fault(text: &str, at: usize, what: &'static str) -> JsonError {
     let before = text.get(..at).unwrap_or(text);
     let last = before.rfind('\n').map_or(0, |end| end + 1);
-    Fault {
+    JsonError {
         line: before.matches('\n').count() + 1,
         column: before[last..].chars().count() + 1,
         what,
@@ -261,7 +261,7 @@ fn fault(text: &str, at: usize, what: &'static str) -> Fault {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::diff::tests::Random, *};
+    use super::{super::diff::tests::DiffRng, *};
 
     #[test]
     fn formatting_changes_blanks_only() {
@@ -311,7 +311,7 @@ mod tests {
             "\"\\x\"", "1.", "-",
         ];
         for seed in 1..60_000 {
-            let mut random = Random(seed);
+            let mut random = DiffRng(seed);
             let text: String = (0..random.below(8))
                 .map(|_| parts[random.below(parts.len())])
                 .collect();

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use super::diff::{Block, blocks, lines};
+use super::diff::{Hunk, blocks, lines};
 
 /// Who has changed a chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum MergeKind {
     Same,
     Theirs,
     Yours,
@@ -27,7 +27,7 @@ pub enum Side {
 /// A chunk of the three texts that belongs together, as their lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
-    pub kind: Kind,
+    pub kind: MergeKind,
     pub opened: String,
     pub theirs: String,
     pub yours: String,
@@ -48,10 +48,10 @@ impl Chunk {
     #[must_use]
     pub const fn natural(&self) -> Option<Side> {
         match self.kind {
-            Kind::Same => Some(Side::Opened),
-            Kind::Theirs => Some(Side::Theirs),
-            Kind::Yours | Kind::Both => Some(Side::Yours),
-            Kind::Conflict => None,
+            MergeKind::Same => Some(Side::Opened),
+            MergeKind::Theirs => Some(Side::Theirs),
+            MergeKind::Yours | MergeKind::Both => Some(Side::Yours),
+            MergeKind::Conflict => None,
         }
     }
 }
@@ -71,11 +71,11 @@ pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
             &texts.2[at[2].clone()],
         ];
         let kind = match is_changed {
-            [false, false] => Kind::Same,
-            [true, false] => Kind::Theirs,
-            [false, true] => Kind::Yours,
-            [true, true] if theirs == yours => Kind::Both,
-            [true, true] => Kind::Conflict,
+            [false, false] => MergeKind::Same,
+            [true, false] => MergeKind::Theirs,
+            [false, true] => MergeKind::Yours,
+            [true, true] if theirs == yours => MergeKind::Both,
+            [true, true] => MergeKind::Conflict,
         };
         Chunk {
             kind,
@@ -131,8 +131,8 @@ pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
 }
 
 /// Where the next chunk that somebody changed begins in the opened text.
-fn first(theirs: &[Block], yours: &[Block]) -> Option<usize> {
-    let start = |blocks: &[Block]| blocks.first().map(|block| block.old.start);
+fn first(theirs: &[Hunk], yours: &[Hunk]) -> Option<usize> {
+    let start = |blocks: &[Hunk]| blocks.first().map(|block| block.old.start);
     match (start(theirs), start(yours)) {
         (Some(one), Some(other)) => Some(one.min(other)),
         (one, other) => one.or(other),
@@ -140,7 +140,7 @@ fn first(theirs: &[Block], yours: &[Block]) -> Option<usize> {
 }
 
 /// Maps the chunk `start..end` of the base text to one side, where it starts at `begin`, and returns its end.
-fn reach(changes: &[Block], begin: usize, start: usize, end: usize) -> usize {
+fn reach(changes: &[Hunk], begin: usize, start: usize, end: usize) -> usize {
     let mut length = end - start;
     for block in changes {
         length = length + block.new.len() - block.old.len();
@@ -160,7 +160,7 @@ pub fn merged(chunks: &[Chunk], taken: &[Option<Side>]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::diff::tests::Random, *};
+    use super::{super::diff::tests::DiffRng, *};
 
     fn all(chunks: &[Chunk], side: Side) -> String {
         merged(chunks, &vec![Some(side); chunks.len()]).unwrap()
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn taking_one_side_everywhere_gives_its_text() {
         for seed in 1..4_000 {
-            let mut random = Random(seed);
+            let mut random = DiffRng(seed);
             let (opened, theirs, yours) = (random.text(20), random.text(20), random.text(20));
             let chunks = chunks(&opened, &theirs, &yours);
             assert_eq!(all(&chunks, Side::Opened), opened, "seed {seed}");
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn where_one_side_is_untouched_the_other_is_taken() {
         for seed in 1..1_000 {
-            let mut random = Random(seed * 31);
+            let mut random = DiffRng(seed * 31);
             let (opened, other) = (random.text(20), random.text(20));
             assert_eq!(
                 natural(&opened, &other, &opened),
@@ -213,7 +213,10 @@ mod tests {
             .iter()
             .map(|chunk| chunk.kind)
             .collect();
-        assert_eq!(kinds, [Kind::Same, Kind::Conflict, Kind::Same]);
+        assert_eq!(
+            kinds,
+            [MergeKind::Same, MergeKind::Conflict, MergeKind::Same]
+        );
         // Two insertions at one place are for the user to order.
         assert_eq!(natural("a\n", "a\nx\n", "a\ny\n"), None);
     }

@@ -4,7 +4,7 @@ use super::json;
 
 /// A value's format, guessed from its bytes and content type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Guess {
+pub enum ValueKind {
     Empty,
     Json,
     Text,
@@ -12,7 +12,7 @@ pub enum Guess {
     Binary(&'static str),
 }
 
-impl Guess {
+impl ValueKind {
     /// Returns the display name.
     #[must_use]
     pub const fn word(self) -> &'static str {
@@ -27,7 +27,7 @@ impl Guess {
 
 /// How the lines of a text end. A browser's text field knows `\n` only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ends {
+pub enum LineEndings {
     Lf,
     CrLf,
     /// Several ways in one text: an edited one is written with `\n`.
@@ -36,7 +36,7 @@ pub enum Ends {
 
 /// A value with its metadata, as one read found it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
+pub struct KeyRecord {
     pub bytes: Vec<u8>,
     pub content_type: String,
     /// Revision of the last write.
@@ -52,13 +52,13 @@ pub struct Record {
     /// How old it may have been, when it is a node's own copy and no leader confirmed it.
     pub copy_age: Option<CopyAge>,
     text: Option<String>,
-    ends: Ends,
-    guess: Guess,
+    ends: LineEndings,
+    guess: ValueKind,
 }
 
 /// The metadata of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Stamps {
+pub struct RecordStamps {
     pub revision: u64,
     pub create_revision: u64,
     pub version: u64,
@@ -76,25 +76,25 @@ pub enum CopyAge {
     Unknown,
 }
 
-impl Record {
+impl KeyRecord {
     /// Makes a record and looks at its bytes, once.
     #[must_use]
-    pub fn new(bytes: Vec<u8>, content_type: String, stamps: Stamps) -> Self {
+    pub fn new(bytes: Vec<u8>, content_type: String, stamps: RecordStamps) -> Self {
         let raw = str::from_utf8(&bytes).ok();
         let raw = raw.filter(|text| !text.contains('\0'));
         let guess = match raw {
-            None => Guess::Binary(look(&bytes)),
-            Some("") => Guess::Empty,
+            None => ValueKind::Binary(look(&bytes)),
+            Some("") => ValueKind::Empty,
             Some(text) => {
                 let is_said = content_type.contains("json") && json::check(text).is_ok();
                 if is_said || json::is_document(text) {
-                    Guess::Json
+                    ValueKind::Json
                 } else {
-                    Guess::Text
+                    ValueKind::Text
                 }
             }
         };
-        let ends = raw.map_or(Ends::Lf, ends);
+        let ends = raw.map_or(LineEndings::Lf, ends);
         let text = raw.map(shown);
         Self {
             content_type,
@@ -118,12 +118,12 @@ impl Record {
     }
 
     #[must_use]
-    pub const fn guess(&self) -> Guess {
+    pub const fn guess(&self) -> ValueKind {
         self.guess
     }
 
     #[must_use]
-    pub const fn ends(&self) -> Ends {
+    pub const fn ends(&self) -> LineEndings {
         self.ends
     }
 
@@ -135,14 +135,14 @@ impl Record {
     }
 }
 
-fn ends(text: &str) -> Ends {
+fn ends(text: &str) -> LineEndings {
     let all = text.matches('\n').count();
     let with_return = text.matches("\r\n").count();
     let returns = text.matches('\r').count();
     match (returns, with_return) {
-        (0, _) => Ends::Lf,
-        (returns, pairs) if returns == pairs && pairs == all => Ends::CrLf,
-        _ => Ends::Mixed,
+        (0, _) => LineEndings::Lf,
+        (returns, pairs) if returns == pairs && pairs == all => LineEndings::CrLf,
+        _ => LineEndings::Mixed,
     }
 }
 
@@ -157,10 +157,10 @@ fn shown(text: &str) -> String {
 
 /// A text of a text field as it is to be written.
 #[must_use]
-pub fn written(text: &str, ends: Ends) -> String {
+pub fn written(text: &str, ends: LineEndings) -> String {
     match ends {
-        Ends::CrLf => text.replace('\n', "\r\n"),
-        Ends::Lf | Ends::Mixed => text.to_owned(),
+        LineEndings::CrLf => text.replace('\n', "\r\n"),
+        LineEndings::Lf | LineEndings::Mixed => text.to_owned(),
     }
 }
 
@@ -191,23 +191,30 @@ fn look(bytes: &[u8]) -> &'static str {
 mod tests {
     use super::*;
 
-    fn record(bytes: &[u8], content_type: &str) -> Record {
-        Record::new(bytes.to_vec(), content_type.to_owned(), Stamps::default())
+    fn record(bytes: &[u8], content_type: &str) -> KeyRecord {
+        KeyRecord::new(
+            bytes.to_vec(),
+            content_type.to_owned(),
+            RecordStamps::default(),
+        )
     }
 
     #[test]
     fn a_value_is_what_its_bytes_say() {
         let guess = |bytes: &[u8], said: &str| record(bytes, said).guess();
-        assert_eq!(guess(b"{\"a\": 1}", "text/plain"), Guess::Json);
-        assert_eq!(guess(b"17", "application/json"), Guess::Json);
-        assert_eq!(guess(b"17", "text/plain"), Guess::Text);
-        assert_eq!(guess(b"{oops", "application/json"), Guess::Text);
-        assert_eq!(guess(b"", "application/json"), Guess::Empty);
-        assert_eq!(guess(b"a\0b", "text/plain"), Guess::Binary("binary"));
-        assert_eq!(guess(b"\xff\xfe", "text/plain"), Guess::Binary("binary"));
+        assert_eq!(guess(b"{\"a\": 1}", "text/plain"), ValueKind::Json);
+        assert_eq!(guess(b"17", "application/json"), ValueKind::Json);
+        assert_eq!(guess(b"17", "text/plain"), ValueKind::Text);
+        assert_eq!(guess(b"{oops", "application/json"), ValueKind::Text);
+        assert_eq!(guess(b"", "application/json"), ValueKind::Empty);
+        assert_eq!(guess(b"a\0b", "text/plain"), ValueKind::Binary("binary"));
+        assert_eq!(
+            guess(b"\xff\xfe", "text/plain"),
+            ValueKind::Binary("binary")
+        );
         assert_eq!(
             guess(b"\x89PNG\r\n\x1a\n\0", "text/plain"),
-            Guess::Binary("PNG image")
+            ValueKind::Binary("PNG image")
         );
         assert_eq!(record(b"\xff", "text/plain").text(), None);
     }
@@ -215,15 +222,15 @@ mod tests {
     #[test]
     fn line_ends_come_back_as_they_were() {
         for (bytes, expected) in [
-            ("a\nb", Ends::Lf),
-            ("a\r\nb\r\n", Ends::CrLf),
-            ("a\r\nb\n", Ends::Mixed),
-            ("a\rb", Ends::Mixed),
+            ("a\nb", LineEndings::Lf),
+            ("a\r\nb\r\n", LineEndings::CrLf),
+            ("a\r\nb\n", LineEndings::Mixed),
+            ("a\rb", LineEndings::Mixed),
         ] {
             let record = record(bytes.as_bytes(), "text/plain");
             assert_eq!(record.ends(), expected, "{bytes:?}");
             assert!(!record.text().unwrap().contains('\r'));
-            if expected != Ends::Mixed {
+            if expected != LineEndings::Mixed {
                 assert_eq!(written(record.text().unwrap(), record.ends()), bytes);
             }
         }
@@ -231,12 +238,12 @@ mod tests {
 
     #[test]
     fn time_left_runs_down_to_nothing() {
-        let stamps = Stamps {
+        let stamps = RecordStamps {
             ttl_ms: Some(5_000),
             read_at_ms: 100,
-            ..Stamps::default()
+            ..RecordStamps::default()
         };
-        let record = Record::new(Vec::new(), String::new(), stamps);
+        let record = KeyRecord::new(Vec::new(), String::new(), stamps);
         assert_eq!(record.ttl_left_ms(1_100), Some(4_000));
         assert_eq!(record.ttl_left_ms(90_000), Some(0));
     }

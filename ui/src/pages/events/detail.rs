@@ -4,9 +4,11 @@
 use conclave_shared::Envelope;
 
 use crate::{
-    api::http::Request,
+    api::http::FetchRequest,
     dom::{El, View, el, spawn},
-    model::{address::escape, events::row::Row, failure::Failure, news::News, text::size},
+    model::{
+        address::escape, events::row::EventRow, failure::ApiError, news::LiveEvent, text::size,
+    },
     parts::diff,
 };
 
@@ -14,9 +16,9 @@ use crate::{
 const LONGEST: usize = 64 << 10;
 
 /// Shows the change of a row.
-pub(super) fn detail(row: &Row) -> El {
+pub(super) fn detail(row: &EventRow) -> El {
     let body = el("div").class("ev-more").testid("event-detail");
-    let News::Key(_, change) = &row.news else {
+    let LiveEvent::Key(_, change) = &row.news else {
         return body;
     };
     let (key, now, before) = (
@@ -35,7 +37,7 @@ pub(super) fn detail(row: &Row) -> El {
     body.child(waiting)
 }
 
-fn shown(before: Result<String, Failure>, after: Result<String, Failure>) -> View {
+fn shown(before: Result<String, ApiError>, after: Result<String, ApiError>) -> View {
     match (before, after) {
         (Ok(before), Ok(after)) => diff(&before, &after),
         (Err(failure), _) | (_, Err(failure)) => {
@@ -49,13 +51,13 @@ fn shown(before: Result<String, Failure>, after: Result<String, Failure>) -> Vie
 }
 
 /// Reads a key's value at a revision; empty without a revision. Binary and oversized values yield a placeholder.
-async fn value(key: &str, revision: Option<u64>) -> Result<String, Failure> {
+async fn value(key: &str, revision: Option<u64>) -> Result<String, ApiError> {
     let Some(revision) = revision else {
         return Ok(String::new());
     };
     let key = escape(key);
     let target = format!("/api/keys?key={key}&revision={revision}&format=json");
-    let record: Envelope = Request::get(target).json().await?;
+    let record: Envelope = FetchRequest::get(target).json().await?;
     Ok(match (record.value, record.value_base64) {
         (Some(text), _) if text.len() <= LONGEST => text,
         (Some(text), _) => format!("({}, too long to compare here)", size(text.len() as u64)),

@@ -11,7 +11,7 @@ use crate::{
     api::Feed,
     dom::{El, after, checked, each, effect, el, listen_here},
     model::{
-        events::{filter::Filter, ring::Ring, row::Row, window::List},
+        events::{filter::RowFilter, ring::RowRing, row::EventRow, window::List},
         text::grouped,
     },
 };
@@ -27,7 +27,7 @@ const OPENED: u64 = 1 << 62;
 
 /// What the log shows now.
 #[derive(Clone)]
-struct Log {
+struct EventLog {
     choice: Choice,
     feed: Feed,
     /// The rows in the document.
@@ -39,22 +39,22 @@ struct Log {
     rows: RwSignal<usize>,
     /// Rises when the view was moved or has another size.
     moved: RwSignal<u64>,
-    last: Rc<RefCell<Last>>,
+    last: Rc<RefCell<DrawnRows>>,
 }
 
 /// What was drawn last.
 #[derive(Debug, Default)]
-struct Last {
+struct DrawnRows {
     /// Where the view stood, pixels.
     top: f64,
     /// The row that was opened.
     open: Option<u64>,
-    rows: Vec<Rc<Row>>,
+    rows: Vec<Rc<EventRow>>,
 }
 
 /// The scroll container, its full-height spacer, and the rendered rows inside that.
 #[derive(Debug, Clone)]
-struct Frame {
+struct LogElements {
     view: Element,
     space: HtmlElement,
     rows: HtmlElement,
@@ -62,7 +62,7 @@ struct Frame {
 
 /// Shows the log.
 pub(super) fn log(choice: Choice) -> El {
-    let log = Log {
+    let log = EventLog {
         choice,
         feed: Feed::here(),
         shown: RwSignal::new(Vec::new()),
@@ -110,7 +110,7 @@ fn heads() -> El {
         .children(words.map(|word| el("span").text(word)))
 }
 
-fn view(log: &Log, aloud: RwSignal<bool>) -> (El, Frame) {
+fn view(log: &EventLog, aloud: RwSignal<bool>) -> (El, LogElements) {
     let (feed, choice, shown) = (log.feed, log.choice, log.shown);
     let make = move |id: RwSignal<u64>| {
         let id = id.get_untracked();
@@ -140,7 +140,7 @@ fn view(log: &Log, aloud: RwSignal<bool>) -> (El, Frame) {
         })
         .attr_of("data-rows", move || Some(count.get().to_string()))
         .child(space.clone());
-    let frame = Frame {
+    let frame = LogElements {
         view: view.element(),
         space: space.element().unchecked_into(),
         rows: rows.element().unchecked_into(),
@@ -148,10 +148,10 @@ fn view(log: &Log, aloud: RwSignal<bool>) -> (El, Frame) {
     (view, frame)
 }
 
-fn empty(log: &Log) -> El {
+fn empty(log: &EventLog) -> El {
     let (rows, filter) = (log.rows, log.choice.filter);
     let words = move || {
-        if filter.with(Filter::is_empty) {
+        if filter.with(RowFilter::is_empty) {
             "No events since you opened this tab. Write a key or take a lock to see one."
         } else {
             "No matching events since you opened this tab."
@@ -165,7 +165,7 @@ fn empty(log: &Log) -> El {
 }
 
 /// The button that says how much is new below, and goes there.
-fn below(log: &Log) -> El {
+fn below(log: &EventLog) -> El {
     let (count, left_at, choice) = (log.below, log.left_at, log.choice);
     el("button")
         .attr("type", "button")
@@ -180,7 +180,7 @@ fn below(log: &Log) -> El {
         })
 }
 
-impl Log {
+impl EventLog {
     /// Handles a scroll: scrolling up stops following, reaching the end resumes it.
     fn scrolled(&self, view: &Element) {
         let top = f64::from(view.scroll_top());
@@ -200,13 +200,13 @@ impl Log {
                 self.left_at.set(None);
             }
         } else if is_following && top < was - 1.0 {
-            self.left_at.set(Some(self.feed.look(Ring::newest)));
+            self.left_at.set(Some(self.feed.look(RowRing::newest)));
         }
         self.moved.update(|moved| *moved += 1);
     }
 
     /// Puts the rows that can be seen into the document. Tracks what they depend on.
-    fn draw(&self, frame: &Frame) {
+    fn draw(&self, frame: &LogElements) {
         self.feed.version.get();
         self.moved.get();
         let choice = self.choice;
@@ -214,7 +214,7 @@ impl Log {
         let (open, left_at) = (choice.open.get(), self.left_at.get());
         if open.is_some() && left_at.is_none() {
             // Stop following while a row is expanded.
-            self.left_at.set(Some(self.feed.look(Ring::newest)));
+            self.left_at.set(Some(self.feed.look(RowRing::newest)));
         }
         let stopped_at = paused.or(left_at);
         let until = paused.unwrap_or(u64::MAX);
@@ -257,11 +257,11 @@ impl Log {
         if self.shown.with_untracked(|last| *last != shown) {
             self.shown.set(shown);
         }
-        self.last.replace(Last { top, open, rows });
+        self.last.replace(DrawnRows { top, open, rows });
     }
 }
 
-impl Frame {
+impl LogElements {
     /// Gives the space its height, the rows their place, and moves the view; all in pixels.
     fn place(&self, height: f64, rows: f64, top: f64) {
         // Fails only for read-only styles.
@@ -287,7 +287,7 @@ fn change(signal: RwSignal<usize>, now: usize) {
 
 /// Number of rows evicted from the top between two draws.
 #[expect(clippy::cast_precision_loss, reason = "thousands of rows")]
-fn gone(before: &[Rc<Row>], now: &[Rc<Row>]) -> f64 {
+fn gone(before: &[Rc<EventRow>], now: &[Rc<EventRow>]) -> f64 {
     let Some(first) = now.first() else { return 0.0 };
     let place = before.iter().position(|row| row.id == first.id);
     place.unwrap_or(0) as f64

@@ -11,7 +11,7 @@ use crate::{
     api::{Feed, Live},
     dom::{El, View, button, download, effect, el, monotonic_ms},
     model::{
-        events::{filter::Filter, ring::KEPT},
+        events::{filter::RowFilter, ring::KEPT},
         text::grouped,
     },
     parts::title,
@@ -24,7 +24,7 @@ const RATE_MS: f64 = 3_000.0;
 /// What the user has chosen on this screen.
 #[derive(Debug, Clone, Copy)]
 struct Choice {
-    filter: Memo<Filter>,
+    filter: Memo<RowFilter>,
     /// The log stands still at this row.
     paused: RwSignal<Option<u64>>,
     /// Rows up to this one were cleared away.
@@ -41,14 +41,15 @@ pub(crate) fn page() -> View {
         route.query("types"),
         route.query("by"),
     );
-    let filter = Memo::new(move |_| Filter::parse(prefix.get(), types.get().as_deref(), by.get()));
+    let filter =
+        Memo::new(move |_| RowFilter::parse(prefix.get(), types.get().as_deref(), by.get()));
     let choice = Choice {
         filter,
         paused: RwSignal::new(None),
         cleared: RwSignal::new(0),
         open: RwSignal::new(None),
     };
-    effect(move || live.want(filter.with(Filter::interest)));
+    effect(move || live.want(filter.with(RowFilter::interest)));
     el("div")
         .class("screen events")
         .child(

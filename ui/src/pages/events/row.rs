@@ -5,8 +5,8 @@ use crate::{
     dom::{El, View, button, el},
     model::{
         address::{Address, Screen},
-        events::row::Row,
-        news::News,
+        events::row::EventRow,
+        news::LiveEvent,
         text::grouped,
     },
     parts::time_of,
@@ -15,7 +15,7 @@ use crate::{
 use leptos::prelude::{GetUntracked, Set};
 
 /// Shows a row. Rows never change, so nothing in it follows a signal.
-pub(super) fn row(row: &Row, choice: Choice) -> El {
+pub(super) fn row(row: &EventRow, choice: Choice) -> El {
     let revision = row.news.revision();
     let all = el("div")
         .class("ev-row")
@@ -26,13 +26,13 @@ pub(super) fn row(row: &Row, choice: Choice) -> El {
         Some(revision) => all.attr("data-revision", &revision.to_string()),
         None => all,
     };
-    if matches!(row.news, News::Gap { .. }) {
+    if matches!(row.news, LiveEvent::Gap { .. }) {
         return all.child(el("span").class("ev-gap").text(&row.words()));
     }
     let time = time_of(row.time_ms);
     let clock = time.get(11..).unwrap_or_default();
     let kind = match &row.news {
-        News::Lock(_) => "lock",
+        LiveEvent::Lock(_) => "lock",
         _ => row.kind(),
     };
     let all = all
@@ -59,11 +59,11 @@ pub(super) fn row(row: &Row, choice: Choice) -> El {
 }
 
 /// Returns whether there is more to show of a row than it says itself.
-pub(super) const fn has_more(row: &Row) -> bool {
-    matches!(row.news, News::Key(..))
+pub(super) const fn has_more(row: &EventRow) -> bool {
+    matches!(row.news, LiveEvent::Key(..))
 }
 
-fn opener(row: &Row, choice: Choice) -> El {
+fn opener(row: &EventRow, choice: Choice) -> El {
     let id = row.id;
     let turn = move || {
         let now = choice.open.get_untracked();
@@ -80,12 +80,12 @@ fn opener(row: &Row, choice: Choice) -> El {
         .on_click(turn)
 }
 
-fn name(row: &Row) -> View {
+fn name(row: &EventRow) -> View {
     let Some(name) = row.name() else {
         return View::none();
     };
     let (screen, parameter) = match row.news {
-        News::Lock(_) => (Screen::Locks, "lock"),
+        LiveEvent::Lock(_) => (Screen::Locks, "lock"),
         _ => (Screen::Keys, "key"),
     };
     let mut address = Address::of(screen).with(parameter, Some(name));
@@ -97,7 +97,7 @@ fn name(row: &Row) -> View {
     link(move || address.clone()).text(name).into()
 }
 
-fn by(row: &Row) -> String {
+fn by(row: &EventRow) -> String {
     match row.by() {
         Some((node, Some(client))) => format!("{node}, {client}"),
         Some((node, None)) => node.to_owned(),

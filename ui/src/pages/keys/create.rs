@@ -8,7 +8,7 @@ use super::state::Keys;
 use crate::{
     api::{
         self, Live,
-        write::{Phase, Write},
+        write::{ApiWrite, WritePhase},
     },
     dom::{El, View, after, button, each, el, spawn, target_value},
     model::{
@@ -30,7 +30,7 @@ pub(super) fn dialog(keys: Keys) -> View {
 
 /// What the user has typed, and what is known of it.
 #[derive(Clone, Copy)]
-struct Form {
+struct CreateForm {
     keys: Keys,
     name: RwSignal<String>,
     value: RwSignal<String>,
@@ -45,7 +45,7 @@ struct Form {
 }
 
 fn body(keys: Keys, name: String) -> View {
-    let form = Form {
+    let form = CreateForm {
         keys,
         name: RwSignal::new(name),
         value: RwSignal::new(String::new()),
@@ -81,7 +81,7 @@ fn body(keys: Keys, name: String) -> View {
         .into()
 }
 
-impl Form {
+impl CreateForm {
     fn name_field(self) -> El {
         let input = el("input")
             .attr("type", "text")
@@ -261,7 +261,7 @@ impl Form {
         } else {
             "text/plain"
         };
-        let mut write = Write::put(&name)
+        let mut write = ApiWrite::put(&name)
             .cas(0)
             .content_type(kind)
             .body_text(&value);
@@ -273,8 +273,8 @@ impl Form {
         self.keys.run(|| {
             spawn(async move {
                 let said = self.said;
-                let phase = move |phase: Phase| {
-                    if phase != Phase::Sent {
+                let phase = move |phase: WritePhase| {
+                    if phase != WritePhase::Sent {
                         said.try_set("Checking whether the key was created…".to_owned());
                     }
                 };

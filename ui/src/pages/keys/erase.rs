@@ -10,14 +10,14 @@ use super::state::Keys;
 use crate::{
     api::{
         self, Live,
-        http::Request,
-        write::{Phase, Write},
+        http::FetchRequest,
+        write::{ApiWrite, WritePhase},
     },
     dom::{El, View, button, each, effect, el, icon, spawn, switch, target_value},
     model::{
         address::escape,
-        failure::Failure,
-        keys::erase::{Progress, counted, is_one_request, parts, transaction},
+        failure::ApiError,
+        keys::erase::{DeleteProgress, counted, is_one_request, parts, transaction},
         text::grouped,
     },
     parts::{self, toast},
@@ -30,14 +30,14 @@ const NAMED: usize = 20;
 #[derive(Clone, Copy)]
 struct Erase {
     keys: Keys,
-    progress: RwSignal<Progress>,
+    progress: RwSignal<DeleteProgress>,
 }
 
 /// The dialog; it is open while [`Keys::erasing`] has a prefix. Closing it stops the deletion.
 pub(super) fn dialog(keys: Keys) -> View {
     let erase = Erase {
         keys,
-        progress: RwSignal::new(Progress::default()),
+        progress: RwSignal::new(DeleteProgress::default()),
     };
     effect(move || {
         if keys.erasing.with(Option::is_none) && untrack(|| erase.is_running()) {
@@ -46,7 +46,7 @@ pub(super) fn dialog(keys: Keys) -> View {
     });
     parts::dialog("Delete keys", keys.erasing, move |prefix| {
         if !erase.is_running() {
-            erase.progress.set(Progress::default());
+            erase.progress.set(DeleteProgress::default());
         }
         let has_begun = move || erase.progress.with(|progress| !progress.prefix.is_empty());
         switch(has_begun, move |has_begun| {
@@ -61,7 +61,7 @@ pub(super) fn dialog(keys: Keys) -> View {
 
 /// What would be deleted, as far as it is known yet.
 #[derive(Clone, Copy)]
-struct Plan {
+struct DeletePlan {
     /// None before the node has counted.
     count: RwSignal<Option<u64>>,
     named: RwSignal<Vec<String>>,
@@ -69,10 +69,10 @@ struct Plan {
     problem: RwSignal<String>,
 }
 
-impl Plan {
+impl DeletePlan {
     /// Asks what would be deleted.
     async fn ask(self, prefix: String) {
-        let count = Request::new(
+        let count = FetchRequest::new(
             Method::DELETE,
             format!(
                 "/api/keys?key={}&recursive=true&dry_run=true",
@@ -89,7 +89,7 @@ impl Plan {
             self.named
                 .set(page.keys.into_iter().map(|line| line.key).collect());
         }
-        let locks = Request::get(format!("/api/locks?prefix={}", escape(&prefix)));
+        let locks = FetchRequest::get(format!("/api/locks?prefix={}", escape(&prefix)));
         if let Ok(list) = locks.json::<LockList>().await {
             let held = |lock: conclave_shared::api::lock::LockInfo| match lock.holder {
                 Some(holder) => format!("{} is held by {}", lock.name, holder.owner),
@@ -112,7 +112,7 @@ impl Erase {
 
     /// What would be deleted, and the field in which the prefix is to be typed.
     fn question(self, prefix: &str) -> View {
-        let plan = Plan {
+        let plan = DeletePlan {
             count: RwSignal::new(None),
             named: RwSignal::new(Vec::new()),
             locks: RwSignal::new(Vec::new()),
@@ -169,7 +169,7 @@ impl Erase {
             .into()
     }
 
-    fn question_buttons(self, plan: Plan, may: impl Fn() -> bool + 'static) -> El {
+    fn question_buttons(self, plan: DeletePlan, may: impl Fn() -> bool + 'static) -> El {
         let live = Live::here();
         el("div")
             .class("dialog-actions")
@@ -241,7 +241,7 @@ impl Erase {
                 el("p")
                     .attr("role", "status")
                     .testid("erase-said")
-                    .text_of(move || progress.with(Progress::sentence)),
+                    .text_of(move || progress.with(DeleteProgress::sentence)),
             )
             .child(switch(
                 move || progress.with(|progress| progress.failures.len()),
@@ -262,7 +262,7 @@ impl Erase {
     }
 
     fn begin(self, prefix: &str, keys: u64) {
-        self.progress.set(Progress::of(prefix, keys));
+        self.progress.set(DeleteProgress::of(prefix, keys));
         let prefix = prefix.to_owned();
         self.keys.run(|| {
             spawn(async move {
@@ -272,7 +272,7 @@ impl Erase {
                 }
                 self.progress.update(|progress| progress.is_over = true);
                 if self.keys.erasing.with_untracked(Option::is_none) {
-                    toast(self.progress.with_untracked(Progress::sentence));
+                    toast(self.progress.with_untracked(DeleteProgress::sentence));
                 }
             });
         });
@@ -280,8 +280,8 @@ impl Erase {
 
     /// Deletes all in one request. Returns false when there are too many by now.
     async fn at_once(self, prefix: &str) -> bool {
-        let write = Write::delete(prefix).query("recursive", "true");
-        match write.send(|_: Phase| ()).await {
+        let write = ApiWrite::delete(prefix).query("recursive", "true");
+        match write.send(|_: WritePhase| ()).await {
             Ok(answer) => {
                 // A recovered response has no count, so the preview's count is the estimate.
                 let count = answer
@@ -334,10 +334,10 @@ impl Erase {
 
     /// Deletes some keys together. Returns false when there is no sense in going on.
     async fn part(self, keys: &[Envelope]) -> bool {
-        let write = Write::of(Method::POST, "/api/txn")
+        let write = ApiWrite::of(Method::POST, "/api/txn")
             .content_type("application/json")
             .body_text(&transaction(keys));
-        match write.send(|_: Phase| ()).await {
+        match write.send(|_: WritePhase| ()).await {
             Ok(_) => {
                 self.progress
                     .update(|progress| progress.deleted += keys.len() as u64);
@@ -361,8 +361,8 @@ impl Erase {
     /// Deletes keys of which some were changed since they were listed: these stay.
     async fn one_by_one(self, keys: &[Envelope]) -> bool {
         for line in keys {
-            let write = Write::delete(&line.key).cas(line.mod_revision);
-            let result = write.send(|_: Phase| ()).await;
+            let write = ApiWrite::delete(&line.key).cas(line.mod_revision);
+            let result = write.send(|_: WritePhase| ()).await;
             let failure = match result {
                 Ok(_) => None,
                 // Somebody else deleted it.
@@ -380,8 +380,8 @@ impl Erase {
 }
 
 /// Says that a key was changed while others were deleted.
-fn changed(why: &Failure) -> String {
-    let Failure::Refused {
+fn changed(why: &ApiError) -> String {
+    let ApiError::Refused {
         problem: Some(problem),
         ..
     } = why

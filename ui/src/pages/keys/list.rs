@@ -13,7 +13,7 @@ use crate::{
     model::{
         keys::{
             erase::counted,
-            row::{Kind, Row},
+            row::{KeyRow, RowKind},
         },
         text::{grouped, size},
     },
@@ -22,7 +22,11 @@ use crate::{
 
 /// Shows the list.
 pub(super) fn list(keys: Keys) -> View {
-    let rows = each(move || keys.rows(), Row::id, move |row| row_of(keys, row));
+    let rows = each(
+        move || keys.rows(),
+        KeyRow::id,
+        move |row| row_of(keys, row),
+    );
     let list = el("div")
         .class("keys-list")
         .testid("key-list")
@@ -67,7 +71,7 @@ fn row_height(list: &HtmlElement) -> Option<f64> {
 }
 
 /// The elements that are updated when a row changes.
-struct Parts {
+struct RowElements {
     row: HtmlElement,
     head: Element,
     tail: Element,
@@ -75,12 +79,12 @@ struct Parts {
     revision: Element,
 }
 
-fn row_of(keys: Keys, row: RwSignal<Row>) -> El {
+fn row_of(keys: Keys, row: RwSignal<KeyRow>) -> El {
     let [head, tail, revision] =
         ["keys-head", "keys-tail", "keys-revision"].map(|name| el("span").class(name));
     let note = el("span").class("keys-note").attr("role", "gridcell");
     let element = el("div").attr("role", "row");
-    let parts = Parts {
+    let parts = RowElements {
         row: element.element().unchecked_into(),
         head: head.element(),
         tail: tail.element(),
@@ -90,19 +94,19 @@ fn row_of(keys: Keys, row: RwSignal<Row>) -> El {
     let kind = row.with_untracked(|row| row.kind.clone());
     let name = el("span").class("keys-name mono").attr("role", "gridcell");
     let name = match kind {
-        Kind::Folder { .. } => name.child(icon("chevron-right")),
+        RowKind::Folder { .. } => name.child(icon("chevron-right")),
         _ => name,
     };
     let element = element
         .child(name.child(head).child(tail))
         .child(note)
         .child(match kind {
-            Kind::Key { .. } => revision.attr("role", "gridcell"),
-            Kind::Folder { .. } => el("span")
+            RowKind::Key { .. } => revision.attr("role", "gridcell"),
+            RowKind::Folder { .. } => el("span")
                 .attr("role", "gridcell")
                 .class("keys-tools")
                 .child(erase_button(keys, row)),
-            Kind::More { .. } => revision.attr("role", "gridcell"),
+            RowKind::More { .. } => revision.attr("role", "gridcell"),
         })
         .on("focus", move |_| {
             if let Some(row) = row.try_get_untracked().filter(|row| !row.mark.is_active) {
@@ -120,7 +124,7 @@ fn row_of(keys: Keys, row: RwSignal<Row>) -> El {
     element
 }
 
-fn erase_button(keys: Keys, row: RwSignal<Row>) -> El {
+fn erase_button(keys: Keys, row: RwSignal<KeyRow>) -> El {
     el("button")
         .attr("type", "button")
         .class("icon-button")
@@ -142,7 +146,7 @@ fn erase_button(keys: Keys, row: RwSignal<Row>) -> El {
 }
 
 /// Updates a row's elements.
-fn paint(parts: &Parts, row: &Row, px: f64) {
+fn paint(parts: &RowElements, row: &KeyRow, px: f64) {
     let set = |name: &str, value: Option<&str>| {
         // Fail for an invalid name only.
         drop(match value {
@@ -195,7 +199,7 @@ fn write(element: &Element, text: &str) {
 }
 
 /// What a row says.
-struct Words<'r> {
+struct RowText<'r> {
     class: &'static str,
     /// The attribute that names it to tests.
     data: &'static str,
@@ -207,13 +211,13 @@ struct Words<'r> {
     expanded: Option<&'static str>,
 }
 
-fn words(row: &Row) -> Words<'_> {
+fn words(row: &KeyRow) -> RowText<'_> {
     let (mut head, tail) = row.label.clone();
     if head.is_empty() && tail.is_empty() {
         "(empty name)".clone_into(&mut head);
     }
     match &row.kind {
-        Kind::Key { revision, bytes } => Words {
+        RowKind::Key { revision, bytes } => RowText {
             class: "key-row",
             data: "data-key",
             title: &row.name,
@@ -223,11 +227,11 @@ fn words(row: &Row) -> Words<'_> {
             revision: grouped(*revision),
             expanded: None,
         },
-        Kind::Folder {
+        RowKind::Folder {
             count,
             is_capped,
             is_open,
-        } => Words {
+        } => RowText {
             class: "folder-row",
             data: "data-prefix",
             title: &row.name,
@@ -241,12 +245,12 @@ fn words(row: &Row) -> Words<'_> {
             revision: String::new(),
             expanded: Some(if *is_open { "true" } else { "false" }),
         },
-        Kind::More {
+        RowKind::More {
             loaded,
             of,
             failure,
             is_held,
-        } => Words {
+        } => RowText {
             class: "more-row",
             data: "data-level",
             title: "",
@@ -272,14 +276,14 @@ fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> S
 }
 
 /// Does what a row is for.
-fn act(keys: Keys, row: &Row) {
+fn act(keys: Keys, row: &KeyRow) {
     match row.kind {
-        Kind::Key { .. } => {
+        RowKind::Key { .. } => {
             let route = keys.route;
             route.go(route.current().with("key", Some(&row.name)));
         }
-        Kind::Folder { .. } => keys.toggle(&row.name),
-        Kind::More { .. } => keys.read_on(&row.name),
+        RowKind::Folder { .. } => keys.toggle(&row.name),
+        RowKind::More { .. } => keys.read_on(&row.name),
     }
 }
 
@@ -306,7 +310,7 @@ fn on_key(keys: Keys, event: &Event) {
         return;
     }
     let is_open = match row.kind {
-        Kind::Folder { is_open, .. } => Some(is_open),
+        RowKind::Folder { is_open, .. } => Some(is_open),
         _ => None,
     };
     match (key.as_str(), is_open) {

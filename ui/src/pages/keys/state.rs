@@ -16,11 +16,11 @@ use crate::{
     model::{
         address::Address,
         keys::{
-            Change,
-            tree::{Tree, Wanted},
-            window::Sight,
+            KeyUpdate,
+            tree::{PageRequest, Tree},
+            window::Viewport,
         },
-        news::News,
+        news::LiveEvent,
     },
     route::Route,
 };
@@ -35,7 +35,7 @@ const COUNT_MS: u32 = 500;
 
 /// What to scroll to once it is loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Goal {
+enum ScrollTarget {
     /// The row with this id.
     Row(String),
     /// The end of the list.
@@ -49,21 +49,21 @@ struct Flash {
     heard_ms: f64,
 }
 
-struct Inner {
+struct KeysInner {
     tree: Tree,
-    goal: Option<Goal>,
+    goal: Option<ScrollTarget>,
     /// The active row's id and last index.
     active: (String, usize),
     flashes: Vec<Flash>,
     flashed: u64,
     /// The row at the upper edge, and how much of it lies above, pixels.
     anchor: (String, f64),
-    sight: Sight,
+    sight: Viewport,
     list: Option<HtmlElement>,
     is_counting: bool,
 }
 
-impl Inner {
+impl KeysInner {
     /// Returns the active row's index, or its last index if the row is gone.
     fn place(&self) -> usize {
         let place = self.tree.place(&self.active.0);
@@ -74,7 +74,7 @@ impl Inner {
 /// The screen's state. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(super) struct Keys {
-    inner: StoredValue<Rc<RefCell<Inner>>, LocalStorage>,
+    inner: StoredValue<Rc<RefCell<KeysInner>>, LocalStorage>,
     owner: StoredValue<Owner>,
     pub(super) route: Route,
     /// Incremented whenever the rows may have changed.
@@ -106,14 +106,14 @@ impl Keys {
         let open = address.get("open").unwrap_or_default();
         let open: Vec<String> = open.lines().map(str::to_owned).collect();
         let (prefix, delimiter) = scope(&address);
-        let inner = Inner {
+        let inner = KeysInner {
             tree: Tree::new(&prefix, &delimiter, &open, 0),
             goal: None,
             active: (String::new(), 0),
             flashes: Vec::new(),
             flashed: 0,
             anchor: (String::new(), 0.0),
-            sight: Sight {
+            sight: Viewport {
                 top: 0.0,
                 height: 800.0,
                 row: 32.0,
@@ -139,7 +139,7 @@ impl Keys {
     }
 
     /// None when the screen has ended.
-    fn inner(self) -> Option<Rc<RefCell<Inner>>> {
+    fn inner(self) -> Option<Rc<RefCell<KeysInner>>> {
         self.inner.try_get_value()
     }
 
@@ -158,7 +158,7 @@ impl Keys {
     }
 
     /// Changes the state, fetches missing pages and redraws the rows.
-    fn change(self, change: impl FnOnce(&mut Inner)) {
+    fn change(self, change: impl FnOnce(&mut KeysInner)) {
         let Some(inner) = self.inner() else { return };
         change(&mut inner.borrow_mut());
         let wanted = inner.borrow_mut().tree.wanted();
@@ -174,7 +174,7 @@ impl Keys {
         }
     }
 
-    async fn fetch(self, wanted: Wanted) {
+    async fn fetch(self, wanted: PageRequest) {
         let Some(inner) = self.inner() else { return };
         let delimiter = inner.borrow().tree.delimiter().to_owned();
         match api::keys::page(&wanted, &delimiter).await {
@@ -217,15 +217,15 @@ impl Keys {
         self.change(|inner| {
             if key.starts_with(inner.tree.root()) {
                 inner.tree.reveal(&key);
-                inner.goal = Some(Goal::Row(format!("k{key}")));
+                inner.goal = Some(ScrollTarget::Row(format!("k{key}")));
             }
         });
     }
 
     /// Applies events. The focus stays in the list if the focused row is deleted.
-    fn apply_events(self, news: &[News]) {
-        let changes: Vec<Change> = news.iter().filter_map(Change::of).collect();
-        let is_gap = news.iter().any(|one| matches!(one, News::Gap { .. }));
+    fn apply_events(self, news: &[LiveEvent]) {
+        let changes: Vec<KeyUpdate> = news.iter().filter_map(KeyUpdate::of).collect();
+        let is_gap = news.iter().any(|one| matches!(one, LiveEvent::Gap { .. }));
         if changes.is_empty() && !is_gap {
             return;
         }

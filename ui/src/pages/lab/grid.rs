@@ -7,7 +7,7 @@ use crate::{
     dom::{El, View, each, el, icon, switch},
     model::{
         lab::{
-            Cell, Read,
+            Cell, LabRead,
             cell::{newest, refused},
             promise,
         },
@@ -133,7 +133,7 @@ fn failed(icon_name: &str, what: &str, why: &str) -> View {
     ])
 }
 
-fn answer(read: &Read, behind: &str, asked: &str, level: ReadLevel) -> View {
+fn answer(read: &LabRead, behind: &str, asked: &str, level: ReadLevel) -> View {
     let value = match &read.value {
         Some(value) => View::from(vec![
             el("span")

@@ -11,11 +11,11 @@ use web_sys::AbortController;
 
 use crate::model::order::sort;
 use crate::{
-    api::{Live, Observed, replicas::Replica, write::Write},
-    dom::{El, Task, View, all, button, effect, el, icon, spawn, target_value, when, within},
+    api::{HistorySignal, Live, replicas::Replica, write::ApiWrite},
+    dom::{El, LocalTask, View, all, button, effect, el, icon, spawn, target_value, when, within},
     model::{
         address::{Address, Screen},
-        lab::{Cell, Line, PROBE_KEY, next_counter, verdict},
+        lab::{Cell, MemberReads, PROBE_KEY, next_counter, verdict},
         text::grouped,
     },
     parts::{age_of, title, writing_button},
@@ -26,9 +26,9 @@ use crate::{
 #[derive(Debug, Clone, Copy)]
 struct Lab {
     live: Live,
-    observed: Observed,
+    observed: HistorySignal,
     key: Memo<Option<String>>,
-    lines: RwSignal<Vec<Line>>,
+    lines: RwSignal<Vec<MemberReads>>,
     /// Counts the readings: answers of an older one are dropped.
     round: RwSignal<u32>,
     /// When the last reading began.
@@ -44,7 +44,7 @@ impl Lab {
     fn start() -> Self {
         Self {
             live: Live::here(),
-            observed: Observed::here(),
+            observed: HistorySignal::here(),
             key: Route::here().query("key"),
             lines: RwSignal::new(Vec::new()),
             round: RwSignal::new(0),
@@ -76,7 +76,7 @@ impl Lab {
         })
     }
 
-    fn replica(key: &str, line: &Line) -> Replica {
+    fn replica(key: &str, line: &MemberReads) -> Replica {
         Replica {
             address: Some(line.http.clone()).filter(|http| !http.is_empty()),
             key: key.to_owned(),
@@ -100,7 +100,7 @@ impl Lab {
             let kept = std::mem::take(lines);
             let line = |(node, http): (String, String)| {
                 let old = kept.iter().find(|line| line.node == node);
-                Line {
+                MemberReads {
                     strip: old.map(|line| line.strip.clone()).unwrap_or_default(),
                     cells: [Cell::Asking, Cell::Asking, Cell::Asking],
                     node,
@@ -114,7 +114,7 @@ impl Lab {
         all(tasks.collect()).await;
     }
 
-    fn read_line(self, round: u32, key: &str, line: &Line) -> Task {
+    fn read_line(self, round: u32, key: &str, line: &MemberReads) -> LocalTask {
         let (node, http) = (line.node.clone(), line.http.clone());
         let replica = Self::replica(key, line);
         Box::pin(async move {
@@ -130,7 +130,7 @@ impl Lab {
             let Ok(reach) = AbortController::new() else {
                 return;
             };
-            let one = |level: ReadLevel| -> Task {
+            let one = |level: ReadLevel| -> LocalTask {
                 let (node, replica, reach) = (node.clone(), replica.clone(), reach.clone());
                 Box::pin(async move {
                     let cell = match level {
@@ -173,7 +173,7 @@ impl Lab {
                  as {PROBE_KEY}."
             ));
         };
-        let write = Write::put(key)
+        let write = ApiWrite::put(key)
             .cas(revision)
             .content_type("text/plain")
             .body_text(&next.to_string());
@@ -356,7 +356,7 @@ fn names(lab: Lab) -> Vec<String> {
 }
 
 /// Something of one member's line, tracked.
-fn of_line<T: Default>(lab: Lab, node: &str, of: impl FnOnce(&Line) -> T) -> T {
+fn of_line<T: Default>(lab: Lab, node: &str, of: impl FnOnce(&MemberReads) -> T) -> T {
     lab.lines.with(|lines| {
         let line = lines.iter().find(|line| line.node == node);
         line.map(of).unwrap_or_default()
@@ -364,6 +364,6 @@ fn of_line<T: Default>(lab: Lab, node: &str, of: impl FnOnce(&Line) -> T) -> T {
 }
 
 /// The lines as they are, not tracked.
-fn lines_now(lab: Lab) -> Vec<Line> {
+fn lines_now(lab: Lab) -> Vec<MemberReads> {
     lab.lines.with_untracked(Clone::clone)
 }

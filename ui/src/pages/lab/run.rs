@@ -3,9 +3,11 @@
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, Update, With};
 
 use crate::{
-    dom::{El, Task, View, all, button, each, el, monotonic_ms, spawn, svg, switch, when, within},
+    dom::{
+        El, LocalTask, View, all, button, each, el, monotonic_ms, spawn, svg, switch, when, within,
+    },
     model::{
-        lab::{Line, REACH_LIMIT_MS, RUN, Strip, next_counter, strip::scale},
+        lab::{MemberReads, REACH_LIMIT_MS, RUN, Strip, next_counter, strip::scale},
         nodes::probe::{micros, millis},
     },
     parts::writing_button,
@@ -79,7 +81,7 @@ async fn look(lab: Lab, key: &str, counter: u64, wrote: f64) {
     all(tasks.collect()).await;
 }
 
-fn see(lab: Lab, key: &str, line: &Line, counter: u64, wrote: f64) -> Task {
+fn see(lab: Lab, key: &str, line: &MemberReads, counter: u64, wrote: f64) -> LocalTask {
     let (node, replica) = (line.node.clone(), Lab::replica(key, line));
     let is_known = line.http.is_empty() || lab.observed.may_ask(&line.http);
     // It has not answered before in this run: asking again would hold up the others.

@@ -4,22 +4,22 @@ use conclave_shared::LockList;
 use gloo_net::http::Method;
 use leptos::prelude::{Get, RwSignal, Set, With, untrack};
 
-use super::Page;
+use super::LocksScreen;
 use crate::{
-    api::{http::Request, write::Write},
+    api::{http::FetchRequest, write::ApiWrite},
     dom::{El, View, button, el, spawn, target_value},
-    model::{address::escape, failure::Failure, text::grouped},
+    model::{address::escape, failure::ApiError, text::grouped},
     parts::{dialog, writing_button},
 };
 
 /// The dialog for the lock of `page.force`.
-pub(super) fn dialog_of(page: Page) -> View {
+pub(super) fn dialog_of(page: LocksScreen) -> View {
     dialog("Force release a lock", page.force, move |name| {
         body(page, &name)
     })
 }
 
-fn body(page: Page, name: &str) -> View {
+fn body(page: LocksScreen, name: &str) -> View {
     let typed = RwSignal::new(String::new());
     // The result message; empty while the request is in flight.
     let result = RwSignal::new(None::<String>);
@@ -110,10 +110,10 @@ fn name_field(typed: RwSignal<String>) -> El {
 }
 
 /// Breaks the lock, and reads what it is then.
-async fn release(name: &str) -> Result<LockList, Failure> {
+async fn release(name: &str) -> Result<LockList, ApiError> {
     let target = format!("/api/locks?name={}&force=true", escape(name));
-    Write::of(Method::DELETE, target).send(|_| ()).await?;
-    Request::get(format!("/api/locks?limit=1&prefix={}", escape(name)))
+    ApiWrite::of(Method::DELETE, target).send(|_| ()).await?;
+    FetchRequest::get(format!("/api/locks?limit=1&prefix={}", escape(name)))
         .json()
         .await
 }

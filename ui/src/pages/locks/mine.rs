@@ -7,7 +7,7 @@ use crate::{
     dom::{El, View, button, each, el},
     model::{
         locks::{
-            hold::{Hold, Standing},
+            hold::{HoldState, TabClaim},
             words,
         },
         text::{age, grouped},
@@ -19,7 +19,7 @@ pub(super) fn mine() -> View {
     let claims = Claims::here();
     let shown = move || {
         let mut all = claims.all.get();
-        all.retain(|hold| !matches!(hold.standing, Standing::Lost(_)));
+        all.retain(|hold| !matches!(hold.standing, HoldState::Lost(_)));
         all
     };
     el("section")
@@ -33,7 +33,7 @@ pub(super) fn mine() -> View {
         .into()
 }
 
-fn claim(claims: Claims, hold: RwSignal<Hold>) -> El {
+fn claim(claims: Claims, hold: RwSignal<TabClaim>) -> El {
     let (number, name) = hold.with(|hold| (hold.number, hold.name.clone()));
     let standing = move || hold.with(|hold| word(&hold.standing));
     let is = move |word: &'static str| move || standing() == word;
@@ -44,7 +44,7 @@ fn claim(claims: Claims, hold: RwSignal<Hold>) -> El {
     let left = move || {
         let now = claims.now.get();
         hold.with(|hold| match hold.standing {
-            Standing::Held { until, .. } => left(until, now),
+            HoldState::Held { until, .. } => left(until, now),
             _ => 0,
         })
     };
@@ -93,21 +93,21 @@ fn claim(claims: Claims, hold: RwSignal<Hold>) -> El {
         )
 }
 
-const fn word(standing: &Standing) -> &'static str {
+const fn word(standing: &HoldState) -> &'static str {
     match standing {
-        Standing::Asking => "asking",
-        Standing::Waiting { .. } => "waiting",
-        Standing::Held { .. } => "held",
-        Standing::Lost(_) => "lost",
-        Standing::Over(_) => "over",
+        HoldState::Asking => "asking",
+        HoldState::Waiting { .. } => "waiting",
+        HoldState::Held { .. } => "held",
+        HoldState::Lost(_) => "lost",
+        HoldState::Over(_) => "over",
     }
 }
 
-fn sentence(name: &str, hold: &Hold) -> String {
+fn sentence(name: &str, hold: &TabClaim) -> String {
     match &hold.standing {
-        Standing::Asking => format!("Acquiring {name}…"),
-        Standing::Waiting { place } => format!("{name}: you are {}.", words::place(*place)),
-        Standing::Held {
+        HoldState::Asking => format!("Acquiring {name}…"),
+        HoldState::Waiting { place } => format!("{name}: you are {}.", words::place(*place)),
+        HoldState::Held {
             token, is_unsure, ..
         } => {
             let token = grouped(*token);
@@ -117,8 +117,8 @@ fn sentence(name: &str, hold: &Hold) -> String {
                 format!("You hold {name} with token {token}.")
             }
         }
-        Standing::Lost(_) => String::new(),
-        Standing::Over(words) => format!("{name}: {words}"),
+        HoldState::Lost(_) => String::new(),
+        HoldState::Over(words) => format!("{name}: {words}"),
     }
 }
 

@@ -14,9 +14,9 @@ use leptos::prelude::{
 };
 
 use crate::{
-    api::{Claims, Live, http::Request},
+    api::{Claims, Live, http::FetchRequest},
     dom::{View, effect, el, every, pause, spawn, switch, target_value},
-    model::{address::escape, locks::list::Locks, news::News},
+    model::{address::escape, locks::list::LockTable, news::LiveEvent},
     parts::title,
     route::Route,
 };
@@ -30,8 +30,8 @@ const MOST: u32 = 200;
 
 /// What this screen knows.
 #[derive(Debug, Clone, Copy)]
-struct Page {
-    locks: RwSignal<Locks>,
+struct LocksScreen {
+    locks: RwSignal<LockTable>,
     /// Why the last list could not be loaded.
     failure: RwSignal<Option<String>>,
     /// The tab's clock, milliseconds; ticks twice a second.
@@ -47,8 +47,8 @@ struct Page {
 /// Shows the screen.
 pub(crate) fn page() -> View {
     let route = Route::here();
-    let page = Page {
-        locks: RwSignal::new(Locks::default()),
+    let page = LocksScreen {
+        locks: RwSignal::new(LockTable::default()),
         failure: RwSignal::new(None),
         now: RwSignal::new(Claims::here().clock()),
         selected: route.query("lock"),
@@ -83,7 +83,7 @@ pub(crate) fn page() -> View {
         .into()
 }
 
-fn search(page: Page) -> View {
+fn search(page: LocksScreen) -> View {
     let route = Route::here();
     let listen = move |event: web_sys::Event| {
         let text = target_value(&event);
@@ -108,7 +108,7 @@ fn search(page: Page) -> View {
         .into()
 }
 
-impl Page {
+impl LocksScreen {
     /// Reads the list now, on lock events, and every second.
     fn follow(self) {
         let live = Live::here();
@@ -125,12 +125,13 @@ impl Page {
         });
         effect(move || {
             self.prefix.get();
-            self.locks.set(Locks::default());
+            self.locks.set(LockTable::default());
             spawn(self.read());
         });
         let is_due = Rc::new(Cell::new(false));
         live.on_news(move |batch| {
-            let is_news = |news: &News| matches!(news, News::Lock(_) | News::Gap { .. });
+            let is_news =
+                |news: &LiveEvent| matches!(news, LiveEvent::Lock(_) | LiveEvent::Gap { .. });
             if batch.iter().any(is_news) && !is_due.replace(true) {
                 let is_due = Rc::clone(&is_due);
                 spawn(async move {
@@ -150,7 +151,10 @@ impl Page {
         );
         // The list is as old as the moment before it was asked for.
         let asked_at = self.now.get_untracked();
-        let list = Request::get(target).timeout(3_000).json::<LockList>().await;
+        let list = FetchRequest::get(target)
+            .timeout(3_000)
+            .json::<LockList>()
+            .await;
         match list {
             Ok(list) => {
                 self.failure.set(None);
@@ -169,7 +173,7 @@ impl Page {
             return self.beside.set(None);
         };
         let target = format!("/api/locks?level=stale&name={}", escape(&name));
-        let read = Request::get(target).header("accept", "application/json");
+        let read = FetchRequest::get(target).header("accept", "application/json");
         if let Ok(lock) = read.timeout(3_000).json::<LockInfo>().await {
             self.beside.set(Some(lock));
         }

@@ -3,7 +3,7 @@
 use conclave_shared::{LockInfo, LockWaiter};
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With, window};
 
-use super::Page;
+use super::LocksScreen;
 use crate::{
     dom::{El, View, button, copy, each, effect, el, icon, switch},
     model::{
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Shows the lock of this name.
-pub(super) fn queue(page: Page, name: String) -> View {
+pub(super) fn queue(page: LocksScreen, name: String) -> View {
     let lock = {
         let name = name.clone();
         Memo::new(move |_| page.lock(&name))
@@ -55,7 +55,7 @@ pub(super) fn queue(page: Page, name: String) -> View {
         .into()
 }
 
-fn state(page: Page, lock: Memo<Option<LockInfo>>) -> El {
+fn state(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> El {
     let token = move || lock.with(|lock| lock.as_ref().and_then(|lock| lock.token));
     let holder = move || {
         lock.with(|lock| match lock.as_ref().map(|lock| &lock.holder) {
@@ -102,7 +102,7 @@ fn state(page: Page, lock: Memo<Option<LockInfo>>) -> El {
         )
 }
 
-fn line(page: Page, lock: Memo<Option<LockInfo>>) -> El {
+fn line(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> El {
     let waiters = move || lock.get().map_or_else(Vec::new, |lock| lock.next);
     let is_empty = move || lock.with(|lock| lock.as_ref().is_none_or(|lock| lock.next.is_empty()));
     let row = move |waiter: RwSignal<LockWaiter>| {

@@ -3,7 +3,7 @@
 use conclave_shared::LockInfo;
 use leptos::prelude::{Get, RwSignal, With};
 
-use super::Page;
+use super::LocksScreen;
 use crate::{
     dom::{El, View, each, el, icon, switch},
     model::{
@@ -16,7 +16,7 @@ use crate::{
 const HEADS: [&str; 6] = ["Lock", "Holder", "Token", "Held for", "TTL left", "Waiting"];
 
 /// Shows the table or its empty state.
-pub(super) fn table(page: Page) -> El {
+pub(super) fn table(page: LocksScreen) -> El {
     let is_empty = move || page.locks.with(|locks| locks.all.is_empty());
     let heads = HEADS.map(|head| {
         let is_number = matches!(head, "Token" | "Held for" | "Waiting");
@@ -61,7 +61,7 @@ pub(super) fn table(page: Page) -> El {
         )
 }
 
-fn none(page: Page) -> View {
+fn none(page: LocksScreen) -> View {
     let text = move || match page.prefix.get() {
         Some(prefix) => format!("No locks with the prefix {prefix} are held."),
         None => "No locks are held. Acquire one above, or with POST /api/locks/{name}.".to_owned(),
@@ -73,7 +73,7 @@ fn none(page: Page) -> View {
         .into()
 }
 
-fn note(page: Page) -> String {
+fn note(page: LocksScreen) -> String {
     let now = page.now.get();
     page.locks.with(|locks| {
         let old = locks.passed(now);
@@ -90,7 +90,7 @@ fn note(page: Page) -> String {
     })
 }
 
-fn row(page: Page, lock: RwSignal<LockInfo>) -> El {
+fn row(page: LocksScreen, lock: RwSignal<LockInfo>) -> El {
     let name = lock.with(|lock| lock.name.clone());
     let address = {
         let name = name.clone();
@@ -196,7 +196,7 @@ fn token(lock: RwSignal<LockInfo>) -> View {
 }
 
 /// The bar that drains, and the time in words.
-pub(super) fn ttl(page: Page, lock: RwSignal<LockInfo>) -> El {
+pub(super) fn ttl(page: LocksScreen, lock: RwSignal<LockInfo>) -> El {
     let left = move || {
         let now = page.now.get();
         page.locks

@@ -2,11 +2,11 @@
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked};
 
-use super::Page;
+use super::LocksScreen;
 use crate::{
     api::Claims,
     dom::{El, effect, el, store, stored, target_value},
-    model::locks::hold::Hold,
+    model::locks::hold::TabClaim,
     parts::writing_button,
 };
 
@@ -23,7 +23,7 @@ const TTLS: [(u64, &str); 5] = [
 const LONGEST_NAME: usize = 256;
 
 /// Shows the form.
-pub(super) fn form(page: Page) -> El {
+pub(super) fn form(page: LocksScreen) -> El {
     let claims = Claims::here();
     let name = RwSignal::new(String::new());
     let who = RwSignal::new(stored(NAME).unwrap_or_default());
@@ -100,7 +100,7 @@ fn ttl_field(ttl: RwSignal<String>) -> El {
 const HINT: &str = "Kept while this tab is open; released when you close it. Browsers throttle \
     background tabs: choose a TTL of at least 5 min if you switch tabs.";
 
-fn reason(name: &str, all: &[Hold]) -> Option<String> {
+fn reason(name: &str, all: &[TabClaim]) -> Option<String> {
     if name.is_empty() {
         return Some("Enter a lock name.".to_owned());
     }

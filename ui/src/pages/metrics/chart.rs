@@ -11,24 +11,24 @@ use web_sys::{Element, Event, MouseEvent};
 
 use super::{
     controls::{is_table, table_button},
-    plot::{Frame, Plot, Slot, is_only, line, put},
-    state::State,
+    plot::{DomSlot, Plot, PlotFrame, is_only, line, put},
+    state::MetricsScreen,
     table::table,
 };
 use crate::{
     dom::{El, button, effect, el, svg, switch},
-    model::metrics::catalogue::{CHARTS, Chart, Line},
+    model::metrics::catalogue::{CHARTS, Chart, ChartLine},
 };
 
 /// A chart's elements that follow the figures.
 struct Panel {
     chart: &'static Chart,
-    entries: Vec<Entry>,
+    entries: Vec<LegendEntry>,
     plot: Plot,
 }
 
 /// Shows all charts.
-pub(super) fn charts(state: State) -> Vec<El> {
+pub(super) fn charts(state: MetricsScreen) -> Vec<El> {
     let panels: Vec<Panel> = CHARTS.iter().map(Panel::new).collect();
     let shown = panels.iter().map(|panel| panel.show(state)).collect();
     follow(state, panels);
@@ -36,7 +36,7 @@ pub(super) fn charts(state: State) -> Vec<El> {
 }
 
 /// Updates all charts with two effects: one for the legends, one for the plots, which change less often.
-fn follow(state: State, panels: Vec<Panel>) {
+fn follow(state: MetricsScreen, panels: Vec<Panel>) {
     let panels = Rc::new(panels);
     let legends = Rc::clone(&panels);
     effect(move || {
@@ -55,7 +55,7 @@ fn follow(state: State, panels: Vec<Panel>) {
         state.drawn.get();
         let only = state.only.get();
         state.read(|data| {
-            let frame = Frame::of(data);
+            let frame = PlotFrame::of(data);
             for Panel { chart, plot, .. } in panels.iter() {
                 if !is_table(state, chart.id) {
                     plot.draw(chart, data, only.as_deref(), &frame);
@@ -69,12 +69,12 @@ impl Panel {
     fn new(chart: &'static Chart) -> Self {
         Self {
             chart,
-            entries: (0..chart.most_lines()).map(Entry::new).collect(),
+            entries: (0..chart.most_lines()).map(LegendEntry::new).collect(),
             plot: Plot::new(chart),
         }
     }
 
-    fn show(&self, state: State) -> El {
+    fn show(&self, state: MetricsScreen) -> El {
         let chart = self.chart;
         let picture = picture(state, chart, &self.plot);
         let body = switch(
@@ -99,7 +99,7 @@ impl Panel {
     }
 
     /// The lines by name, each with its value at the crosshair. A press shows one line alone.
-    fn legend(&self, state: State) -> El {
+    fn legend(&self, state: MetricsScreen) -> El {
         let id = self.chart.id;
         el("div")
             .class("metrics-legend")
@@ -115,7 +115,7 @@ impl Panel {
 }
 
 /// The plot with its pointer handlers, and its time axis.
-fn picture(state: State, chart: &Chart, plot: &Plot) -> [El; 2] {
+fn picture(state: MetricsScreen, chart: &Chart, plot: &Plot) -> [El; 2] {
     let element = plot.frame.element();
     let place = move |event: &Event| place_of(state, &element, event);
     let click = place.clone();
@@ -148,7 +148,7 @@ fn picture(state: State, chart: &Chart, plot: &Plot) -> [El; 2] {
 }
 
 /// Returns which point is below the pointer.
-fn place_of(state: State, frame: &Element, event: &Event) -> Option<u64> {
+fn place_of(state: MetricsScreen, frame: &Element, event: &Event) -> Option<u64> {
     let x = f64::from(event.dyn_ref::<MouseEvent>()?.client_x());
     let bounds = frame.get_bounding_client_rect();
     let last = state.read(|data| data.times.len().saturating_sub(1))?;
@@ -163,16 +163,16 @@ fn place_of(state: State, frame: &Element, event: &Event) -> Option<u64> {
 }
 
 /// A line's entry in the legend.
-struct Entry {
+struct LegendEntry {
     button: El,
     name: Rc<RefCell<String>>,
-    word: Slot,
-    value: Slot,
-    pressed: Slot,
+    word: DomSlot,
+    value: DomSlot,
+    pressed: DomSlot,
     is_hidden: Cell<bool>,
 }
 
-impl Entry {
+impl LegendEntry {
     fn new(place: usize) -> Self {
         let (word, value) = (el("span"), el("span").class("number"));
         let sample = svg("svg")
@@ -188,15 +188,15 @@ impl Entry {
             .child(value.clone());
         Self {
             name: Rc::default(),
-            word: Slot::of(&word),
-            value: Slot::of(&value),
-            pressed: Slot::of(&button),
+            word: DomSlot::of(&word),
+            value: DomSlot::of(&value),
+            pressed: DomSlot::of(&button),
             is_hidden: Cell::new(false),
             button,
         }
     }
 
-    fn show(&self, chart: &Chart, line: Option<&Line<'_>>, at: usize, only: Option<&str>) {
+    fn show(&self, chart: &Chart, line: Option<&ChartLine<'_>>, at: usize, only: Option<&str>) {
         if self.is_hidden.replace(line.is_none()) != line.is_none() {
             let element = self.button.element();
             match line {

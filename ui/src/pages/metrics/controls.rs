@@ -4,7 +4,7 @@ use leptos::prelude::{Get, GetUntracked, Set, window};
 use wasm_bindgen::JsCast;
 use web_sys::{Event, KeyboardEvent};
 
-use super::state::State;
+use super::state::MetricsScreen;
 use crate::{
     dom::{El, View, button, el, when},
     model::text::age,
@@ -16,7 +16,7 @@ use crate::{
 const FAR: u64 = 10;
 
 /// The choice of the range.
-pub(super) fn ranges(state: State) -> View {
+pub(super) fn ranges(state: MetricsScreen) -> View {
     let choice = move |word: &'static str, value: Option<&'static str>, range_s: u64| {
         link(move || state.address("range", value))
             .class("button")
@@ -36,7 +36,7 @@ pub(super) fn ranges(state: State) -> View {
 }
 
 /// Names the measuring node and links to its Prometheus endpoint.
-pub(super) fn sources(state: State) -> View {
+pub(super) fn sources(state: MetricsScreen) -> View {
     let node = move || {
         state.tick.get();
         let node = state.read(|data| data.node.clone());
@@ -70,7 +70,7 @@ pub(super) fn sources(state: State) -> View {
 }
 
 /// Shows the time that the legend values refer to.
-pub(super) fn moment(state: State) -> View {
+pub(super) fn moment(state: MetricsScreen) -> View {
     let release = when(
         move || state.held.get().is_some(),
         move || {
@@ -87,7 +87,7 @@ pub(super) fn moment(state: State) -> View {
         .into()
 }
 
-fn words(state: State) -> String {
+fn words(state: MetricsScreen) -> String {
     state.tick.get();
     let (cursor, held) = (state.cursor.get(), state.held.get());
     let at = state.index();
@@ -126,7 +126,7 @@ pub(super) fn clock_of(time_ms: u64) -> String {
 }
 
 /// Handles the keys that move the crosshair and pause or resume the charts.
-pub(super) fn press(state: State, event: &Event) {
+pub(super) fn press(state: MetricsScreen, event: &Event) {
     let Some(key) = event.dyn_ref::<KeyboardEvent>() else {
         return;
     };
@@ -157,7 +157,7 @@ pub(super) fn press(state: State, event: &Event) {
 }
 
 /// A button that shows a chart as a table, or as a picture again.
-pub(super) fn table_button(state: State, id: &'static str) -> El {
+pub(super) fn table_button(state: MetricsScreen, id: &'static str) -> El {
     let is_table = move || is_table(state, id);
     button("Table")
         .class("quiet-button metrics-table-button")
@@ -167,12 +167,12 @@ pub(super) fn table_button(state: State, id: &'static str) -> El {
 }
 
 /// Returns whether a chart is shown as a table, tracked.
-pub(super) fn is_table(state: State, id: &str) -> bool {
+pub(super) fn is_table(state: MetricsScreen, id: &str) -> bool {
     let tables = state.tables.get().unwrap_or_default();
     tables.split(',').any(|table| table == id)
 }
 
-fn turn(state: State, id: &str) {
+fn turn(state: MetricsScreen, id: &str) {
     let now = state.tables.get_untracked().unwrap_or_default();
     let mut tables: Vec<&str> = now.split(',').filter(|table| !table.is_empty()).collect();
     match tables.iter().position(|table| *table == id) {

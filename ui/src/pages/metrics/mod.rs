@@ -13,11 +13,11 @@ use crate::{
     parts::{problem, title},
 };
 
-use state::State;
+use state::MetricsScreen;
 
 /// Shows the screen.
 pub(crate) fn page() -> View {
-    let state = State::new();
+    let state = MetricsScreen::new();
     let head = el("div")
         .class("screen-head")
         .child(title("Metrics"))
@@ -41,7 +41,7 @@ pub(crate) fn page() -> View {
 }
 
 /// All charts. The arrow keys move their crosshair, Enter holds it, Esc lets it go.
-fn charts(state: State) -> View {
+fn charts(state: MetricsScreen) -> View {
     let label = "Charts. Left and right move the crosshair, Enter pauses, Escape resumes.";
     el("div")
         .class("metrics-grid")

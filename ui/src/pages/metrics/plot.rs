@@ -11,7 +11,7 @@ use crate::{
     dom::{El, el, svg},
     model::{
         metrics::{
-            catalogue::{Chart, Line, unmeasured},
+            catalogue::{Chart, ChartLine, unmeasured},
             chart::{COLUMNS, ROWS, path, share},
         },
         order::sort,
@@ -29,16 +29,16 @@ const STYLES: usize = 6;
 /// The elements of a picture.
 pub(super) struct Plot {
     pub(super) frame: El,
-    grid: Slot,
-    leaders: Slot,
-    members: Slot,
-    lines: Vec<Slot>,
-    ticks: Vec<(Slot, Slot)>,
-    gaps: Vec<(Slot, Slot, Slot)>,
-    empty: Slot,
+    grid: DomSlot,
+    leaders: DomSlot,
+    members: DomSlot,
+    lines: Vec<DomSlot>,
+    ticks: Vec<(DomSlot, DomSlot)>,
+    gaps: Vec<(DomSlot, DomSlot, DomSlot)>,
+    empty: DomSlot,
     pub(super) times: El,
-    from: Slot,
-    to: Slot,
+    from: DomSlot,
+    to: DomSlot,
 }
 
 impl Plot {
@@ -84,23 +84,26 @@ impl Plot {
             .class("metrics-times")
             .attr("aria-hidden", "true")
             .children([from.clone(), to.clone()]);
-        let slots = |all: &[El]| all.iter().map(Slot::of).collect();
+        let slots = |all: &[El]| all.iter().map(DomSlot::of).collect();
         Self {
             frame,
-            grid: Slot::of(&grid),
-            leaders: Slot::of(&leaders),
-            members: Slot::of(&members),
+            grid: DomSlot::of(&grid),
+            leaders: DomSlot::of(&leaders),
+            members: DomSlot::of(&members),
             lines: slots(&lines),
-            ticks: ticks.iter().map(|e| (Slot::of(e), Slot::of(e))).collect(),
+            ticks: ticks
+                .iter()
+                .map(|e| (DomSlot::of(e), DomSlot::of(e)))
+                .collect(),
             gaps: gaps
                 .iter()
                 .zip(&words)
-                .map(|(gap, word)| (Slot::of(word), Slot::of(gap), Slot::of(gap)))
+                .map(|(gap, word)| (DomSlot::of(word), DomSlot::of(gap), DomSlot::of(gap)))
                 .collect(),
-            empty: Slot::of(&empty),
+            empty: DomSlot::of(&empty),
             times,
-            from: Slot::of(&from),
-            to: Slot::of(&to),
+            from: DomSlot::of(&from),
+            to: DomSlot::of(&to),
         }
     }
 
@@ -110,10 +113,10 @@ impl Plot {
         chart: &Chart,
         data: &MetricsSeries,
         only: Option<&str>,
-        frame: &Frame,
+        frame: &PlotFrame,
     ) {
         let lines = chart.lines(data);
-        let is_shown = |line: &Line<'_>| is_only(chart, &line.name, only) != Some(false);
+        let is_shown = |line: &ChartLine<'_>| is_only(chart, &line.name, only) != Some(false);
         let shown = lines.iter().filter(|line| is_shown(line));
         let values = shown.flat_map(|line| line.points.iter().copied().flatten());
         let max = values.fold(None, |max: Option<f64>, value| {
@@ -165,23 +168,23 @@ impl Plot {
 
 /// What all pictures have in common: the times, and what happened in them.
 #[derive(Default)]
-pub(super) struct Frame {
+pub(super) struct PlotFrame {
     leaders: String,
     members: String,
-    gaps: [Gap; GAPS],
+    gaps: [PlotGap; GAPS],
     from: String,
     to: String,
 }
 
 /// Label and position of an interval without data. An unused gap has no label and zero width.
 #[derive(Default)]
-struct Gap {
+struct PlotGap {
     word: String,
     left: String,
     width: String,
 }
 
-impl Frame {
+impl PlotFrame {
     pub(super) fn of(data: &MetricsSeries) -> Self {
         let clock = |time: Option<&u64>| time.map_or_else(String::new, |time| clock_of(*time));
         let mut frame = Self {
@@ -213,7 +216,7 @@ impl Frame {
 }
 
 /// The longest gaps, from the longest one.
-fn gaps(data: &MetricsSeries) -> [Gap; GAPS] {
+fn gaps(data: &MetricsSeries) -> [PlotGap; GAPS] {
     let mut found = unmeasured(data);
     sort(&mut found, |(from, to), (begin, end)| {
         (end - begin).cmp(&(to - from))
@@ -225,15 +228,15 @@ fn gaps(data: &MetricsSeries) -> [Gap; GAPS] {
             let count = data.times.len();
             let begin = share(from.saturating_sub(1), count) * 100.0;
             let end = share(to.min(count - 1), count) * 100.0;
-            Gap {
+            PlotGap {
                 word: format!("no data, {}", age((to - from) as u64 * data.step_ms)),
                 left: format!("{begin}%"),
                 width: format!("{}%", end - begin),
             }
         }
-        None => Gap {
+        None => PlotGap {
             width: "0%".to_owned(),
-            ..Gap::default()
+            ..PlotGap::default()
         },
     })
 }
@@ -252,12 +255,12 @@ pub(super) fn line(place: usize) -> El {
 }
 
 /// A text, attribute or style property that is written only when it changes.
-pub(super) struct Slot {
+pub(super) struct DomSlot {
     element: Element,
     last: RefCell<String>,
 }
 
-impl Slot {
+impl DomSlot {
     pub(super) fn of(element: &El) -> Self {
         Self {
             element: element.element(),

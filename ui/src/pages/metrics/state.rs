@@ -7,11 +7,11 @@ use leptos::prelude::{
 };
 
 use crate::{
-    api::http::Request,
+    api::http::FetchRequest,
     dom::{monotonic_ms, pause},
     model::{
         address::Address,
-        failure::Failure,
+        failure::ApiError,
         metrics::{
             chart::{COLUMNS, share},
             window::{append, index_of},
@@ -27,7 +27,7 @@ const OVERLAP_S: u64 = 2;
 
 /// The screen's state. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct State {
+pub(super) struct MetricsScreen {
     data: StoredValue<Option<MetricsSeries>, LocalStorage>,
     /// When the newest figures came, by a clock that never jumps, milliseconds.
     received_ms: StoredValue<f64, LocalStorage>,
@@ -43,12 +43,12 @@ pub(super) struct State {
     pub(super) only: Memo<Option<String>>,
     /// The charts that are shown as tables.
     pub(super) tables: Memo<Option<String>>,
-    pub(super) failure: RwSignal<Option<Failure>>,
+    pub(super) failure: RwSignal<Option<ApiError>>,
     range: Memo<Option<String>>,
     route: Route,
 }
 
-impl State {
+impl MetricsScreen {
     pub(super) fn new() -> Self {
         let route = Route::here();
         Self {
@@ -121,14 +121,14 @@ impl State {
     async fn ask(self, range_s: u64) {
         let newest = self.missing_s().filter(|newest| *newest < range_s);
         let target = |seconds| format!("/api/metrics/series?range={seconds}s&step=1s");
-        let first = Request::get(target(newest.unwrap_or(range_s)));
+        let first = FetchRequest::get(target(newest.unwrap_or(range_s)));
         let answer = match first.json::<MetricsSeries>().await {
             // Refetch the whole range if the new samples do not line up, as after a node restart.
             Ok(newer) if newest.is_some() => {
                 if self.append(newer, range_s) {
                     return;
                 }
-                Request::get(target(range_s)).json().await
+                FetchRequest::get(target(range_s)).json().await
             }
             other => other,
         };

@@ -2,7 +2,7 @@
 
 use leptos::prelude::Get;
 
-use super::{controls::clock_of, state::State};
+use super::{controls::clock_of, state::MetricsScreen};
 use crate::{
     dom::{El, View, each, el},
     model::metrics::{
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Shows the table of a chart.
-pub(super) fn table(state: State, chart: &'static Chart) -> View {
+pub(super) fn table(state: MetricsScreen, chart: &'static Chart) -> View {
     let names = move || {
         state.tick.get();
         let names = state.read(|data| {
@@ -50,7 +50,7 @@ pub(super) fn table(state: State, chart: &'static Chart) -> View {
 }
 
 fn row(
-    state: State,
+    state: MetricsScreen,
     chart: &'static Chart,
     row: usize,
     names: impl Fn() -> Vec<String> + 'static,
@@ -79,7 +79,7 @@ fn row(
         .child(each(names, Clone::clone, cell))
 }
 
-fn value(state: State, chart: &Chart, name: &str, row: usize) -> Option<String> {
+fn value(state: MetricsScreen, chart: &Chart, name: &str, row: usize) -> Option<String> {
     let value = state.read(|data| {
         let line = chart
             .lines(data)

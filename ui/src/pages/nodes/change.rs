@@ -9,17 +9,17 @@ use crate::{
     api::members,
     dom::{El, View, button, checked, el, icon, spawn, target_value, when, within},
     model::{
-        failure::Failure,
-        nodes::{Action, change},
+        failure::ApiError,
+        nodes::{MemberCommand, change},
     },
     parts::{dialog, toast, writing_button},
 };
 
-use super::{Ask, Nodes, detail::leader_hint};
+use super::{MemberDialog, Nodes, detail::leader_hint};
 
 /// State of an open dialog.
 #[derive(Debug, Clone, Copy)]
-struct State {
+struct DialogState {
     nodes: Nodes,
     plan: RwSignal<Option<Arc<MemberPlan>>>,
     /// Why the last attempt did not succeed.
@@ -32,7 +32,7 @@ struct State {
     typed: RwSignal<String>,
 }
 
-impl State {
+impl DialogState {
     fn new(nodes: Nodes) -> Self {
         Self {
             nodes,
@@ -46,7 +46,7 @@ impl State {
     }
 
     /// Ends an attempt: closes the dialog and says the result, or says why there is none.
-    fn settle(self, result: Result<String, Failure>) {
+    fn settle(self, result: Result<String, ApiError>) {
         self.is_busy.set(false);
         match result {
             Ok(said) => {
@@ -64,7 +64,7 @@ impl State {
 }
 
 /// Returns the error text, with a hint if the outcome is unknown.
-fn reason(failure: &Failure) -> String {
+fn reason(failure: &ApiError) -> String {
     let sentence = failure.sentence();
     match failure.may_be_applied() {
         true => format!("{sentence} Check the member list to see whether the change was applied."),
@@ -74,18 +74,18 @@ fn reason(failure: &Failure) -> String {
 
 /// The dialogs of this screen; one is open while something is asked.
 pub(super) fn dialogs(nodes: Nodes) -> View {
-    dialog("Change membership", nodes.ask, move |ask: Ask| {
-        let state = State::new(nodes);
+    dialog("Change membership", nodes.ask, move |ask: MemberDialog| {
+        let state = DialogState::new(nodes);
         match ask.action {
-            Action::Add => addition(state),
-            Action::Remove | Action::Promote => planned(state, ask),
-            Action::Hand | Action::StepDown => hand_over(state, ask),
+            MemberCommand::Add => addition(state),
+            MemberCommand::Remove | MemberCommand::Promote => planned(state, ask),
+            MemberCommand::Hand | MemberCommand::StepDown => hand_over(state, ask),
         }
     })
 }
 
-fn planned(state: State, ask: Ask) -> View {
-    let Ask { action, node } = ask;
+fn planned(state: DialogState, ask: MemberDialog) -> View {
+    let MemberDialog { action, node } = ask;
     let ask_plan = {
         let node = node.clone();
         move || {
@@ -107,7 +107,7 @@ fn planned(state: State, ask: Ask) -> View {
     };
     ask_plan();
     let is_voter = state.nodes.row(&node, |row| row.voter).unwrap_or(true);
-    let has_to_type = action == Action::Remove && is_voter;
+    let has_to_type = action == MemberCommand::Remove && is_voter;
     let wanted = node.clone();
     let is_ready = move || {
         let is_allowed = state
@@ -151,7 +151,7 @@ fn done_sentence(plan: &MemberPlan) -> String {
 }
 
 /// Shows the dry run: the quorum before and after.
-fn quorums(state: State) -> View {
+fn quorums(state: DialogState) -> View {
     let of = move |of: fn(&MemberPlan) -> String| {
         move || {
             state
@@ -203,7 +203,7 @@ fn quorums(state: State) -> View {
 }
 
 /// The one refusal that a user may overrule.
-fn force(state: State, node: &str) -> View {
+fn force(state: DialogState, node: &str) -> View {
     let label = format!("Remove {node} anyway");
     when(
         move || state.needs_force.get(),
@@ -225,7 +225,7 @@ fn force(state: State, node: &str) -> View {
     )
 }
 
-fn name_field(state: State, node: &str) -> El {
+fn name_field(state: DialogState, node: &str) -> El {
     el("label")
         .class("field")
         .child(
@@ -245,9 +245,9 @@ fn name_field(state: State, node: &str) -> El {
         )
 }
 
-fn hand_over(state: State, ask: Ask) -> View {
-    let Ask { action, node } = ask;
-    let to = (action == Action::Hand).then(|| node.clone());
+fn hand_over(state: DialogState, ask: MemberDialog) -> View {
+    let MemberDialog { action, node } = ask;
+    let to = (action == MemberCommand::Hand).then(|| node.clone());
     let run = move || {
         let to = to.clone();
         state.is_busy.set(true);
@@ -270,7 +270,7 @@ fn hand_over(state: State, ask: Ask) -> View {
         .into()
 }
 
-fn addition(state: State) -> View {
+fn addition(state: DialogState) -> View {
     let (http, raft) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let field = |label: &str, id: &str, hint: &str, value: RwSignal<String>| {
         el("label")
@@ -303,8 +303,8 @@ fn addition(state: State) -> View {
             }));
         });
     };
-    let words = Action::Add.words("");
-    frame(state, &words, &Action::Add.meaning(""))
+    let words = MemberCommand::Add.words("");
+    frame(state, &words, &MemberCommand::Add.meaning(""))
         .child(field("Name", "add-name", "node3", state.typed))
         .child(field("HTTP address", "add-http", "10.0.0.4:11000", http))
         .child(field("Raft address", "add-raft", "10.0.0.4:12000", raft))
@@ -312,14 +312,14 @@ fn addition(state: State) -> View {
         .child(buttons(
             state,
             &words,
-            Action::Add,
+            MemberCommand::Add,
             move || is_filled() && !state.is_busy.get(),
             run,
         ))
         .into()
 }
 
-fn frame(state: State, heading: &str, meaning: &str) -> El {
+fn frame(state: DialogState, heading: &str, meaning: &str) -> El {
     el("div")
         .class("nodes-dialog")
         .child(el("h2").text(heading))
@@ -334,7 +334,7 @@ fn frame(state: State, heading: &str, meaning: &str) -> El {
 }
 
 /// Shows the error, with a retry button if the dry run failed.
-fn problem(state: State, again: Option<impl FnMut() + Clone + 'static>) -> View {
+fn problem(state: DialogState, again: Option<impl FnMut() + Clone + 'static>) -> View {
     when(
         move || state.problem.with(|problem| !problem.is_empty()),
         move || {
@@ -361,14 +361,14 @@ fn problem(state: State, again: Option<impl FnMut() + Clone + 'static>) -> View 
 }
 
 fn buttons(
-    state: State,
+    state: DialogState,
     words: &str,
-    action: Action,
+    action: MemberCommand,
     is_ready: impl Fn() -> bool + 'static,
     run: impl FnMut() + 'static,
 ) -> El {
     let class = match action {
-        Action::Remove => "danger-button",
+        MemberCommand::Remove => "danger-button",
         _ => "primary",
     };
     // The button is disabled while writes are; the fieldset while the form is incomplete.

@@ -10,14 +10,14 @@ use crate::{
     dom::{El, View, each, el, icon, pause, spawn, svg, switch, when},
     model::{
         address::{Address, Screen},
-        nodes::{Action, Change, Position, change::no_leader_hint, position::SHOWN},
+        nodes::{LogBar, MemberCommand, RoleChange, change::no_leader_hint, position::SHOWN},
         text::{age, grouped, size},
     },
     parts::{age_of, copy_button, time_of, writing_button},
     route::link,
 };
 
-use super::{Ask, Nodes};
+use super::{MemberDialog, Nodes};
 
 /// Time between two looks at a member's own marks, milliseconds.
 const MARKS_EVERY_MS: u32 = 10_000;
@@ -81,8 +81,9 @@ fn facts_and_actions(nodes: Nodes, name: &str) -> View {
 fn own(nodes: Nodes, name: &str) -> Memo<Option<Arc<NodeStatus>>> {
     let name = name.to_owned();
     Memo::new(move |_| {
-        let last =
-            |story: &crate::model::nodes::Story| story.last(&name).map(|(own, _)| Arc::clone(own));
+        let last = |story: &crate::model::nodes::ClusterHistory| {
+            story.last(&name).map(|(own, _)| Arc::clone(own))
+        };
         nodes.observed.with(last)
     })
 }
@@ -90,17 +91,17 @@ fn own(nodes: Nodes, name: &str) -> Memo<Option<Arc<NodeStatus>>> {
 fn actions(nodes: Nodes, name: &str) -> View {
     let offered = {
         let name = name.to_owned();
-        move || nodes.row(&name, Action::offered).unwrap_or_default()
+        move || nodes.row(&name, MemberCommand::offered).unwrap_or_default()
     };
     let name = name.to_owned();
     let buttons = switch(offered, move |offered| {
-        let button = |action: &Action| {
+        let button = |action: &MemberCommand| {
             let (action, node) = (*action, name.clone());
             let ask = move || {
                 let node = node.clone();
-                nodes.ask.set(Some(Ask { action, node }));
+                nodes.ask.set(Some(MemberDialog { action, node }));
             };
-            let class = if action == Action::Remove {
+            let class = if action == MemberCommand::Remove {
                 "danger-button"
             } else {
                 ""
@@ -188,15 +189,13 @@ fn facts(nodes: Nodes, name: &str, own: Memo<Option<Arc<NodeStatus>>>) -> El {
 
 fn position(nodes: Nodes, own: Memo<Option<Arc<NodeStatus>>>) -> El {
     let position = Memo::new(move |_| {
-        let newest = nodes.observed.with(crate::model::nodes::Story::newest);
-        own.with(|own| own.as_ref().map(|own| Position::of(own, newest)))
+        let newest = nodes
+            .observed
+            .with(crate::model::nodes::ClusterHistory::newest);
+        own.with(|own| own.as_ref().map(|own| LogBar::of(own, newest)))
     });
     let sentence = move || {
-        position.with(|position| {
-            position
-                .as_ref()
-                .map_or_else(String::new, Position::sentence)
-        })
+        position.with(|position| position.as_ref().map_or_else(String::new, LogBar::sentence))
     };
     let range = move |at_end: u64| {
         position.with(|position| {
@@ -238,7 +237,7 @@ fn legend() -> El {
     el("p").class("ov-legend").children(parts.map(entry))
 }
 
-fn bar(position: &Position) -> View {
+fn bar(position: &LogBar) -> View {
     let rect = |x: u64, width: u64, part: &str| {
         svg("rect")
             .class("nodes-bar-part")
@@ -336,8 +335,8 @@ fn history(nodes: Nodes, name: &str) -> View {
         .into()
 }
 
-fn lines(changes: Vec<Change>) -> Vec<String> {
-    let line = |change: Change| format!("{} {}", change.at_ms, change.text);
+fn lines(changes: Vec<RoleChange>) -> Vec<String> {
+    let line = |change: RoleChange| format!("{} {}", change.at_ms, change.text);
     changes.into_iter().map(line).collect()
 }
 

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Update, With, document};
 
 use crate::{
-    api::{Live, Observed, members},
+    api::{HistorySignal, Live, members},
     dom::{View, el, icon, monotonic_ms, pause, switch},
     model::nodes::{
-        Action, Probe, Row, Word,
+        MemberCommand, NodeRow, Probe, ProbeResult,
         probe::EVERY_MS,
         row::{Sources, rows},
     },
@@ -27,23 +27,23 @@ const LOOK_MS: u32 = 250;
 #[derive(Debug, Clone, Copy)]
 struct Nodes {
     live: Live,
-    observed: Observed,
+    observed: HistorySignal,
     probes: RwSignal<BTreeMap<String, Probe>>,
-    rows: Memo<Vec<Row>>,
+    rows: Memo<Vec<NodeRow>>,
     /// What the open dialog asks.
-    ask: RwSignal<Option<Ask>>,
+    ask: RwSignal<Option<MemberDialog>>,
 }
 
 /// What is to be done with which member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Ask {
-    action: Action,
+struct MemberDialog {
+    action: MemberCommand,
     node: String,
 }
 
 impl Nodes {
     fn start() -> Self {
-        let (live, observed) = (Live::here(), Observed::here());
+        let (live, observed) = (Live::here(), HistorySignal::here());
         let probes = RwSignal::new(BTreeMap::new());
         let made = move |status: &conclave_shared::NodeStatus| {
             live.cluster.with(|cluster| {
@@ -73,13 +73,13 @@ impl Nodes {
     }
 
     /// A text of one member's row, followed.
-    fn text(self, name: &str, of: fn(&Row) -> String) -> impl Fn() -> String + Clone + 'static {
+    fn text(self, name: &str, of: fn(&NodeRow) -> String) -> impl Fn() -> String + Clone + 'static {
         let name = name.to_owned();
         move || self.row(&name, of).unwrap_or_default()
     }
 
     /// Something of one member's row, tracked; none when there is no such member.
-    fn row<T>(self, name: &str, of: impl FnOnce(&Row) -> T) -> Option<T> {
+    fn row<T>(self, name: &str, of: impl FnOnce(&NodeRow) -> T) -> Option<T> {
         self.rows
             .with(|rows| rows.iter().find(|row| row.name == name).map(of))
     }
@@ -115,7 +115,7 @@ impl Nodes {
             members::probe(name, address.as_deref(), page_ms).await
         } else {
             Probe {
-                word: Word::NotAllowed,
+                word: ProbeResult::NotAllowed,
                 misses: 0,
                 at_ms: page_ms(),
                 took_us: 0,
@@ -137,8 +137,8 @@ pub(crate) fn page() -> View {
     let selected = Route::here().query("node");
     let add = move || {
         nodes.ask.update(|ask| {
-            *ask = Some(Ask {
-                action: Action::Add,
+            *ask = Some(MemberDialog {
+                action: MemberCommand::Add,
                 node: String::new(),
             });
         });

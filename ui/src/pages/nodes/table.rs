@@ -6,8 +6,8 @@ use crate::{
     dom::{El, View, each, el, icon, spawn, when},
     model::{
         address::{Address, Screen},
-        nodes::{Evidence, Row},
-        seats::Seat,
+        nodes::{Evidence, NodeRow},
+        seats::NodeRole,
     },
     parts::mark,
     route::{Route, link},
@@ -99,7 +99,7 @@ fn row(nodes: Nodes, name: &str) -> El {
     let route = Route::here();
     let chosen = name.to_owned();
     let old = name.to_owned();
-    let reachable = |of: fn(&Row) -> Seat| {
+    let reachable = |of: fn(&NodeRow) -> NodeRole| {
         let seat = seat_of(nodes, name, of);
         move || Some(seat().reachable().to_owned())
     };
@@ -121,12 +121,12 @@ fn row(nodes: Nodes, name: &str) -> El {
 }
 
 fn figures(nodes: Nodes, name: &str) -> [El; 6] {
-    let one = |label: &str, of: fn(&Row) -> String| {
+    let one = |label: &str, of: fn(&NodeRow) -> String| {
         el("td")
             .attr("data-label", label)
             .child(el("span").text_of(nodes.text(name, of)))
     };
-    let two = |label: &str, first: fn(&Row) -> String, second: fn(&Row) -> String| {
+    let two = |label: &str, first: fn(&NodeRow) -> String, second: fn(&NodeRow) -> String| {
         let second = nodes.text(name, second);
         one(label, first).child(el("span").class("nodes-second").text_of(second))
     };
@@ -206,12 +206,12 @@ fn name_cell(nodes: Nodes, name: &str) -> El {
         )
 }
 
-fn evidence(nodes: Nodes, name: &str, of: fn(&Row) -> &Evidence) -> El {
+fn evidence(nodes: Nodes, name: &str, of: fn(&NodeRow) -> &Evidence) -> El {
     let [shape, word, more] = [name; 3].map(str::to_owned);
     let seat = move || {
         nodes
             .row(&shape, |row| of(row).seat)
-            .unwrap_or(Seat::Unknown)
+            .unwrap_or(NodeRole::Unknown)
     };
     let said = move |name: &str, part: fn(&Evidence) -> String| {
         nodes.row(name, |row| part(of(row))).unwrap_or_default()
@@ -230,9 +230,13 @@ fn evidence(nodes: Nodes, name: &str, of: fn(&Row) -> &Evidence) -> El {
         )
 }
 
-fn seat_of(nodes: Nodes, name: &str, of: fn(&Row) -> Seat) -> impl Fn() -> Seat + Clone + 'static {
+fn seat_of(
+    nodes: Nodes,
+    name: &str,
+    of: fn(&NodeRow) -> NodeRole,
+) -> impl Fn() -> NodeRole + Clone + 'static {
     let name = name.to_owned();
-    move || nodes.row(&name, of).unwrap_or(Seat::Unknown)
+    move || nodes.row(&name, of).unwrap_or(NodeRole::Unknown)
 }
 
 /// A link to the same place of the member's own dashboard.

@@ -3,7 +3,7 @@
 use leptos::prelude::{GetUntracked, RwSignal, Set, With, window};
 
 use crate::{
-    api::{Live, write::Write},
+    api::{Live, write::ApiWrite},
     dom::{El, View, el, spawn, when},
     model::address::{Address, Screen},
     parts::{copy_button, toast, writing_button},
@@ -37,7 +37,7 @@ fn lines() -> El {
             failure.set(String::new());
             spawn(async move {
                 // Another client may have created the key since the last heartbeat.
-                let write = Write::put(KEY).cas(0);
+                let write = ApiWrite::put(KEY).cas(0);
                 let write = write.content_type("text/plain").body_text(VALUE);
                 let done = write.send(|_| {}).await;
                 busy.set(false);

@@ -2,12 +2,12 @@
 
 use leptos::prelude::{Get, RwSignal, With};
 
-use super::Shared;
+use super::OverviewState;
 use crate::{
     dom::{El, each, el},
     model::{
         overview::{
-            seen::{Log, Place},
+            seen::{LogSpan, NodeView},
             words,
         },
         text::{age, grouped},
@@ -27,7 +27,7 @@ const COLUMNS: [&str; 8] = [
 ];
 
 /// A row per member.
-pub(super) fn table(shared: Shared) -> El {
+pub(super) fn table(shared: OverviewState) -> El {
     let places = move || shared.seen.with(|seen| seen.places.clone());
     let heads = COLUMNS.map(|name| el("th").attr("scope", "col").text(name));
     el("div").class("ov-members-frame").child(
@@ -47,8 +47,8 @@ pub(super) fn table(shared: Shared) -> El {
     )
 }
 
-fn row(shared: Shared, place: RwSignal<Place>) -> El {
-    let index = move |name: &str, pick: fn(&Log) -> u64| {
+fn row(shared: OverviewState, place: RwSignal<NodeView>) -> El {
+    let index = move |name: &str, pick: fn(&LogSpan) -> u64| {
         el("td")
             .class("ov-number")
             .attr("data-label", name)
@@ -113,7 +113,7 @@ fn row(shared: Shared, place: RwSignal<Place>) -> El {
         )
 }
 
-fn name(place: RwSignal<Place>) -> El {
+fn name(place: RwSignal<NodeView>) -> El {
     el("th")
         .attr("scope", "row")
         .child(

@@ -16,9 +16,9 @@ use crate::{
     model::{
         headline::{Headline, Tone, of_cluster},
         live::elsewhere::{headline as without_node, leader},
-        overview::{seen::Seen, words},
+        overview::{seen::Topology, words},
     },
-    parts::{Elsewhere, age_of, title},
+    parts::{OutageInfo, age_of, title},
     route::Route,
 };
 
@@ -27,8 +27,8 @@ const ELECTION_MS: u32 = 200;
 
 /// What the parts of the screen share.
 #[derive(Debug, Clone, Copy)]
-struct Shared {
-    seen: RwSignal<Seen>,
+struct OverviewState {
+    seen: RwSignal<Topology>,
     headline: Memo<Headline>,
     /// The members are shown as a table instead of a picture.
     is_table: Memo<bool>,
@@ -39,11 +39,11 @@ struct Shared {
 /// Shows the screen.
 pub(crate) fn page() -> View {
     let live = Live::here();
-    let elsewhere = Elsewhere::here();
+    let elsewhere = OutageInfo::here();
     let route = Route::here();
     let view = route.query("view");
-    let shared = Shared {
-        seen: RwSignal::new(Seen::default()),
+    let shared = OverviewState {
+        seen: RwSignal::new(Topology::default()),
         headline: Memo::new(move |_| say(live, elsewhere)),
         is_table: Memo::new(move |_| view.with(|view| view.as_deref() == Some("table"))),
         now: RwSignal::new(live.now.get_untracked()),
@@ -99,7 +99,7 @@ pub(crate) fn page() -> View {
 }
 
 /// The title and the headline.
-fn head(shared: Shared, toggle: El) -> El {
+fn head(shared: OverviewState, toggle: El) -> El {
     el("header")
         .class("ov-head")
         .child(
@@ -134,7 +134,7 @@ fn head(shared: Shared, toggle: El) -> El {
 }
 
 /// Links to the same page on the leader while this node is unreachable or cut off.
-fn go_on(elsewhere: Elsewhere, route: Route) -> El {
+fn go_on(elsewhere: OutageInfo, route: Route) -> El {
     let goal = Memo::new(move |_| {
         elsewhere.trouble.get()?;
         let found = |probes: &Vec<_>| {
@@ -159,7 +159,7 @@ fn go_on(elsewhere: Elsewhere, route: Route) -> El {
         })
 }
 
-fn say(live: Live, elsewhere: Elsewhere) -> Headline {
+fn say(live: Live, elsewhere: OutageInfo) -> Headline {
     let (status, cluster) = (live.status.get(), live.cluster.get());
     if let (Some(status), Some(trouble)) = (&status, elsewhere.trouble.get())
         && let Some(said) = elsewhere
@@ -179,7 +179,7 @@ fn say(live: Live, elsewhere: Elsewhere) -> Headline {
 }
 
 /// Records each heartbeat and keeps the screen's clock running.
-fn listen(live: Live, shared: Shared) {
+fn listen(live: Live, shared: OverviewState) {
     // The node's clock minus the browser's monotonic clock, at the last heartbeat.
     let offset = Rc::new(Cell::new(0.0));
     let kept = Rc::clone(&offset);

@@ -5,7 +5,7 @@ use leptos::prelude::{Get, RwSignal, Set, With, WithUntracked};
 use wasm_bindgen::JsCast;
 use web_sys::{Element, MouseEvent};
 
-use super::Shared;
+use super::OverviewState;
 use crate::{
     api::Feed,
     dom::{El, View, each, el},
@@ -14,10 +14,10 @@ use crate::{
         overview::{
             recent::line,
             ribbon::{COLUMNS, Extent, column, extent, index, ticks},
-            seen::Place,
+            seen::NodeView,
             words,
         },
-        seats::Seat,
+        seats::NodeRole,
         text::grouped,
     },
     route::Route,
@@ -31,7 +31,7 @@ const NAMED: usize = 1_000;
 const RULES: usize = 4;
 
 /// Draws the ribbon.
-pub(super) fn ribbon(shared: Shared) -> El {
+pub(super) fn ribbon(shared: OverviewState) -> El {
     let seen = shared.seen;
     let pointed = RwSignal::new(None::<u64>);
     let rows = each(
@@ -62,7 +62,7 @@ pub(super) fn ribbon(shared: Shared) -> El {
         .child(legend())
 }
 
-fn row(shared: Shared, place: RwSignal<Place>, pointed: RwSignal<Option<u64>>) -> El {
+fn row(shared: OverviewState, place: RwSignal<NodeView>, pointed: RwSignal<Option<u64>>) -> El {
     let seen = shared.seen;
     let extent = move || {
         let head = seen.with(|seen| seen.head);
@@ -125,7 +125,7 @@ fn row(shared: Shared, place: RwSignal<Place>, pointed: RwSignal<Option<u64>>) -
         .child(el("span").class("ov-row-end").text_of(move || {
             place.with(|p| match (p.log, p.lag) {
                 (None, _) => "unknown".to_owned(),
-                (Some(_), Some(lag @ 1..)) if p.seat != Seat::Leader => {
+                (Some(_), Some(lag @ 1..)) if p.seat != NodeRole::Leader => {
                     format!("−{}", grouped(lag))
                 }
                 (Some(log), _) => grouped(log.applied),
@@ -153,7 +153,7 @@ fn column_of(event: &web_sys::Event) -> Option<u64> {
 }
 
 /// What stands at the column that the pointer is on.
-fn readout(shared: Shared, pointed: RwSignal<Option<u64>>) -> String {
+fn readout(shared: OverviewState, pointed: RwSignal<Option<u64>>) -> String {
     let Some(index) = pointed.get() else {
         return "The last 256 entries of each member".to_owned();
     };
@@ -174,7 +174,7 @@ fn readout(shared: Shared, pointed: RwSignal<Option<u64>>) -> String {
 }
 
 /// Ticks at every 64th index, and a rule where a term began.
-fn axis(shared: Shared) -> El {
+fn axis(shared: OverviewState) -> El {
     let seen = shared.seen;
     let tick = move |number: usize| {
         let at = move || seen.with(|seen| ticks(seen.head).get(number).copied());
@@ -205,7 +205,7 @@ fn axis(shared: Shared) -> El {
 /// An axis mark at a log index, shown while the index is in range.
 fn mark_at(
     class: &str,
-    shared: Shared,
+    shared: OverviewState,
     at: impl Fn() -> Option<u64> + Copy + 'static,
     word: impl Fn(u64) -> String + 'static,
 ) -> El {

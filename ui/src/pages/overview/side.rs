@@ -5,9 +5,9 @@ use std::sync::Arc;
 use conclave_shared::api::metrics::{MetricsSeries, SeriesName};
 use leptos::prelude::{Get, RwSignal, Set, Update, With, WithUntracked, document};
 
-use super::Shared;
+use super::OverviewState;
 use crate::{
-    api::{Feed, http::Request},
+    api::{Feed, http::FetchRequest},
     dom::{El, each, el, pause, spawn},
     model::{
         address::{Address, Screen},
@@ -30,7 +30,7 @@ const PACE_MS: u32 = 5_000;
 type Series = RwSignal<Option<Arc<MetricsSeries>>>;
 
 /// The column.
-pub(super) fn column(shared: Shared) -> El {
+pub(super) fn column(shared: OverviewState) -> El {
     el("aside")
         .class("ov-side")
         .attr("aria-label", "Recent activity")
@@ -93,13 +93,13 @@ fn recent() -> El {
 }
 
 /// Four figures of the serving node.
-fn figures(shared: Shared) -> El {
+fn figures(shared: OverviewState) -> El {
     let series: Series = RwSignal::new(None);
     spawn(async move {
         learn(shared).await;
         loop {
             if !document().hidden()
-                && let Ok(said) = Request::get(SERIES).json::<MetricsSeries>().await
+                && let Ok(said) = FetchRequest::get(SERIES).json::<MetricsSeries>().await
             {
                 series.set(Some(Arc::new(said)));
             }
@@ -166,12 +166,12 @@ fn figure(series: Series, word: &str, name: SeriesName, unit: &'static str) -> E
 }
 
 /// Finds out since when the leader leads.
-async fn learn(shared: Shared) {
+async fn learn(shared: OverviewState) {
     // Wait for the first heartbeat, which names the leader.
     while shared.seen.try_with_untracked(|seen| seen.heard == 0) == Some(true) {
         pause(100).await;
     }
-    let Ok(said) = Request::get(LONG_SERIES).json::<MetricsSeries>().await else {
+    let Ok(said) = FetchRequest::get(LONG_SERIES).json::<MetricsSeries>().await else {
         return;
     };
     let terms = said.get(SeriesName::Term).unwrap_or_default();

@@ -4,17 +4,17 @@ use std::cell::Cell;
 
 use leptos::prelude::{Get, Memo, RwSignal, With};
 
-use super::Shared;
+use super::OverviewState;
 use crate::{
     dom::{El, View, each, el, svg, width_of},
     model::{
         overview::{
             ribbon::COLUMNS,
-            seen::{Place, Seen},
-            table::{Layout, SEAT, Seat as Spot},
+            seen::{NodeView, Topology},
+            table::{Layout, SEAT, SeatLayout as Spot},
             words,
         },
-        seats::Seat,
+        seats::NodeRole,
         text::grouped,
     },
 };
@@ -25,7 +25,7 @@ const MARK: f64 = 44.0;
 const ROOMY: f64 = 140.0;
 
 /// Draws the table as wide as there is room.
-pub(super) fn picture(shared: Shared) -> El {
+pub(super) fn picture(shared: OverviewState) -> El {
     let frame = el("div").class("ov-table-frame");
     let width = width_of(&frame.element());
     let layout = Memo::new(move |_| {
@@ -67,7 +67,7 @@ pub(super) fn picture(shared: Shared) -> El {
 }
 
 /// A line from the leader to each other member, on which acknowledgements are animated.
-fn chords(shared: Shared, layout: Memo<Layout>) -> View {
+fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
     let led = move || {
         shared.seen.with(|seen| {
             let Some(leader) = seen.leader() else {
@@ -133,7 +133,7 @@ fn chords(shared: Shared, layout: Memo<Layout>) -> View {
 }
 
 /// The seats and their labels.
-fn seats(shared: Shared, layout: Memo<Layout>) -> View {
+fn seats(shared: OverviewState, layout: Memo<Layout>) -> View {
     let places = move || shared.seen.with(|seen| seen.places.clone());
     each(
         places,
@@ -162,7 +162,7 @@ fn seats(shared: Shared, layout: Memo<Layout>) -> View {
     )
 }
 
-fn seat(place: RwSignal<Place>, spot: impl Fn() -> Option<Spot> + Copy + 'static) -> El {
+fn seat(place: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'static) -> El {
     let middle = format!("{}", -MARK / 2.0);
     let size = format!("{MARK}");
     svg("g")
@@ -197,7 +197,7 @@ fn seat(place: RwSignal<Place>, spot: impl Fn() -> Option<Spot> + Copy + 'static
                 .attr_of("href", move || {
                     // The leader's ring is drawn separately, so that it can move.
                     let mark = match place.with(|p| p.seat) {
-                        Seat::Leader => Seat::Follower,
+                        NodeRole::Leader => NodeRole::Follower,
                         seat => seat,
                     };
                     Some(format!("#mark-{}", mark.as_str()))
@@ -215,8 +215,8 @@ fn seat(place: RwSignal<Place>, spot: impl Fn() -> Option<Spot> + Copy + 'static
 }
 
 fn label(
-    shared: Shared,
-    place: RwSignal<Place>,
+    shared: OverviewState,
+    place: RwSignal<NodeView>,
     spot: impl Fn() -> Option<Spot> + Copy + 'static,
 ) -> El {
     let line = move |class: &str, down: f64| {
@@ -255,11 +255,11 @@ fn label(
 }
 
 /// The leader's gold ring. It moves along the circle to a new leader.
-fn leader_ring(shared: Shared, layout: Memo<Layout>) -> El {
+fn leader_ring(shared: OverviewState, layout: Memo<Layout>) -> El {
     let last = Cell::new(0.0_f64);
-    let has_leader = |seen: &Seen| {
+    let has_leader = |seen: &Topology| {
         seen.leader()
-            .is_some_and(|leader| leader.seat == Seat::Leader)
+            .is_some_and(|leader| leader.seat == NodeRole::Leader)
     };
     svg("g")
         .attr_of("transform", move || {
@@ -297,7 +297,7 @@ fn leader_ring(shared: Shared, layout: Memo<Layout>) -> El {
 }
 
 /// The centre of the diagram: term, commit index, write rate and leader.
-fn centre(shared: Shared, layout: Memo<Layout>) -> El {
+fn centre(shared: OverviewState, layout: Memo<Layout>) -> El {
     let is_roomy = move || layout.with(|l| l.radius >= ROOMY);
     let line = move |class: &str, down: f64, closer: f64| {
         svg("text")

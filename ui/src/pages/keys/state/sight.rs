@@ -6,8 +6,8 @@ use leptos::prelude::{Get, document};
 use wasm_bindgen::JsCast;
 use web_sys::HtmlElement;
 
-use super::{Goal, Inner, Keys};
-use crate::{dom::after, model::keys::row::Row};
+use super::{Keys, KeysInner, ScrollTarget};
+use crate::{dom::after, model::keys::row::KeyRow};
 
 /// Longest text of open folders in the address.
 const OPEN_BYTES: usize = 1_500;
@@ -21,7 +21,7 @@ impl Keys {
     }
 
     /// Returns the rows to be shown, tracked; the active row is always among them.
-    pub(in crate::pages::keys) fn rows(self) -> Vec<Row> {
+    pub(in crate::pages::keys) fn rows(self) -> Vec<KeyRow> {
         self.changed.get();
         let Some(inner) = self.inner() else {
             return Vec::new();
@@ -64,14 +64,14 @@ impl Keys {
         let Some(inner) = self.inner() else { return };
         let mut inner = inner.borrow_mut();
         match inner.goal.clone() {
-            Some(Goal::Row(id)) => {
+            Some(ScrollTarget::Row(id)) => {
                 if let Some(place) = inner.tree.place(&id) {
                     inner.goal = None;
                     inner.go(place);
                     return;
                 }
             }
-            Some(Goal::End) => {
+            Some(ScrollTarget::End) => {
                 if inner.tree.unfinished().is_none() {
                     inner.goal = None;
                 }
@@ -103,7 +103,7 @@ impl Keys {
             let Some(to) = inner.sight.step(key, from, len) else {
                 return false;
             };
-            inner.goal = (key == "End").then_some(Goal::End);
+            inner.goal = (key == "End").then_some(ScrollTarget::End);
             inner.go(to);
         }
         self.touch();
@@ -125,7 +125,7 @@ impl Keys {
     }
 
     /// Moves to the folder that a row lies in.
-    pub(in crate::pages::keys) fn go_up(self, row: &Row) {
+    pub(in crate::pages::keys) fn go_up(self, row: &KeyRow) {
         let Some(inner) = self.inner() else { return };
         let parent = inner.borrow().tree.parent(row);
         if let Some(parent) = parent {
@@ -177,7 +177,7 @@ impl Keys {
     }
 }
 
-impl Inner {
+impl KeysInner {
     /// Makes a row active and scrolls it into view.
     fn go(&mut self, place: usize) {
         if let Some(row) = self.tree.rows(place..place + 1).first() {

@@ -2,20 +2,20 @@
 
 use leptos::prelude::{Get, With};
 
-use super::{action, desk::Work, facts::copy_age, has_failed, write};
+use super::{action, desk::KeyEditor, facts::copy_age, has_failed, write};
 use crate::{
     api::Live,
     dom::{El, View, button, el, switch},
     model::{
         news::KeyEvent,
         text::{age, grouped},
-        value::editing::{Editing, Saving},
+        value::editing::{EditState, SaveState},
     },
 };
 
 /// Shows them all, the gravest first.
-pub(super) fn bars(work: Work) -> View {
-    let part = move |say: fn(&Editing) -> bool, body: fn(Work) -> View| {
+pub(super) fn bars(work: KeyEditor) -> View {
+    let part = move |say: fn(&EditState) -> bool, body: fn(KeyEditor) -> View| {
         switch(
             move || work.state.with(say),
             move |holds| if holds { body(work) } else { View::none() },
@@ -64,12 +64,12 @@ fn long_bar(tone: &str, testid: &str, text: impl Fn() -> String + 'static, more:
         .child(el("p").text_of(text).child(more))
 }
 
-fn writing(work: Work) -> View {
+fn writing(work: KeyEditor) -> View {
     let text = move || {
         work.state
             .with(|state| match state.saving {
-                Saving::Asking => "Checking whether this was saved…",
-                Saving::Retrying => "Not saved yet: the cluster has no leader. Retrying…",
+                SaveState::Asking => "Checking whether this was saved…",
+                SaveState::Retrying => "Not saved yet: the cluster has no leader. Retrying…",
                 _ => "Saving…",
             })
             .to_owned()
@@ -77,17 +77,17 @@ fn writing(work: Work) -> View {
     bar("plain", "value-writing", text).into()
 }
 
-fn failed(work: Work) -> View {
+fn failed(work: KeyEditor) -> View {
     let text = move || {
         work.state.with(|state| match &state.saving {
-            Saving::Refused(why) | Saving::Unknown(why) => why.clone(),
+            SaveState::Refused(why) | SaveState::Unknown(why) => why.clone(),
             _ => String::new(),
         })
     };
     let look = switch(
         move || {
             work.state
-                .with(|state| matches!(state.saving, Saving::Unknown(_)))
+                .with(|state| matches!(state.saving, SaveState::Unknown(_)))
         },
         move |is_unknown| {
             let look = || button("Check the key").on_click(move || write::look(work));
@@ -98,7 +98,7 @@ fn failed(work: Work) -> View {
 }
 
 /// Who changed the key, without when: `n3 wrote revision 48,219`.
-fn who(work: Work) -> String {
+fn who(work: KeyEditor) -> String {
     work.state.with(|state| {
         let Some(change) = &state.change else {
             return String::new();
@@ -119,7 +119,7 @@ fn who(work: Work) -> String {
 }
 
 /// The change's age, followed by `end`. It ticks, so screen readers must not announce it.
-fn when(work: Work, end: &'static str) -> El {
+fn when(work: KeyEditor, end: &'static str) -> El {
     let live = Live::here();
     let text = move || {
         let moment = work.state.with(|state| {
@@ -136,9 +136,9 @@ fn when(work: Work, end: &'static str) -> El {
     el("span").attr("aria-live", "off").text_of(text)
 }
 
-fn changed(work: Work) -> View {
+fn changed(work: KeyEditor) -> View {
     let show = move || work.spawn(write::compare(work));
-    let is_gone = move |state: &Editing| {
+    let is_gone = move |state: &EditState| {
         let change = state.change.as_ref();
         change.is_some_and(|change| change.event != KeyEvent::Put)
     };
@@ -166,7 +166,7 @@ fn changed(work: Work) -> View {
         .into()
 }
 
-fn refreshed(work: Work) -> View {
+fn refreshed(work: KeyEditor) -> View {
     let close = button("Close")
         .class("quiet-button")
         .on_click(move || work.update(|state| state.change = None));
@@ -176,12 +176,12 @@ fn refreshed(work: Work) -> View {
         .into()
 }
 
-fn copied(work: Work) -> View {
+fn copied(work: KeyEditor) -> View {
     let text = move || work.state.with(|state| copy_age(state).unwrap_or_default());
     bar("warn", "value-copy", text).into()
 }
 
-fn deleted(work: Work) -> View {
+fn deleted(work: KeyEditor) -> View {
     let live = Live::here();
     let left = move || {
         live.now.get();
@@ -200,11 +200,11 @@ fn deleted(work: Work) -> View {
         .into()
 }
 
-fn dropped(work: Work) -> View {
+fn dropped(work: KeyEditor) -> View {
     let text = || "Unsaved draft kept.".to_owned();
     let back = button("Restore")
         .testid("fetch-back")
-        .on_click(move || work.update(Editing::fetch_back));
+        .on_click(move || work.update(EditState::fetch_back));
     let forget = button("Discard")
         .class("quiet-button")
         .on_click(move || work.update(|state| state.dropped = None));

@@ -4,15 +4,15 @@ use std::rc::Rc;
 
 use leptos::prelude::{With, WithUntracked};
 
-use super::{action, desk::Work, write};
+use super::{action, desk::KeyEditor, write};
 use crate::{
     dom::{El, View, button, el},
     model::{
         text::{grouped, size},
         value::{
             diff::{lines, words},
-            editing::{Compared, Draft, Editing},
-            merge::{Chunk, Kind, Side},
+            editing::{Draft, DraftMerge, EditState},
+            merge::{Chunk, MergeKind, Side},
         },
     },
     parts::pieces,
@@ -36,7 +36,7 @@ const fn of_side(side: Side) -> (&'static str, &'static str) {
 }
 
 /// Shows the comparison, and what can be made of it.
-pub(super) fn compare(work: Work) -> View {
+pub(super) fn compare(work: KeyEditor) -> View {
     // Made once for a comparison; the choices in it follow the state.
     let compared = work.state.with_untracked(|state| state.compared.clone());
     let Some(compared) = compared else {
@@ -55,7 +55,7 @@ pub(super) fn compare(work: Work) -> View {
         .into()
 }
 
-fn head(compared: &Compared) -> El {
+fn head(compared: &DraftMerge) -> El {
     let revision = grouped(compared.revision);
     let text = match (&compared.theirs, compared.origin.as_str()) {
         (Some(_), "") => format!("Revision {revision} was written while you were editing."),
@@ -66,7 +66,7 @@ fn head(compared: &Compared) -> El {
 }
 
 /// Compares binary values by size.
-fn sizes(work: Work, compared: &Compared) -> El {
+fn sizes(work: KeyEditor, compared: &DraftMerge) -> El {
     let bytes = work.state.with_untracked(|state| {
         let opened = state.opened().map(|record| record.bytes.len());
         let theirs = compared.theirs.as_ref().map(|record| record.bytes.len());
@@ -86,17 +86,17 @@ fn sizes(work: Work, compared: &Compared) -> El {
     el("dl").class("value-asked").children(rows)
 }
 
-fn table(work: Work, compared: &Compared) -> El {
+fn table(work: KeyEditor, compared: &DraftMerge) -> El {
     let names = SIDES.map(|side| el("div").class("compare-name").text(of_side(side).1));
     let changes = compared
         .chunks
         .iter()
-        .filter(|chunk| chunk.kind != Kind::Same)
+        .filter(|chunk| chunk.kind != MergeKind::Same)
         .count();
     let mut change = 0;
     let shown = compared.chunks.iter().enumerate().take(MOST_CHUNKS);
     let rows = shown.map(|(at, chunk)| {
-        if chunk.kind == Kind::Same {
+        if chunk.kind == MergeKind::Same {
             let is_first = at == 0;
             return same(chunk, is_first, at + 1 == compared.chunks.len());
         }
@@ -126,13 +126,13 @@ fn table(work: Work, compared: &Compared) -> El {
         .child(left_out)
 }
 
-const fn describe(kind: Kind) -> &'static str {
+const fn describe(kind: MergeKind) -> &'static str {
     match kind {
-        Kind::Same => "nobody changed this",
-        Kind::Theirs => "only they changed this",
-        Kind::Yours => "only you changed this",
-        Kind::Both => "both made the same change",
-        Kind::Conflict => "conflict, choose a version",
+        MergeKind::Same => "nobody changed this",
+        MergeKind::Theirs => "only they changed this",
+        MergeKind::Yours => "only you changed this",
+        MergeKind::Both => "both made the same change",
+        MergeKind::Conflict => "conflict, choose a version",
     }
 }
 
@@ -164,7 +164,7 @@ fn same(chunk: &Chunk, is_first: bool, is_last: bool) -> El {
         .children(all[all.len() - tail..].iter().map(line))
 }
 
-fn stretch(work: Work, at: usize, chunk: &Chunk, legend: &str) -> El {
+fn stretch(work: KeyEditor, at: usize, chunk: &Chunk, legend: &str) -> El {
     let cells = SIDES.map(|side| {
         let (name, word) = of_side(side);
         let is_taken = move || {
@@ -195,7 +195,7 @@ fn stretch(work: Work, at: usize, chunk: &Chunk, legend: &str) -> El {
         .attr(
             "data-kind",
             match chunk.kind {
-                Kind::Conflict => "conflict",
+                MergeKind::Conflict => "conflict",
                 _ => "plain",
             },
         )
@@ -228,7 +228,7 @@ fn text(chunk: &Chunk, side: Side) -> El {
         }))
 }
 
-fn actions(work: Work, compared: &Compared) -> El {
+fn actions(work: KeyEditor, compared: &DraftMerge) -> El {
     let revision = compared.revision;
     let (mine, theirs, over) = match compared.theirs {
         Some(_) => (
@@ -250,7 +250,7 @@ fn actions(work: Work, compared: &Compared) -> El {
     };
     let merged = (!compared.chunks.is_empty() && compared.theirs.is_some()).then(|| {
         let save = action(work, button("Save merge"), undecided, move || {
-            let merged = work.state.with_untracked(Editing::merged);
+            let merged = work.state.with_untracked(EditState::merged);
             if let Some(text) = merged {
                 work.edit(|state| state.edit(&text));
                 write::save_over(work, over);
@@ -260,7 +260,7 @@ fn actions(work: Work, compared: &Compared) -> El {
     });
     let edit = (!compared.chunks.is_empty()).then(|| {
         let edit = move || {
-            let merged = work.state.with_untracked(Editing::merged);
+            let merged = work.state.with_untracked(EditState::merged);
             if let Some(text) = merged {
                 work.edit(|state| state.edit(&text));
             }
@@ -279,7 +279,7 @@ fn actions(work: Work, compared: &Compared) -> El {
         .child(
             button(theirs)
                 .testid("take-theirs")
-                .on_click(move || work.edit(Editing::take_theirs)),
+                .on_click(move || work.edit(EditState::take_theirs)),
         )
         .child(
             button("Back to my draft")

@@ -14,8 +14,8 @@ use crate::{
     api::{Live, values},
     dom::{after, effect, listen, spawn},
     model::{
-        news::{KeyEvent, News},
-        value::editing::{Change, Editing, Found},
+        news::{KeyEvent, LiveEvent},
+        value::editing::{EditState, KeyState, RemoteEdit},
     },
     route::Route,
 };
@@ -24,26 +24,26 @@ use crate::{
 const DOT: &str = "● ";
 
 #[derive(Default)]
-struct Desk {
-    kept: BTreeMap<String, (Work, Owner)>,
+struct OpenEditors {
+    kept: BTreeMap<String, (KeyEditor, Owner)>,
     is_guarded: bool,
 }
 
 thread_local! {
-    static DESK: RefCell<Desk> = RefCell::default();
+    static DESK: RefCell<OpenEditors> = RefCell::default();
 }
 
 /// A handle to one key's editing state.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Work {
+pub(super) struct KeyEditor {
     key: StoredValue<String>,
-    pub(super) state: RwSignal<Editing>,
+    pub(super) state: RwSignal<EditState>,
     /// Who holds the lock of the key's name, and the token.
     pub(super) lock: RwSignal<Option<(String, u64)>>,
 }
 
 /// Opens a key. Its state is kept until the current owner is cleaned up and nothing would be lost.
-pub(super) fn open(key: String) -> Work {
+pub(super) fn open(key: String) -> KeyEditor {
     guard();
     clear(&key);
     let known = DESK.with_borrow(|desk| desk.kept.get(&key).map(|(work, _)| *work));
@@ -53,12 +53,12 @@ pub(super) fn open(key: String) -> Work {
     work
 }
 
-fn begin(key: &str) -> Work {
+fn begin(key: &str) -> KeyEditor {
     let owner = root().child();
     let work = owner.with(|| {
-        let work = Work {
+        let work = KeyEditor {
             key: StoredValue::new(key.to_owned()),
-            state: RwSignal::new(Editing::default()),
+            state: RwSignal::new(EditState::default()),
             lock: RwSignal::new(None),
         };
         let live = Live::here();
@@ -74,9 +74,9 @@ fn begin(key: &str) -> Work {
         effect(move || {
             let is_led = live.writes_off.with(Option::is_none);
             let is_poor = work.state.with_untracked(|state| match &state.found {
-                Found::Here(record) => record.copy_age.is_some(),
-                Found::Failed(_) => true,
-                Found::Loading | Found::Absent(_) => false,
+                KeyState::Here(record) => record.copy_age.is_some(),
+                KeyState::Failed(_) => true,
+                KeyState::Loading | KeyState::Absent(_) => false,
             });
             if is_led && is_poor {
                 work.read();
@@ -99,7 +99,8 @@ fn root() -> Owner {
 
 /// Drops the state of a key whose pane has closed, unless it is still needed.
 fn leave(key: &str) {
-    let is_needed = |(work, _): &(Work, Owner)| work.state.with_untracked(Editing::is_needed);
+    let is_needed =
+        |(work, _): &(KeyEditor, Owner)| work.state.with_untracked(EditState::is_needed);
     let ended = DESK.with_borrow_mut(|desk| match desk.kept.get(key) {
         Some(kept) if !is_needed(kept) => desk.kept.remove(key),
         _ => None,
@@ -117,7 +118,7 @@ fn clear(but: &str) {
     }
 }
 
-fn is_any(holds: impl Fn(&Editing) -> bool) -> bool {
+fn is_any(holds: impl Fn(&EditState) -> bool) -> bool {
     DESK.with_borrow(|desk| {
         let mut all = desk.kept.values();
         all.any(|(work, _)| work.state.with_untracked(&holds))
@@ -154,20 +155,20 @@ fn guard() {
     root().with(|| listen(&window(), "beforeunload", Box::new(ask)));
 }
 
-impl Work {
+impl KeyEditor {
     pub(super) fn key(self) -> String {
         self.key.get_value()
     }
 
     /// Changes the state, unless it was dropped meanwhile.
-    pub(super) fn update(self, change: impl FnOnce(&mut Editing)) {
+    pub(super) fn update(self, change: impl FnOnce(&mut EditState)) {
         self.state.try_update(change);
     }
 
     /// Like [`Self::update`], but reloads an outdated value if the change dropped the draft.
-    pub(super) fn edit(self, change: impl FnOnce(&mut Editing)) {
+    pub(super) fn edit(self, change: impl FnOnce(&mut EditState)) {
         self.update(change);
-        if self.state.try_with_untracked(Editing::is_behind) == Some(true) {
+        if self.state.try_with_untracked(EditState::is_behind) == Some(true) {
             self.read();
         }
     }
@@ -207,13 +208,13 @@ impl Work {
         }
     }
 
-    fn news(self, batch: &[News]) {
+    fn news(self, batch: &[LiveEvent]) {
         let key = self.key();
         let mut is_old = false;
         for news in batch {
             match news {
-                News::Key(event, change) if change.key == key => {
-                    let change = Change {
+                LiveEvent::Key(event, change) if change.key == key => {
+                    let change = RemoteEdit {
                         event: *event,
                         revision: change.revision,
                         origin: change.origin.clone(),
@@ -228,11 +229,14 @@ impl Work {
                         }
                     });
                 }
-                News::Lock(change) if change.lock == key => {
+                LiveEvent::Lock(change) if change.lock == key => {
                     self.spawn(self.read_lock());
                 }
-                News::Gap { .. } => is_old = true,
-                News::Key(..) | News::Lock(_) | News::Member(_) | News::Leader(_) => {}
+                LiveEvent::Gap { .. } => is_old = true,
+                LiveEvent::Key(..)
+                | LiveEvent::Lock(_)
+                | LiveEvent::Member(_)
+                | LiveEvent::Leader(_) => {}
             }
         }
         if is_old {

@@ -4,16 +4,16 @@ use leptos::prelude::{Get, Memo, RwSignal, Set, With, WithUntracked};
 use wasm_bindgen::JsCast;
 use web_sys::{Event, HtmlElement};
 
-use super::{ASK_DELETE, Pane, desk::Work};
+use super::{ASK_DELETE, Pane, desk::KeyEditor};
 use crate::{
     dom::{El, View, button, chosen_file, download, el, spawn, switch, target_value, when},
     model::{
         text::size,
         value::{
-            editing::{Draft, Editing},
+            editing::{Draft, EditState},
             hex,
-            json::{self, Fault},
-            record::{Guess, Record, beginning},
+            json::{self, JsonError},
+            record::{KeyRecord, ValueKind, beginning},
         },
     },
     parts::toast,
@@ -29,13 +29,13 @@ const FILE_BYTES: u32 = 4 << 20;
 
 /// A way to look at a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Look {
+enum ValueMode {
     Json,
     Text,
     Hex,
 }
 
-impl Look {
+impl ValueMode {
     const ALL: [Self; 3] = [Self::Json, Self::Text, Self::Hex];
 
     const fn as_str(self) -> &'static str {
@@ -55,7 +55,7 @@ impl Look {
     }
 
     /// The user's choice where the value allows it, else what fits the value.
-    fn of(state: &Editing, chosen: Option<&str>) -> Self {
+    fn of(state: &EditState, chosen: Option<&str>) -> Self {
         let chosen = Self::ALL
             .into_iter()
             .find(|look| chosen == Some(look.as_str()));
@@ -64,7 +64,7 @@ impl Look {
         }
         let is_json = state
             .opened()
-            .is_some_and(|record| record.guess() == Guess::Json);
+            .is_some_and(|record| record.guess() == ValueKind::Json);
         chosen.unwrap_or(if is_json { Self::Json } else { Self::Text })
     }
 }
@@ -75,19 +75,19 @@ pub(super) fn editor(pane: Pane) -> View {
     let chosen = Route::here().query("view");
     let look = move || {
         work.state
-            .with(|state| chosen.with(|chosen| Look::of(state, chosen.as_deref())))
+            .with(|state| chosen.with(|chosen| ValueMode::of(state, chosen.as_deref())))
     };
     let is_all = RwSignal::new(false);
     let is_part = move || !is_all.get() && work.state.with(|state| length(state) > WHOLE_WITHIN);
     let fault = Memo::new(move |_| {
-        let is_json = look() == Look::Json;
+        let is_json = look() == ValueMode::Json;
         work.state.with(|state| match state.text() {
             Some(text) if is_json && !text.is_empty() => json::check(text).err(),
             _ => None,
         })
     });
     let body = switch(
-        move || (look() == Look::Hex, is_part()),
+        move || (look() == ValueMode::Hex, is_part()),
         move |(is_hex, is_part)| {
             if is_hex {
                 bytes(work, is_part)
@@ -123,7 +123,7 @@ pub(super) fn editor(pane: Pane) -> View {
 }
 
 /// Says where a text stops being JSON, and why.
-pub(super) fn place(fault: &Fault) -> String {
+pub(super) fn place(fault: &JsonError) -> String {
     format!(
         "Line {}, column {}: {}.",
         fault.line, fault.column, fault.what
@@ -131,7 +131,7 @@ pub(super) fn place(fault: &Fault) -> String {
 }
 
 /// Bytes of what the editor holds.
-fn length(state: &Editing) -> usize {
+fn length(state: &EditState) -> usize {
     match (&state.draft, state.opened()) {
         (Some(Draft::Text(text)), _) => text.len(),
         (Some(Draft::File { bytes, .. }), _) => bytes.len(),
@@ -140,14 +140,14 @@ fn length(state: &Editing) -> usize {
     }
 }
 
-fn looks(work: Work, look: impl Fn() -> Look + Copy + 'static) -> El {
+fn looks(work: KeyEditor, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
     let route = Route::here();
-    let one = move |this: Look| {
+    let one = move |this: ValueMode| {
         button(this.word())
             .testid(&format!("view-{}", this.as_str()))
             .attr_of("aria-pressed", move || Some((look() == this).to_string()))
             .flag_of("disabled", move || {
-                this != Look::Hex && work.state.with(|state| state.text().is_none())
+                this != ValueMode::Hex && work.state.with(|state| state.text().is_none())
             })
             .on_click(move || route.replace(route.current().with("view", Some(this.as_str()))))
     };
@@ -155,10 +155,10 @@ fn looks(work: Work, look: impl Fn() -> Look + Copy + 'static) -> El {
         .class("segments")
         .attr("role", "group")
         .attr("aria-label", "View")
-        .children(Look::ALL.map(one))
+        .children(ValueMode::ALL.map(one))
 }
 
-fn file_chosen(work: Work) -> View {
+fn file_chosen(work: KeyEditor) -> View {
     switch(
         move || {
             work.state.with(|state| match &state.draft {
@@ -180,7 +180,7 @@ fn file_chosen(work: Work) -> View {
     )
 }
 
-fn bytes(work: Work, is_part: bool) -> View {
+fn bytes(work: KeyEditor, is_part: bool) -> View {
     let dump = move || {
         work.state.with(|state| {
             let bytes = match (&state.draft, state.opened()) {
@@ -206,7 +206,7 @@ fn bytes(work: Work, is_part: bool) -> View {
         .into()
 }
 
-fn area(work: Work, is_part: bool, fault: Memo<Option<Fault>>) -> View {
+fn area(work: KeyEditor, is_part: bool, fault: Memo<Option<JsonError>>) -> View {
     let text = move || {
         work.state.with(|state| {
             let text = state.text().unwrap_or_default();
@@ -271,7 +271,7 @@ fn area(work: Work, is_part: bool, fault: Memo<Option<Fault>>) -> View {
         .into()
 }
 
-fn said(fault: Memo<Option<Fault>>) -> El {
+fn said(fault: Memo<Option<JsonError>>) -> El {
     let text = move || fault.with(|fault| fault.as_ref().map_or_else(String::new, place));
     el("p")
         .class("value-fault")
@@ -281,7 +281,7 @@ fn said(fault: Memo<Option<Fault>>) -> El {
         .text_of(text)
 }
 
-fn actions(pane: Pane, look: impl Fn() -> Look + Copy + 'static) -> El {
+fn actions(pane: Pane, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
     let work = pane.work;
     let nothing = move || {
         let is_clean = work.state.with(|state| state.draft.is_none());
@@ -302,10 +302,10 @@ fn actions(pane: Pane, look: impl Fn() -> Look + Copy + 'static) -> El {
     let discard = button("Discard changes")
         .testid("key-discard")
         .shown_if(move || work.state.with(|state| state.draft.is_some()))
-        .on_click(move || work.edit(Editing::discard));
+        .on_click(move || work.edit(EditState::discard));
     let format = button("Format")
         .testid("value-format")
-        .shown_if(move || look() == Look::Json)
+        .shown_if(move || look() == ValueMode::Json)
         .on_click(move || format(work));
     let here = move || work.state.with(|state| state.opened().is_some());
     let save_file = button("Download")
@@ -335,7 +335,7 @@ fn actions(pane: Pane, look: impl Fn() -> Look + Copy + 'static) -> El {
         .child(delete)
 }
 
-fn replace(work: Work) -> El {
+fn replace(work: KeyEditor) -> El {
     let choose = move |event: Event| {
         spawn(async move {
             if let Some(file) = chosen_file(event, FILE_BYTES).await {
@@ -363,7 +363,7 @@ fn replace(work: Work) -> El {
         )
 }
 
-fn format(work: Work) {
+fn format(work: KeyEditor) {
     let text = work
         .state
         .with_untracked(|state| state.text().map(str::to_owned));
@@ -375,7 +375,7 @@ fn format(work: Work) {
 }
 
 /// The last segment of the key, which a file system takes as a name.
-fn file_name(key: &str, record: &Record) -> String {
+fn file_name(key: &str, record: &KeyRecord) -> String {
     let last = key
         .rsplit('/')
         .find(|segment| !segment.is_empty())
@@ -392,9 +392,9 @@ fn file_name(key: &str, record: &Record) -> String {
         .collect();
     let is_named = name.contains('.');
     match record.guess() {
-        Guess::Json if !is_named => name + ".json",
-        Guess::Text if !is_named => name + ".txt",
-        Guess::Binary(_) if !is_named => name + ".bin",
-        Guess::Json | Guess::Text | Guess::Binary(_) | Guess::Empty => name,
+        ValueKind::Json if !is_named => name + ".json",
+        ValueKind::Text if !is_named => name + ".txt",
+        ValueKind::Binary(_) if !is_named => name + ".bin",
+        ValueKind::Json | ValueKind::Text | ValueKind::Binary(_) | ValueKind::Empty => name,
     }
 }

@@ -2,7 +2,7 @@
 
 use leptos::prelude::{Get, With};
 
-use super::{desk::Work, write::clock};
+use super::{desk::KeyEditor, write::clock};
 use crate::{
     api::Live,
     dom::{El, View, el, when},
@@ -10,16 +10,16 @@ use crate::{
         address::{Address, Screen},
         text::{age, grouped, size},
         value::{
-            editing::Editing,
-            record::{CopyAge, Ends, Record},
+            editing::EditState,
+            record::{CopyAge, KeyRecord, LineEndings},
         },
     },
     route::link,
 };
 
 /// Shows the metadata of what was opened.
-pub(super) fn facts(work: Work) -> View {
-    let of = move |say: fn(&Record) -> String| {
+pub(super) fn facts(work: KeyEditor) -> View {
+    let of = move |say: fn(&KeyRecord) -> String| {
         move || {
             work.state.with(|state| {
                 state
@@ -81,11 +81,11 @@ fn fact(name: &str, testid: &str, value: impl Fn() -> String + 'static) -> El {
         .child(el("dd").class("mono").testid(testid).text_of(value))
 }
 
-fn content(record: &Record) -> String {
+fn content(record: &KeyRecord) -> String {
     let ends = match record.ends() {
-        Ends::Lf => "",
-        Ends::CrLf => ", CRLF",
-        Ends::Mixed => ", mixed line endings",
+        LineEndings::Lf => "",
+        LineEndings::CrLf => ", CRLF",
+        LineEndings::Mixed => ", mixed line endings",
     };
     let guess = record.guess().word();
     match record.content_type.as_str() {
@@ -94,7 +94,7 @@ fn content(record: &Record) -> String {
     }
 }
 
-fn lock(work: Work) -> View {
+fn lock(work: KeyEditor) -> View {
     let of = move || Address::of(Screen::Locks).with("lock", Some(&work.key()));
     let holder = move || {
         let holder = work.lock.get();
@@ -115,7 +115,7 @@ fn lock(work: Work) -> View {
 }
 
 /// How old the value may be, when no leader has confirmed it.
-pub(super) fn copy_age(state: &Editing) -> Option<String> {
+pub(super) fn copy_age(state: &EditState) -> Option<String> {
     let when_read = match state.opened()?.copy_age? {
         CopyAge::Ms(ms) => format!("up to {} old when read", age(ms)),
         CopyAge::Unknown => "age unknown".to_owned(),

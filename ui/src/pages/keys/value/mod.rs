@@ -21,14 +21,14 @@ use crate::{
     model::{
         text::{grouped, size},
         value::{
-            editing::{Found, Saving},
+            editing::{KeyState, SaveState},
             json,
-            record::Guess,
+            record::ValueKind,
         },
     },
     parts::dialog,
 };
-use desk::Work;
+use desk::KeyEditor;
 
 /// Ids of the confirmation dialogs.
 const ASK_DELETE: &str = "delete";
@@ -37,7 +37,7 @@ const ASK_JSON: &str = "json";
 /// The pane's key and open confirmation dialog.
 #[derive(Clone, Copy)]
 struct Pane {
-    work: Work,
+    work: KeyEditor,
     question: RwSignal<Option<String>>,
     /// Set once the user has agreed to save invalid JSON.
     is_json_given_up: RwSignal<bool>,
@@ -80,7 +80,7 @@ pub(super) fn pane(key: String) -> View {
         )
         .child(bars::bars(work))
         .child(switch(
-            move || work.state.with(|state| Part::of(&state.found)),
+            move || work.state.with(|state| PaneState::of(&state.found)),
             move |part| content(pane, part),
         ))
         .child(dialog("Please confirm", pane.question, move |what| {
@@ -91,34 +91,34 @@ pub(super) fn pane(key: String) -> View {
 
 /// What the pane shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Part {
+enum PaneState {
     Loading,
     Failed,
     Here,
     Absent,
 }
 
-impl Part {
-    const fn of(found: &Found) -> Self {
+impl PaneState {
+    const fn of(found: &KeyState) -> Self {
         match found {
-            Found::Loading => Self::Loading,
-            Found::Failed(_) => Self::Failed,
-            Found::Here(_) => Self::Here,
-            Found::Absent(_) => Self::Absent,
+            KeyState::Loading => Self::Loading,
+            KeyState::Failed(_) => Self::Failed,
+            KeyState::Here(_) => Self::Here,
+            KeyState::Absent(_) => Self::Absent,
         }
     }
 }
 
-const fn word(found: &Found) -> &'static str {
+const fn word(found: &KeyState) -> &'static str {
     match found {
-        Found::Loading => "loading",
-        Found::Here(_) => "here",
-        Found::Absent(_) => "absent",
-        Found::Failed(_) => "failed",
+        KeyState::Loading => "loading",
+        KeyState::Here(_) => "here",
+        KeyState::Absent(_) => "absent",
+        KeyState::Failed(_) => "failed",
     }
 }
 
-fn content(pane: Pane, part: Part) -> View {
+fn content(pane: Pane, part: PaneState) -> View {
     let work = pane.work;
     let body = || {
         switch(
@@ -133,11 +133,11 @@ fn content(pane: Pane, part: Part) -> View {
         )
     };
     match part {
-        Part::Loading => el("p").class("quiet").text("Loading value…").into(),
-        Part::Failed => {
+        PaneState::Loading => el("p").class("quiet").text("Loading value…").into(),
+        PaneState::Failed => {
             let why = move || {
                 work.state.with(|state| match &state.found {
-                    Found::Failed(why) => format!("Could not load the value. {why}"),
+                    KeyState::Failed(why) => format!("Could not load the value. {why}"),
                     _ => String::new(),
                 })
             };
@@ -149,11 +149,11 @@ fn content(pane: Pane, part: Part) -> View {
                 .child(button("Try again").on_click(move || work.read()))
                 .into()
         }
-        Part::Here => View::from(vec![facts::facts(work), body(), past::past(work)]),
-        Part::Absent => {
+        PaneState::Here => View::from(vec![facts::facts(work), body(), past::past(work)]),
+        PaneState::Absent => {
             let said = move || {
                 work.state.with(|state| match state.found {
-                    Found::Absent(revision) => format!(
+                    KeyState::Absent(revision) => format!(
                         "This key does not exist at revision {}. Enter a value to create it.",
                         grouped(revision)
                     ),
@@ -175,7 +175,7 @@ impl Pane {
         let loses_json = self.work.state.with_untracked(|state| {
             let was_json = state
                 .opened()
-                .is_some_and(|record| record.guess() == Guess::Json);
+                .is_some_and(|record| record.guess() == ValueKind::Json);
             let is_json = state.text().is_none_or(|text| json::check(text).is_ok());
             was_json && !is_json && state.draft.is_some()
         });
@@ -277,7 +277,7 @@ impl Pane {
 
 /// As [`Pane::action`], on any button.
 fn action(
-    work: Work,
+    work: KeyEditor,
     button: El,
     no: impl Fn() -> Option<String> + 'static,
     run: impl FnMut() + 'static,
@@ -296,6 +296,6 @@ fn action(
 }
 
 /// Whether the last write of this key failed or is unknown.
-const fn has_failed(saving: &Saving) -> bool {
-    matches!(saving, Saving::Refused(_) | Saving::Unknown(_))
+const fn has_failed(saving: &SaveState) -> bool {
+    matches!(saving, SaveState::Refused(_) | SaveState::Unknown(_))
 }

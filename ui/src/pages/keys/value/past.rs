@@ -5,7 +5,7 @@ use std::sync::Arc;
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With, WithUntracked};
 
-use super::{action, desk::Work, write};
+use super::{action, desk::KeyEditor, write};
 use crate::{
     api::values,
     dom::{El, View, button, effect, el, spawn, switch, when},
@@ -19,8 +19,8 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// The versions that are loaded, newest first.
 #[derive(Clone, Copy)]
-struct Past {
-    work: Work,
+struct VersionList {
+    work: KeyEditor,
     history: RwSignal<Option<Result<Arc<KeyHistory>, String>>>,
     /// Revisions of the two versions that are compared.
     older: RwSignal<u64>,
@@ -30,7 +30,7 @@ struct Past {
 }
 
 /// Shows the history behind a toggle.
-pub(super) fn past(work: Work) -> View {
+pub(super) fn past(work: KeyEditor) -> View {
     let route = Route::here();
     let asked = route.query("past");
     let is_open = move || asked.with(Option::is_some);
@@ -49,8 +49,8 @@ pub(super) fn past(work: Work) -> View {
         .into()
 }
 
-fn opened(work: Work) -> View {
-    let past = Past {
+fn opened(work: KeyEditor) -> View {
+    let past = VersionList {
         work,
         history: RwSignal::new(None),
         older: RwSignal::new(0),
@@ -77,7 +77,7 @@ fn opened(work: Work) -> View {
     )
 }
 
-impl Past {
+impl VersionList {
     fn load(self, before: Option<u64>) {
         let bytes = self
             .work

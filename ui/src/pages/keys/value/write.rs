@@ -7,22 +7,22 @@ use conclave_shared::{ErrorCode, limits};
 use gloo_net::http::Method;
 use leptos::prelude::WithUntracked;
 
-use super::desk::Work;
+use super::desk::KeyEditor;
 use crate::{
     api::{
-        http::Answer,
+        http::HttpReply,
         values,
-        write::{Phase, Write},
+        write::{ApiWrite, WritePhase},
     },
     dom::{after, monotonic_ms},
     model::{
         address::escape,
-        failure::Failure,
+        failure::ApiError,
         text::{grouped, size},
         value::{
-            editing::{Deleted, Draft, Saving},
+            editing::{Deletion, Draft, SaveState},
             json,
-            record::{Ends, Record, Stamps, written},
+            record::{KeyRecord, LineEndings, RecordStamps, written},
         },
     },
     parts::toast,
@@ -32,8 +32,8 @@ use crate::{
 pub(super) const UNDO_MS: u32 = 10_000;
 
 /// The outcome of a write.
-enum Outcome {
-    Done(Answer),
+enum SaveOutcome {
+    Done(HttpReply),
     /// The key changed after the user saw it.
     Conflict,
     /// Failed, and already reported to the user.
@@ -51,13 +51,13 @@ pub(super) fn clock() -> u64 {
 }
 
 /// Saves the draft over the revision that was opened.
-pub(super) fn save(work: Work) {
+pub(super) fn save(work: KeyEditor) {
     let seen = work.state.with_untracked(|state| state.seen());
     save_over(work, seen);
 }
 
 /// Saves the draft over a revision; 0: where there is no such key.
-pub(super) fn save_over(work: Work, over: u64) {
+pub(super) fn save_over(work: KeyEditor, over: u64) {
     let now = work.state.with_untracked(|state| {
         let theirs = state.compared.as_ref().and_then(|c| c.theirs.clone());
         let base = theirs.filter(|theirs| theirs.revision == over);
@@ -69,7 +69,7 @@ pub(super) fn save_over(work: Work, over: u64) {
         return;
     };
     let (bytes, content_type) = content(&draft, opened.as_deref());
-    let mut write = Write::put(&work.key())
+    let mut write = ApiWrite::put(&work.key())
         .cas(over)
         .content_type(&content_type)
         .body_bytes(&bytes);
@@ -79,23 +79,23 @@ pub(super) fn save_over(work: Work, over: u64) {
     if let Some(ttl_ms) = ttl_ms {
         write = write.query("ttl", &ttl(ttl_ms));
     }
-    work.update(|state| state.saving = Saving::Sent);
+    work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not saved").await {
-            Outcome::Done(answer) => {
+            SaveOutcome::Done(answer) => {
                 let record = saved(&answer, bytes, content_type, ttl_ms);
                 toast(format!("Saved as revision {}.", grouped(record.revision)));
                 work.update(|state| state.saved(Arc::new(record), Some(&draft)));
                 // Fetch the remaining metadata and any later change.
                 work.read();
             }
-            Outcome::Conflict => compare(work).await,
-            Outcome::Over => {}
+            SaveOutcome::Conflict => compare(work).await,
+            SaveOutcome::Over => {}
         }
     });
 }
 
-fn content(draft: &Draft, opened: Option<&Record>) -> (Vec<u8>, String) {
+fn content(draft: &Draft, opened: Option<&KeyRecord>) -> (Vec<u8>, String) {
     match draft {
         Draft::File {
             bytes,
@@ -103,7 +103,7 @@ fn content(draft: &Draft, opened: Option<&Record>) -> (Vec<u8>, String) {
             ..
         } => (bytes.to_vec(), content_type.clone()),
         Draft::Text(text) => {
-            let ends = opened.map_or(Ends::Lf, Record::ends);
+            let ends = opened.map_or(LineEndings::Lf, KeyRecord::ends);
             let content_type = match opened {
                 Some(opened) => opened.content_type.clone(),
                 None if json::is_document(text) => "application/json".to_owned(),
@@ -115,10 +115,15 @@ fn content(draft: &Draft, opened: Option<&Record>) -> (Vec<u8>, String) {
 }
 
 /// The record that a write has made, as far as its answer says.
-fn saved(answer: &Answer, bytes: Vec<u8>, content_type: String, ttl_ms: Option<u64>) -> Record {
+fn saved(
+    answer: &HttpReply,
+    bytes: Vec<u8>,
+    content_type: String,
+    ttl_ms: Option<u64>,
+) -> KeyRecord {
     let revision = values::etag(answer).or_else(|| answer.number("conclave-revision"));
     let revision = revision.unwrap_or(0);
-    let stamps = Stamps {
+    let stamps = RecordStamps {
         revision,
         create_revision: answer
             .number("conclave-create-revision")
@@ -128,7 +133,7 @@ fn saved(answer: &Answer, bytes: Vec<u8>, content_type: String, ttl_ms: Option<u
         read_at_ms: clock(),
         copy_age: None,
     };
-    Record::new(bytes, content_type, stamps)
+    KeyRecord::new(bytes, content_type, stamps)
 }
 
 fn ttl(left_ms: u64) -> String {
@@ -136,103 +141,103 @@ fn ttl(left_ms: u64) -> String {
 }
 
 /// Compares the draft with the current value.
-pub(super) async fn compare(work: Work) {
+pub(super) async fn compare(work: KeyEditor) {
     match values::value(&work.key()).await {
         Ok(read) => work.update(|state| {
-            state.saving = Saving::Idle;
+            state.saving = SaveState::Idle;
             state.compare(read);
         }),
-        Err(why) => work.update(|state| state.saving = Saving::Refused(why.sentence())),
+        Err(why) => work.update(|state| state.saving = SaveState::Refused(why.sentence())),
     }
 }
 
 /// Deletes the revision that was opened.
-pub(super) fn delete(work: Work) {
+pub(super) fn delete(work: KeyEditor) {
     let Some(record) = work.state.with_untracked(|state| state.opened().cloned()) else {
         return;
     };
-    let write = Write::delete(&work.key()).cas(record.revision);
-    work.update(|state| state.saving = Saving::Sent);
+    let write = ApiWrite::delete(&work.key()).cas(record.revision);
+    work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not deleted").await {
-            Outcome::Done(answer) => {
+            SaveOutcome::Done(answer) => {
                 let revision = answer
                     .number("conclave-revision")
                     .unwrap_or(record.revision);
                 let until_ms = clock() + u64::from(UNDO_MS);
                 let mut is_back = false;
-                work.update(|state| is_back = state.gone(revision, Deleted { record, until_ms }));
+                work.update(|state| is_back = state.gone(revision, Deletion { record, until_ms }));
                 after(UNDO_MS, move || work.update(|state| state.deleted = None));
                 if is_back {
                     work.read();
                 }
             }
-            Outcome::Conflict => report_conflict(work, "Not deleted"),
-            Outcome::Over => {}
+            SaveOutcome::Conflict => report_conflict(work, "Not deleted"),
+            SaveOutcome::Over => {}
         }
     });
 }
 
 /// Creates a deleted key again, unless somebody else has.
-pub(super) fn undo(work: Work) {
+pub(super) fn undo(work: KeyEditor) {
     let deleted = work.state.with_untracked(|state| state.deleted.clone());
-    let Some(Deleted { record, .. }) = deleted else {
+    let Some(Deletion { record, .. }) = deleted else {
         return;
     };
-    let mut write = Write::put(&work.key())
+    let mut write = ApiWrite::put(&work.key())
         .cas(0)
         .content_type(&record.content_type)
         .body_bytes(&record.bytes);
     if let Some(left_ms) = record.ttl_left_ms(clock()) {
         write = write.query("ttl", &ttl(left_ms));
     }
-    work.update(|state| state.saving = Saving::Sent);
+    work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Undo failed").await {
-            Outcome::Done(_) => {
+            SaveOutcome::Done(_) => {
                 work.update(|state| {
-                    state.saving = Saving::Idle;
+                    state.saving = SaveState::Idle;
                     state.deleted = None;
                 });
                 toast("Key restored.");
                 work.read();
             }
-            Outcome::Conflict => {
+            SaveOutcome::Conflict => {
                 work.update(|state| state.deleted = None);
                 report_conflict(work, "Undo failed");
             }
-            Outcome::Over => {}
+            SaveOutcome::Over => {}
         }
     });
 }
 
 /// Writes an old version back over what is shown.
-pub(super) fn restore(work: Work, revision: u64) {
+pub(super) fn restore(work: KeyEditor, revision: u64) {
     let seen = work.state.with_untracked(|state| state.seen());
     let target = format!("/api/keys?key={}&restore={revision}", escape(&work.key()));
-    let write = Write::of(Method::POST, target).cas(seen);
-    work.update(|state| state.saving = Saving::Sent);
+    let write = ApiWrite::of(Method::POST, target).cas(seen);
+    work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not restored").await {
-            Outcome::Done(_) => {
-                work.update(|state| state.saving = Saving::Idle);
+            SaveOutcome::Done(_) => {
+                work.update(|state| state.saving = SaveState::Idle);
                 toast(format!("Restored revision {}.", grouped(revision)));
                 work.read();
             }
-            Outcome::Conflict => report_conflict(work, "Not restored"),
-            Outcome::Over => {}
+            SaveOutcome::Conflict => report_conflict(work, "Not restored"),
+            SaveOutcome::Over => {}
         }
     });
 }
 
-fn report_conflict(work: Work, what: &str) {
+fn report_conflict(work: KeyEditor, what: &str) {
     let sentence = format!("{what}: somebody else changed the key first. Check its current value.");
-    work.update(|state| state.saving = Saving::Refused(sentence));
+    work.update(|state| state.saving = SaveState::Refused(sentence));
     work.read();
 }
 
 /// Resolves an unknown write outcome by reading the key.
-pub(super) fn look(work: Work) {
+pub(super) fn look(work: KeyEditor) {
     work.spawn(async move {
         let Ok(read) = values::value(&work.key()).await else {
             return;
@@ -243,7 +248,7 @@ pub(super) fn look(work: Work) {
                 None => Default::default(),
             };
             let draft = state.draft.clone();
-            state.saving = Saving::Idle;
+            state.saving = SaveState::Idle;
             match read {
                 Ok(record) if draft.is_some() && record.bytes == bytes => {
                     state.saved(record, draft.as_ref());
@@ -255,35 +260,35 @@ pub(super) fn look(work: Work) {
 }
 
 /// Sends a write; `undone` starts the message if it is refused.
-async fn run(work: Work, write: Write, undone: &str) -> Outcome {
+async fn run(work: KeyEditor, write: ApiWrite, undone: &str) -> SaveOutcome {
     let tell = move |phase| {
         work.update(|state| {
             state.saving = match phase {
-                Phase::Sent => Saving::Sent,
-                Phase::Asking => Saving::Asking,
-                Phase::Retrying => Saving::Retrying,
+                WritePhase::Sent => SaveState::Sent,
+                WritePhase::Asking => SaveState::Asking,
+                WritePhase::Retrying => SaveState::Retrying,
             }
         });
     };
     match write.send(tell).await {
-        Ok(answer) => Outcome::Done(answer),
-        Err(why) if why.status() == 412 => Outcome::Conflict,
+        Ok(answer) => SaveOutcome::Done(answer),
+        Err(why) if why.status() == 412 => SaveOutcome::Conflict,
         Err(why) => {
             work.update(|state| {
                 state.saving = if why.is_unknown() {
-                    Saving::Unknown(why.sentence())
+                    SaveState::Unknown(why.sentence())
                 } else {
-                    Saving::Refused(refusal(undone, &why))
+                    SaveState::Refused(refusal(undone, &why))
                 };
             });
-            Outcome::Over
+            SaveOutcome::Over
         }
     }
 }
 
-fn refusal(undone: &str, why: &Failure) -> String {
+fn refusal(undone: &str, why: &ApiError) -> String {
     let limit = match why {
-        Failure::Refused { problem, .. } => problem.as_ref().and_then(|problem| problem.limit),
+        ApiError::Refused { problem, .. } => problem.as_ref().and_then(|problem| problem.limit),
         _ => None,
     };
     match (why.code(), limit) {

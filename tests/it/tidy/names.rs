@@ -1,0 +1,44 @@
+//! Every type of the workspace has a name of its own, so that a search for the name finds one thing.
+
+use std::collections::BTreeMap;
+
+use super::{assert_none, first_word, sources};
+
+/// Returns the name of the type that a line defines.
+fn defined_type(line: &str) -> Option<&str> {
+    let mut words = line
+        .split_whitespace()
+        .skip_while(|word| word.starts_with("pub"));
+    let is_definition = match words.next()? {
+        "struct" | "enum" | "trait" => true,
+        // An indented `type` is an associated type.
+        "type" => !line.starts_with(' '),
+        _ => false,
+    };
+    words
+        .next()
+        .map(first_word)
+        .filter(|name| is_definition && !name.is_empty())
+}
+
+#[test]
+fn no_two_types_share_a_name() {
+    let sources = sources();
+    let (mut files, mut violations) = (BTreeMap::new(), Vec::new());
+    for source in sources.iter().filter(|source| source.is_rust()) {
+        for (line, text) in (1..).zip(source.text.lines()) {
+            let Some(name) = defined_type(text) else {
+                continue;
+            };
+            // One file may define a type twice, for different features.
+            let first = *files.entry(name).or_insert(&source.path);
+            if *first != source.path {
+                violations.push(
+                    source.violation(line, format!("`{name}` is also in {}", first.display())),
+                );
+            }
+        }
+    }
+    assert!(files.len() > 500, "only {} types were found", files.len());
+    assert_none(&violations);
+}
