@@ -1,4 +1,4 @@
-//! What must hold of every run, whatever failed in it.
+//! Invariants that every run must satisfy, whatever faults were injected.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -11,8 +11,7 @@ use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
 use crate::{lock_checks, watch_checks};
 
-/// Checks all that the clients noted against the states in the end and the log that led there; returns
-/// what is wrong.
+/// Checks the clients' records against the final states and the committed log. Returns the violations.
 pub(crate) fn check(
     notes: &Notes,
     views: &BTreeMap<NodeId, StateView>,
@@ -37,7 +36,7 @@ pub(crate) fn check(
     wrong.extend(as_the_log_says(view, history));
     wrong.extend(lock_checks::check(&notes.locks, history));
     let watched = notes.watched.iter().enumerate();
-    // A lock may still end while they are told the last of what this state has.
+    // A claim may still expire while the watchers receive the last changes of this state.
     let last = view.applied_index;
     wrong.extend(
         watched.filter_map(|(number, watched)| watch_checks::check(number, watched, history, last)),
@@ -45,7 +44,7 @@ pub(crate) fn check(
     wrong
 }
 
-/// The state is what the committed log comes to, by itself and from its first entry on.
+/// The state must equal a replay of the committed log from its first entry.
 fn as_the_log_says(view: &StateView, history: &CommitHistory) -> Vec<String> {
     let mut wrong = history.wrong.clone();
     let index = view.applied_index;
@@ -95,21 +94,21 @@ fn counted_once(notes: &Notes, view: &StateView) -> Vec<String> {
     COUNTERS.iter().filter_map(judge).collect()
 }
 
-/// The revision that an operation proves to exist once it has ended, and the level of a read.
+/// Returns the revision that a completed operation proves to exist, and the level of a read.
 const fn proves(saw: Observation) -> u64 {
     match saw {
         Observation::Wrote { revision } | Observation::Read { revision, .. } => revision,
     }
 }
 
-/// Returns the newest revision that was known of at a moment.
+/// Returns the newest revision that any client had observed at a given time.
 fn known_at(events: &[&RegisterOp], moment: Instant) -> u64 {
     let known = events.iter().filter(|event| event.ended < moment);
     known.map(|event| proves(event.saw)).max().unwrap_or(0)
 }
 
-/// Revisions order all writes, so a register is linearizable if no read that promises to be shows
-/// an older revision than anybody knew of before it began.
+/// Revisions order all writes. So a register is linearizable if no linearizable read returns a revision older than one
+/// observed before the read began.
 fn fresh_reads(events: &[&RegisterOp]) -> Vec<String> {
     let judge = |event: &&&RegisterOp| {
         let Observation::Read {
@@ -130,7 +129,7 @@ fn fresh_reads(events: &[&RegisterOp]) -> Vec<String> {
     events.iter().filter_map(|event| judge(&event)).collect()
 }
 
-/// A stale read shows everything that was acknowledged before its age says.
+/// A stale read must include every write acknowledged longer ago than its reported age.
 fn honest_ages(events: &[&RegisterOp]) -> Vec<String> {
     let judge = |event: &&RegisterOp| {
         let Observation::Read {

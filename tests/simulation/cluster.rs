@@ -19,7 +19,7 @@ use crate::disk::SimDisk;
 use crate::ledger::Ledger;
 use crate::network::{Endpoint, Network, Rtts, SimLinks, SimNode, WeakNet};
 
-/// What is wrong on purpose, to see that it is noticed.
+/// A deliberate defect that the checks must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sabotage {
     Nothing,
@@ -27,20 +27,20 @@ pub(crate) enum Sabotage {
     LeaderRestore,
     /// A restarted voter does not wait for the lease that it may have granted.
     NoSilence,
-    /// The view says that it has applied one entry more than it has.
+    /// The view reports an applied index that is too high by one.
     AppliedAhead,
-    /// The disk says that it has synced what it has only taken.
+    /// The disk reports buffered writes as synced.
     EarlySync,
     /// A leader uses its own lease even when a voter grants a shorter one.
     OwnLease,
     /// A leader without a quorum sends heartbeats all the time.
     NeverSilent,
-    /// The nodes have a defect of their own.
+    /// A mutant is enabled in the server code.
     Mutant(Mutant),
 }
 
 impl Sabotage {
-    /// All that is wrong.
+    /// All deliberate defects.
     pub(crate) const ALL: [Self; 10] = [
         Self::LeaderRestore,
         Self::NoSilence,
@@ -54,7 +54,7 @@ impl Sabotage {
         Self::Mutant(Mutant::SilentLag),
     ];
 
-    /// Returns the defect of the nodes.
+    /// Returns the mutant to enable in the server code.
     pub(crate) const fn mutant(self) -> Option<Mutant> {
         match self {
             Self::Mutant(mutant) => Some(mutant),
@@ -62,7 +62,7 @@ impl Sabotage {
         }
     }
 
-    /// Returns how what must be noticed begins; others may notice it, too.
+    /// Returns the prefix of the expected violation. Other checks may fail too.
     pub(crate) const fn shows_as(self) -> &'static str {
         match self.mutant() {
             Some(Mutant::TokenPerLock | Mutant::ReleaseByAnybody) => "locks",
@@ -73,16 +73,16 @@ impl Sabotage {
     }
 }
 
-/// What is wrong when a connected majority does not get past a leader with one link left.
+/// The violation reported when a connected majority is blocked by a leader with one link left.
 pub(crate) const ONE_LINK: &str = "a leader with one link left stops all writes";
 
-/// What outlives the processes of a node.
+/// The parts of a node that survive a restart.
 struct SimMachine {
     disk: SimDisk,
     round_trip: Duration,
     snapshots: Snapshots,
     /// Stopped with the process.
-    housekeeping: Option<BackgroundTasks>,
+    background_tasks: Option<BackgroundTasks>,
 }
 
 /// The nodes of one run.
@@ -99,13 +99,13 @@ pub(crate) struct SimCluster {
     plan: SimPlan,
 }
 
-/// What is particular to a run.
+/// The parameters of a run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SimPlan {
     pub(crate) size: u64,
-    /// Changes that a node keeps; `None`: as many as a real one.
+    /// Number of changes that a node retains; `None` means the production default.
     pub(crate) kept: Option<usize>,
-    /// The round-trip time that nodes are given one after the other; the first node has it at once.
+    /// The round-trip setting that is rolled out node by node. The first node starts with it.
     pub(crate) round_trip: Duration,
     pub(crate) sabotage: Sabotage,
 }
@@ -149,7 +149,7 @@ impl SimCluster {
                     1 => plan.round_trip,
                     _ => RaftOptions::ROUND_TRIP,
                 },
-                housekeeping: None,
+                background_tasks: None,
             };
             cluster.machines.lock().insert(*id, machine);
             cluster.boot(*id).await;
@@ -222,10 +222,10 @@ impl SimCluster {
         };
         let peers = Arc::new(endpoint.clone());
         let node = Node::new(node_options, consensus, peers, Contact::default());
-        let housekeeping = BackgroundTasks::start(&node, |_members| {});
+        let background_tasks = BackgroundTasks::start(&node, |_members| {});
         let mut machines = self.machines.lock();
         if let Some(machine) = machines.get_mut(&id).filter(|_| endpoint.is_alive()) {
-            machine.housekeeping = Some(housekeeping);
+            machine.background_tasks = Some(background_tasks);
             let process = SimNode::new(number, node, raft, snapshots, told);
             self.network.start(id, process);
         }
@@ -233,7 +233,7 @@ impl SimCluster {
 
     fn config(&self, options: &RaftOptions) -> openraft::Config {
         let mut config = openraft_config("simulation", options).expect("good settings");
-        // In steps that a short run gets to see.
+        // Use steps small enough to occur in a short run.
         config.purge_batch_size = 16;
         if self.plan.sabotage == Sabotage::LeaderRestore {
             config.enable_leader_restore = Some(true);
@@ -247,20 +247,20 @@ impl SimCluster {
         {
             let mut machines = self.machines.lock();
             if let Some(machine) = machines.get_mut(&id) {
-                machine.housekeeping = None;
+                machine.background_tasks = None;
                 machine.disk.crash();
                 machine.round_trip = self.plan.round_trip;
             }
         }
         self.network.end_connections(id, &self.ids);
         if let Some(process) = process {
-            // Only the tasks are left of it.
+            // Only the tasks of the process remain.
             drop(process.raft.shutdown().await);
         }
     }
 
-    /// Lets go of all processes, and returns what tells whether they are gone. The network has them and
-    /// each has the network, so that otherwise they would stay after the run.
+    /// Drops all processes and returns a handle to check that they were freed. The network and the processes form a
+    /// reference cycle, which would otherwise leak.
     pub(crate) fn end(&self) -> WeakNet {
         for id in &self.ids {
             drop(self.network.stop(*id));
@@ -268,18 +268,18 @@ impl SimCluster {
         self.network.remains()
     }
 
-    /// Mends everything: nothing fails any more.
+    /// Heals all faults and stops injecting new ones.
     pub(crate) fn calm_down(&self) {
         self.network.heal();
         self.calm.store(true, Ordering::SeqCst);
     }
 
-    /// Returns whether nothing fails any more.
+    /// Returns whether fault injection has ended.
     pub(crate) fn is_calm(&self) -> bool {
         self.calm.load(Ordering::SeqCst)
     }
 
-    /// Returns the node that leads, as far as one says so of itself.
+    /// Returns a node that considers itself the leader, if any.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let leads = |id: &NodeId| {
             let process = self.network.process(*id);

@@ -1,7 +1,7 @@
-//! A disk that forgets: what was not synced may be gone after a crash, from some point on.
+//! A simulated disk. A crash may lose any suffix of the unsynced writes.
 //!
-//! Like the real log it is one ordered stream of changes with one sync under way at a time, which
-//! takes along everything that was written before it began.
+//! Like the real log, it is one ordered stream of writes with one sync at a time. A sync covers everything written
+//! before it began.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use crate::ledger::Ledger;
 use crate::random;
 
-/// What a log contains.
+/// The contents of a log.
 #[derive(Debug, Default, Clone)]
 struct Image {
     vote: Option<Vote>,
@@ -67,13 +67,13 @@ struct SimDiskInner {
     pending: Vec<DiskWrite>,
     waiting: Vec<(usize, SyncCallback)>,
     is_syncing: bool,
-    /// Counts the crashes: a process of before can change nothing any more.
+    /// Counts crashes, so that a crashed process can no longer write.
     life: u64,
-    /// Says that everything is synced at once. Wrong on purpose.
+    /// Deliberate defect: reports every write as synced immediately.
     lies: bool,
-    /// Where all nodes enter what is committed.
+    /// The shared record of committed entries.
     ledger: Ledger,
-    /// There are no faults any more.
+    /// Fault injection has ended.
     calm: Arc<AtomicBool>,
 }
 
@@ -92,7 +92,7 @@ impl SyncCallback {
     }
 }
 
-/// Syncs of which one finds the disk busy.
+/// On average, one in this many syncs finds the disk busy.
 const BUSY_ONE_OF: u64 = 200;
 
 /// The disk of one node, which outlives its processes.
@@ -109,7 +109,7 @@ impl SimDisk {
         })))
     }
 
-    /// Ends the running process' hold; keeps what was synced and some of what was written after.
+    /// Invalidates the running process's handle. Keeps the synced writes and a prefix of the unsynced ones.
     pub(crate) fn crash(&self) {
         let mut inner = self.0.lock();
         let survives = random::below(inner.pending.len() as u64 + 1) as usize;
@@ -132,7 +132,7 @@ impl SimDisk {
     }
 }
 
-/// One process' hold on the disk.
+/// One process's handle to the disk.
 #[derive(Clone)]
 pub(crate) struct DiskLog {
     disk: SimDisk,
@@ -161,7 +161,7 @@ impl DiskLog {
     }
 }
 
-/// Returns how long a sync takes. A busy disk needs several heartbeats' time now and then, while there are faults.
+/// Returns the duration of a sync. During fault injection, some syncs take several heartbeat intervals.
 fn sync_micros(is_calm: bool) -> u64 {
     match random::below(BUSY_ONE_OF) {
         0 if !is_calm => random::below(800_000),
@@ -169,7 +169,7 @@ fn sync_micros(is_calm: bool) -> u64 {
     }
 }
 
-/// Syncs until nothing waits for it.
+/// Syncs until no sync request is pending.
 async fn sync(log: DiskLog) {
     loop {
         let (taken, is_calm) = {

@@ -1,8 +1,8 @@
-//! The committed log from its first entry on, whatever the nodes purge, and what it comes to.
+//! The complete committed log, including purged entries, and the result of applying it.
 //!
-//! The disks enter what their nodes say to be committed. Raft's own promise is checked by that: no two
-//! nodes commit different entries at one index (Raft paper, State Machine Safety). What an entry did
-//! is found by the real state machine, which applies them all once more in the end.
+//! Each disk records the entries that its node commits. This checks that no two nodes commit different entries at one
+//! index (Raft paper, State Machine Safety). After the run, the real state machine replays the log to find each entry's
+//! changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use futures::stream;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
-/// Entries that are applied before their changes are taken: fewer than may be kept.
+/// Entries to apply before collecting their changes. Must be below the retention limit.
 const STEP: usize = 1_000;
-/// Entries after each of which the digest is kept: the nodes may be at any of the last ones.
+/// Number of final entries whose digests are kept, since a node may be at any of them.
 const LAST: usize = 32;
 
-/// What all nodes of one run have committed; clones are the same.
+/// The entries committed by all nodes of one run. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Ledger(Arc<Mutex<LedgerInner>>);
 
@@ -31,7 +31,7 @@ struct LedgerInner {
 }
 
 impl Ledger {
-    /// Enters what one node says to be committed.
+    /// Records entries that one node reports as committed.
     pub(crate) fn enter<'a>(&self, committed: impl Iterator<Item = &'a Entry>) {
         let mut inner = self.0.lock();
         for entry in committed {
@@ -47,7 +47,7 @@ impl Ledger {
         }
     }
 
-    /// Applies all of it to an empty state machine.
+    /// Replays the log on an empty state machine.
     pub(crate) async fn history(&self) -> CommitHistory {
         let mut history = {
             let inner = self.0.lock();
@@ -63,12 +63,12 @@ impl Ledger {
     }
 }
 
-/// What was committed, and what it did.
+/// The committed entries and their effects.
 pub(crate) struct CommitHistory {
     pub(crate) entries: BTreeMap<u64, Entry>,
     /// The changes of those entries that made any.
     pub(crate) changes: BTreeMap<u64, Arc<events::RingEntry>>,
-    /// Digests of the state by the index of the entry that they are after.
+    /// State digests by applied index.
     hashes: BTreeMap<u64, u64>,
     pub(crate) wrong: Vec<String>,
 }

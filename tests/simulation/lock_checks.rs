@@ -1,6 +1,5 @@
-//! What must hold of all locks. A model of their rules, which shares nothing with the state machine,
-//! goes through the committed log and judges the changes that it made; then what the clients saw is
-//! compared with it.
+//! Lock invariants. A model, independent of the state machine, replays the committed log and checks each entry's
+//! changes. The clients' observations are then compared with the model.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,15 +14,15 @@ use crate::ledger::CommitHistory;
 use crate::lockers::{FencedWrite, LONGEST_TTL_MS, LockNotes, Tenure};
 use crate::workload::PutOutcome;
 
-/// Log time after its deadline within which a claim ends, milliseconds: ticks that fail, with the leaders
-/// that proposed them, and the looks after them.
+/// A claim must end within this much log time after its deadline, in milliseconds. Allows for ticks lost in leader
+/// failures, and for the expiry checks that follow.
 const LATE_MS: u64 = 1_000;
-/// What counts for that is the log time up to which the proposers had applied, as without a quorum a
-/// leader goes on to append and can end nothing; and of a longer step of it, in which there may have been
-/// none, only so much, milliseconds.
+/// The most that one step of log time counts towards that limit, in milliseconds: a longer step may have had no leader.
+/// Only log time that the proposer had applied counts, because a leader without a quorum keeps appending but cannot end
+/// claims.
 const STEP_MS: u64 = 100;
 
-/// Checks the history of all locks, and what their clients saw against it; returns what is wrong.
+/// Checks the lock history and the clients' observations. Returns the violations.
 pub(crate) fn check(notes: &LockNotes, history: &CommitHistory) -> Vec<String> {
     let mut model = Model::default();
     for (index, entry) in &history.entries {
@@ -38,7 +37,7 @@ pub(crate) fn check(notes: &LockNotes, history: &CommitHistory) -> Vec<String> {
     wrong
 }
 
-/// What the model knows of a claim. Times are log time.
+/// A claim in the model. Times are log time.
 #[derive(Debug)]
 struct ModelClaim {
     lock: LockName,
@@ -48,7 +47,7 @@ struct ModelClaim {
     overdue_ms: u64,
 }
 
-/// What the model knows of a lock.
+/// A lock in the model.
 #[derive(Debug, Default)]
 struct ModelLock {
     /// Session and token.
@@ -58,7 +57,7 @@ struct ModelLock {
     newest_token: u64,
 }
 
-/// The rules of locks.
+/// The reference model of locks.
 #[derive(Debug, Default)]
 struct Model {
     now_ms: u64,
@@ -66,19 +65,19 @@ struct Model {
     times: BTreeMap<u64, u64>,
     /// Log time up to which a proposer had applied.
     known_ms: u64,
-    /// What counts of how far that has come with the newest entry.
+    /// How far the newest entry advanced that time, after capping.
     step_ms: u64,
     lines: BTreeMap<LockName, ModelLock>,
     claims: BTreeMap<SessionId, ModelClaim>,
-    /// Ids of requests that count once.
+    /// Request ids, for deduplication.
     used: BTreeSet<RequestId>,
-    /// Tokens, and the sessions that they were granted. One tick may grant several locks.
+    /// Tokens and the sessions they were granted to. One tick may grant several locks.
     grants: BTreeSet<(u64, SessionId)>,
     wrong: Vec<String>,
 }
 
 impl Model {
-    /// Carries out an entry, and judges its changes.
+    /// Applies an entry to the model and checks its changes.
     fn apply(&mut self, index: u64, entry: &Entry, changes: Option<&ChangeSet>) {
         let EntryPayload::Normal(command) = &entry.payload else {
             return;
@@ -110,7 +109,7 @@ impl Model {
         self.wrong.push(format!("locks at {index}: {what}"));
     }
 
-    /// Returns whether a command is carried out: one that was before, or was withdrawn, is not.
+    /// Returns whether a command is executed. Duplicate and withdrawn requests are not.
     fn counts(&mut self, command: &Command) -> bool {
         match &command.op {
             Op::RenewLock { .. } | Op::KeepClaims { .. } | Op::Tick => true,
@@ -149,7 +148,7 @@ impl Model {
         }
     }
 
-    /// A guarded write is applied if its token is the holder's, and only then.
+    /// A fenced write is applied if and only if its token is the holder's.
     fn check_guard(&mut self, index: u64, command: &Command, changes: Option<&ChangeSet>) {
         let Some(guard) = &command.guard else {
             return;
@@ -211,7 +210,7 @@ impl Model {
         }
     }
 
-    /// Enters the claim that a command makes.
+    /// Records the claim that a command makes.
     fn enter(
         &mut self,
         index: u64,
@@ -240,7 +239,7 @@ impl Model {
         }
     }
 
-    /// A lock that is free goes to the first who waits, and to a new claim only if nobody does.
+    /// A free lock goes to the first waiter, and to a new claim only if the queue is empty.
     fn grant(
         &mut self,
         index: u64,
@@ -269,7 +268,7 @@ impl Model {
         }
     }
 
-    /// Nobody waits for a lock that is free; a tick ends what is due, and comes in time.
+    /// A free lock has no waiters. Ticks arrive in time and end all expired claims.
     fn check_deadlines(&mut self, index: u64, op: &Op) {
         let (now_ms, known_ms, step_ms) = (self.now_ms, self.known_ms, self.step_ms);
         let mut late = Vec::new();
@@ -295,7 +294,7 @@ impl Model {
         }
     }
 
-    /// Judges the end, long after the clients have stopped.
+    /// Checks the final state, long after the clients have stopped.
     fn finish(&mut self) -> Vec<String> {
         let short = |claim: &&ModelClaim| claim.ttl_ms <= LONGEST_TTL_MS;
         if let Some(claim) = self.claims.values().find(short) {
@@ -306,7 +305,7 @@ impl Model {
     }
 }
 
-/// Returns whether the one whose claim has ended asked for that.
+/// Returns whether the claim ended at its owner's request.
 fn releases(op: &Op, change: &ClaimChange) -> bool {
     matches!(
         op,
@@ -317,7 +316,7 @@ fn releases(op: &Op, change: &ClaimChange) -> bool {
     )
 }
 
-/// Clients are told of tokens that they were granted.
+/// Every token that a client received must have been granted to its session.
 fn told_of_grants(notes: &LockNotes, model: &Model) -> Vec<String> {
     let grants = notes.grants.iter();
     let wrong = grants.filter(|grant| !model.grants.contains(grant));
@@ -348,7 +347,7 @@ fn one_at_a_time(tenures: &[Tenure]) -> Vec<String> {
     wrong
 }
 
-/// What was acknowledged under a token is in the history, and what was refused is not.
+/// Acknowledged fenced writes must be in the history, and refused ones must not.
 fn guarded_write(guarded: &FencedWrite, history: &CommitHistory) -> Option<String> {
     let puts = |set: &ChangeSet| {
         set.changes.iter().any(|change| match change {
@@ -379,7 +378,7 @@ mod tests {
     use super::*;
     use crate::story::{self, EXPIRY, LAST, LOCK, REFUSED, RELEASE, WRITTEN};
 
-    /// Judges the story after something in it was changed, and expects a complaint.
+    /// Checks a modified copy of the example log and expects a violation.
     fn assert_wrong(complaint: &str, change: impl FnOnce(&mut CommitHistory)) {
         let mut history = story::history();
         change(&mut history);
@@ -453,7 +452,7 @@ mod tests {
             history.changes.remove(&EXPIRY);
         });
         assert_wrong("at log time 2900 there is 1:", |history| {
-            // Many commands, of which none is a tick.
+            // Many commands without a tick.
             history.changes.remove(&EXPIRY);
             let mut command = history.command(EXPIRY).clone();
             command.op = history.command(WRITTEN).op.clone();

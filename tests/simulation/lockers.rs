@@ -1,5 +1,5 @@
-//! Clients of locks: they queue or do not, renew, release or let their claims run out, and write under
-//! their tokens, also under old ones. They note for how long each could take itself for the holder.
+//! Lock clients. They acquire locks with or without queueing, then renew, release or let their claims expire. They
+//! write with current and outdated fencing tokens, and record when they were certain to hold a lock.
 
 use std::time::{Duration, Instant};
 
@@ -15,14 +15,14 @@ use conclave_server::state::{
 use crate::random;
 use crate::workload::{ATTEMPTS, PutOutcome, RequestEnd, SimClient, fate, put};
 
-/// Locks that all these clients want.
+/// The locks that the clients compete for.
 const LOCKS: [&str; 2] = ["lock/a", "lock/b"];
 /// TTLs of their claims, milliseconds. Short, so that all of them end within a run.
 const TTLS_MS: [u64; 3] = [500, 800, LONGEST_TTL_MS];
-/// Longest TTL of a claim that does not last as long as a connection, milliseconds.
+/// Longest TTL of a claim that is not tied to a connection, in milliseconds.
 pub(crate) const LONGEST_TTL_MS: u64 = 1_500;
 
-/// A time in which a client could be certain to hold a lock.
+/// An interval in which a client was certain to hold a lock.
 #[derive(Debug, Clone)]
 pub(crate) struct Tenure {
     pub(crate) lock: &'static str,
@@ -35,16 +35,16 @@ pub(crate) struct Tenure {
 #[derive(Debug)]
 pub(crate) struct FencedWrite {
     pub(crate) key: String,
-    /// Of no other write.
+    /// Unique to this write.
     pub(crate) value: String,
     pub(crate) fate: PutOutcome,
 }
 
-/// All that these clients saw.
+/// The observations of all lock clients.
 #[derive(Debug, Default)]
 pub(crate) struct LockNotes {
     pub(crate) tenures: Vec<Tenure>,
-    /// Token and session of each grant that somebody was told of.
+    /// Token and session of each grant that a client received.
     pub(crate) grants: Vec<(u64, SessionId)>,
     pub(crate) guarded: Vec<FencedWrite>,
 }
@@ -65,7 +65,7 @@ struct SimGrant {
 }
 
 impl SimGrant {
-    /// Notes an answer to what was asked at `asked`: the claim lives for a TTL after that.
+    /// Records the response to a request sent at `asked`. The claim is valid for one TTL from then.
     fn confirm(&mut self, asked: Instant) {
         self.tenures.push(Tenure {
             lock: self.lock,
@@ -75,7 +75,7 @@ impl SimGrant {
         });
     }
 
-    /// Notes that the client no longer takes itself for the holder.
+    /// Records that the client no longer considers itself the holder.
     fn give_up(&mut self) {
         let now = clock::now();
         for tenure in &mut self.tenures {
@@ -101,7 +101,7 @@ impl Locker {
         clock::now() < self.end && !self.client.must_be_quiet()
     }
 
-    /// Works until the end.
+    /// Runs the client until the workload ends.
     pub(crate) async fn run(mut self) {
         while clock::now() < self.end {
             rest(150).await;
@@ -117,7 +117,7 @@ impl Locker {
         }
     }
 
-    /// Asks for a lock until it has it or gives up.
+    /// Requests a lock until it is granted or the client gives up.
     async fn claim(&mut self, lock: &'static str) {
         let ttl_ms = random::pick(&TTLS_MS);
         let wait_ms = if random::once_in(3) { 0 } else { 1_000 };
@@ -137,7 +137,7 @@ impl Locker {
                     return self.use_it(held).await;
                 }
                 Outcome::LockQueued { session, .. } => match random::below(6) {
-                    // Its place is kept for as long as its TTL.
+                    // The queue position is kept for one TTL.
                     0 => return,
                     1 => return self.release(lock, session).await,
                     _ if !self.goes_on() => return,
@@ -149,7 +149,7 @@ impl Locker {
         }
     }
 
-    /// Claims a lock; returns when it first asked for that, and what it came to.
+    /// Claims a lock. Returns the time of the first attempt and the outcome.
     async fn acquire(
         &mut self,
         lock: &str,
@@ -183,7 +183,7 @@ impl Locker {
         None
     }
 
-    /// Works under a grant, and gives it back or lets it run out.
+    /// Uses a granted lock, then releases it or lets it expire.
     async fn use_it(&mut self, mut held: SimGrant) {
         for _ in 0..random::below(5) {
             rest(300).await;
@@ -200,7 +200,7 @@ impl Locker {
         }
         let runs_out = random::once_in(2) && self.goes_on();
         if runs_out {
-            // It has stopped, does not know that, and goes on where it was.
+            // The client pauses without noticing, then continues.
             runtime::sleep(held.ttl).await;
             rest(1_000).await;
             self.write_guarded(held.lock, held.token).await;
@@ -268,7 +268,7 @@ impl Locker {
         is_applied
     }
 
-    /// Holds a lock for as long as a connection to one node.
+    /// Holds a lock that is tied to a connection to one node.
     async fn hold(&mut self, lock: &'static str) {
         let (wanted, owner) = (name(lock), self.owner());
         let answer = self
@@ -302,7 +302,7 @@ impl Locker {
         }
     }
 
-    /// Returns the number of the process that a connection to a node is to.
+    /// Returns the number of the process that serves a connection to a node.
     fn process(&self, node: NodeId) -> Option<u64> {
         let process = self.client.cluster.network.process(node);
         process.map(|process| process.number)
@@ -324,7 +324,7 @@ async fn still_holds(hold: &mut Hold, token: u64) -> bool {
     runtime::timeout(moment, changed).await.is_err()
 }
 
-/// Returns what goes along with a claim; its operation is not used.
+/// Returns the request options for a claim. The operation is unused.
 fn framed(id: &RequestId) -> WriteRequest {
     WriteRequest {
         request_id: Some(id.clone()),

@@ -1,6 +1,6 @@
-//! Whole clusters in a simulation: the real state machine, read path, forwarding, locks, change
-//! streams and Raft, on a virtual clock, with a network that loses, delays and cuts and a disk that
-//! forgets what was not synced. Everything follows from a run's seed, which a failure names.
+//! Deterministic simulation of whole clusters. The real state machine, read path, forwarding, locks, change streams and
+//! Raft run on a virtual clock. The network drops, delays and partitions; the disk loses unsynced writes. A run depends
+//! only on its random seed, which is printed on failure.
 //!
 //! ```text
 //! cargo test -p conclave-server --features simulation --example simulation
@@ -43,50 +43,50 @@ use network::WeakNet;
 use watchers::{Delivery, SimWatcher, WATCHERS};
 use workload::{Notes, SimClient};
 
-/// Runs of the one command, unless the environment says otherwise.
+/// Default number of runs; `CONCLAVE_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 200;
-/// Runs within which each sabotage must be noticed.
+/// Each deliberate defect must be detected within this many runs.
 const SABOTAGED: u64 = 300;
 /// Virtual time with faults.
 const TROUBLE: Duration = Duration::from_secs(12);
-/// Virtual time after them, within which all nodes must agree again.
+/// Virtual time after the faults, within which all nodes must converge.
 const PEACE: Duration = Duration::from_secs(8);
 /// Clients that read and write, in every run.
 const CLIENTS: u64 = 6;
-/// Clients that want locks, in every second run: for as long as anybody has a claim the leader
-/// commits ticks, and [`cut_off_and_forget`] needs a time in which nothing is written.
+/// Number of lock clients. Only every second run has them: the leader commits ticks while any claim exists, and
+/// [`cut_off_and_forget`] needs a period without writes.
 const LOCKERS: u64 = 4;
-/// Changes that a node keeps in some runs: watchers that are slow or away lose their place.
+/// Changes that a node retains in some runs, so that slow or disconnected watchers lose their resume point.
 const KEPT: usize = 64;
-/// Time within which the nodes are at the same entry, and watchers are told of it.
+/// Time for all nodes and watchers to reach the same entry.
 const ALIKE: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(20);
-/// What nodes are started with, one after the other, in some runs.
+/// The round-trip setting that some runs roll out node by node.
 const LONGER_ROUND_TRIP: Duration = Duration::from_millis(125);
-/// Time within which a majority gets past a leader with one link left.
+/// Time for a majority to resume writes when the leader has one link left.
 const PAST_ONE_LINK: Duration = Duration::from_secs(15);
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug, PartialEq, Eq)]
 struct SimResult {
     wrong: Vec<String>,
-    /// Differs when anything in the run does.
+    /// A fingerprint of the whole run.
     digest: (u64, usize, u64),
     counts: SimCounts,
 }
 
-/// What was done in a run, or in all of them.
+/// Operation counts of one run or of all runs.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct SimCounts {
     operations: usize,
     replays: u64,
     settled: u64,
-    /// Grants of locks that a client was told of.
+    /// Lock grants that a client received.
     grants: usize,
     /// Writes under a token.
     guarded: usize,
     streams: u64,
-    /// Times that a watcher was told of changes, or that it has missed some.
+    /// Deliveries of changes to watchers, and notices of missed changes.
     told: usize,
     gaps: usize,
 }
@@ -125,7 +125,7 @@ fn simulate(seed: u64, sabotage: Sabotage) -> SimResult {
     let (mut run, remains) = runtime.block_on(live(seed, sabotage));
     mutants::choose(None);
     drop(runtime);
-    // Their snapshots' files would be open until no run can open one more.
+    // Leaked nodes would keep their snapshot files open and exhaust the file descriptors.
     if remains.are_there() {
         run.wrong.push("its nodes stay after the run".to_owned());
     }
@@ -193,7 +193,7 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     (run, cluster.end())
 }
 
-/// Starts what a run's clients do until `end`; returns the number of those that come to an end.
+/// Starts the clients, which run until `end`. Returns how many of them will terminate.
 fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end: Instant) -> u64 {
     let lockers = if seed % 4 < 2 { LOCKERS } else { 0 };
     for number in 0..CLIENTS + lockers {
@@ -213,8 +213,8 @@ fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end
     CLIENTS + lockers
 }
 
-/// Returns whether writes go on when the leader reaches one follower only, and mends the links. With four
-/// voters, the other three need each other's votes, that follower's included.
+/// Returns whether writes continue when the leader reaches only one follower, then heals the links. With four voters,
+/// the other three need each other's votes, including that follower's.
 async fn gets_past_one_link(cluster: &SimCluster) -> bool {
     let Some(leader) = cluster.leader() else {
         return false;
@@ -233,7 +233,7 @@ async fn gets_past_one_link(cluster: &SimCluster) -> bool {
     is_past
 }
 
-/// Returns whether one of these nodes takes a write, of something that no check looks at.
+/// Returns whether one of these nodes accepts a write. The checks ignore that write.
 async fn takes_writes(cluster: &SimCluster, ids: &[NodeId]) -> bool {
     for id in ids {
         if let Some(process) = cluster.network.process(*id) {
@@ -247,7 +247,7 @@ async fn takes_writes(cluster: &SimCluster, ids: &[NodeId]) -> bool {
     false
 }
 
-/// Returns what each node that answers has in the end, at the same entry if they get there.
+/// Returns the final state of each reachable node, at the same log index if they converge.
 async fn last_views(cluster: &SimCluster) -> BTreeMap<NodeId, StateView> {
     let began = clock::now();
     loop {
@@ -270,7 +270,7 @@ async fn last_views(cluster: &SimCluster) -> BTreeMap<NodeId, StateView> {
     }
 }
 
-/// One thing that goes wrong, or is mended.
+/// Injects or heals one fault.
 async fn trouble(cluster: &SimCluster) {
     let node = random::pick(&cluster.ids);
     let other = random::pick(&cluster.ids);
@@ -287,7 +287,7 @@ async fn trouble(cluster: &SimCluster) {
         }
         10 if random::once_in(3) => crash(cluster, &cluster.ids.clone(), random::below(500)).await,
         11 => cut_off_and_forget(cluster).await,
-        // Connections also end while their process lives on.
+        // Connections can also close without a crash.
         12 => {
             let leader = cluster.leader().unwrap_or(node);
             cluster.network.end_connections(leader, &cluster.ids);
@@ -330,8 +330,8 @@ async fn crash(cluster: &SimCluster, ids: &[u64], away_ms: u64) {
     }
 }
 
-/// The leader is cut off while it holds a lease, and one who granted it forgets that. The third,
-/// which misses nothing because nobody writes meanwhile, has been waiting to campaign.
+/// Isolates the leader during its lease and restarts a voter that granted the lease. The third voter is waiting to
+/// campaign, and is up to date because writes are paused.
 async fn cut_off_and_forget(cluster: &SimCluster) {
     let Some(leader) = cluster.leader() else {
         return;
@@ -415,7 +415,7 @@ fn a_seed_always_gives_the_same_run() {
 }
 
 #[expect(clippy::print_stdout, reason = "the figure that this test is for")]
-/// Runs until something wrong is noticed, and says after how many runs it was.
+/// Runs until the defect is detected, and reports the number of runs needed.
 fn assert_noticed(sabotage: Sabotage) {
     for seed in 0..SABOTAGED {
         let run = simulate(seed, sabotage);

@@ -1,6 +1,5 @@
-//! Messages between the simulated nodes: delayed, lost, held back by cuts and delivered late, as TCP
-//! may do. A message that has left is delivered, or not, whether or not anybody still waits for its
-//! answer.
+//! The simulated network. Messages are delayed, lost, or held back by partitions and delivered late, as with TCP.
+//! Delivery does not depend on whether the sender still waits for the response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -29,23 +28,23 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::random;
 
-/// Log entries that a snapshot is as large as.
+/// The size of a snapshot, measured in log entries.
 const SNAPSHOT_ENTRIES: u64 = 50;
 
 /// One running process.
 #[derive(Clone)]
 pub(crate) struct SimNode {
-    /// Never the same for two processes.
+    /// Unique to this process.
     pub(crate) number: u64,
     pub(crate) node: Node,
     pub(crate) raft: Raft,
     pub(crate) snapshots: Snapshots,
-    told: Rtts,
+    reported: Rtts,
     /// The receiving ends of heartbeat connections.
     beats: Arc<Mutex<BTreeMap<u64, BeatReceiver>>>,
 }
 
-/// A node's own round-trip time, and those that others have told it.
+/// A node's own round-trip setting, and those reported by its peers.
 #[derive(Clone)]
 pub(crate) struct Rtts {
     pub(crate) own: Duration,
@@ -58,14 +57,14 @@ impl SimNode {
         node: Node,
         raft: Raft,
         snapshots: Snapshots,
-        told: Rtts,
+        reported: Rtts,
     ) -> Self {
         Self {
             number,
             node,
             raft,
             snapshots,
-            told,
+            reported,
             beats: Arc::default(),
         }
     }
@@ -73,32 +72,32 @@ impl SimNode {
 
 #[derive(Default)]
 struct Fabric {
-    /// Those that answer.
+    /// The processes that serve requests.
     processes: Mutex<BTreeMap<NodeId, SimNode>>,
-    /// Number of each node's living process, which may not answer yet.
+    /// Number of each node's running process, which may not serve requests yet.
     alive: Mutex<BTreeMap<NodeId, u64>>,
     /// Ordered pairs whose messages are held or lost.
     cuts: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Nodes whose messages take much longer.
     slow: Mutex<BTreeSet<NodeId>>,
-    /// Nodes that send so few log entries in a second.
+    /// Bandwidth limits by node, in log entries per second.
     rates: Mutex<BTreeMap<NodeId, u64>>,
-    /// Nodes whose messages are lost when they have more log entries than that.
+    /// Message size limits by node, in log entries. Larger messages are lost.
     largest: Mutex<BTreeMap<NodeId, u64>>,
-    /// How often all messages under way were lost.
+    /// How many times all in-flight messages were dropped.
     forgotten: AtomicU64,
     healed: Notify,
     connections: AtomicU64,
 }
 
-/// The network of one run; clones are the same.
+/// The network of one run. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Network(Arc<Fabric>);
 
-/// The message is gone.
+/// The message was lost.
 struct NetLoss;
 
-/// What may be left of a network, and with it of its nodes, after the run.
+/// A weak reference that detects whether a network and its nodes leaked.
 pub(crate) struct WeakNet(Weak<Fabric>);
 
 impl WeakNet {
@@ -113,12 +112,12 @@ impl Network {
         self.0.alive.lock().insert(id, number);
     }
 
-    /// Lets a connected process answer.
+    /// Lets a connected process serve requests.
     pub(crate) fn start(&self, id: NodeId, process: SimNode) {
         self.0.processes.lock().insert(id, process);
     }
 
-    /// Cuts a crashed process off: nothing comes from it or to it any more.
+    /// Disconnects a crashed process in both directions.
     pub(crate) fn stop(&self, id: NodeId) -> Option<SimNode> {
         self.0.alive.lock().remove(&id);
         self.0.processes.lock().remove(&id)
@@ -128,7 +127,7 @@ impl Network {
         WeakNet(Arc::downgrade(&self.0))
     }
 
-    /// Tells the others that a node's connections have ended, as the kernel of a crashed process does.
+    /// Notifies the peers that a node's connections have closed, as the kernel does after a crash.
     pub(crate) fn end_connections(&self, id: NodeId, all: &[NodeId]) {
         for &other in all.iter().filter(|other| **other != id) {
             let network = self.clone();
@@ -159,12 +158,12 @@ impl Network {
         self.0.rates.lock().insert(id, entries);
     }
 
-    /// Loses each message of a node that has more log entries than that, as where large packets get lost.
+    /// Drops a node's messages above this number of log entries, like a path with too small an MTU.
     pub(crate) fn lose_larger(&self, id: NodeId, entries: u64) {
         self.0.largest.lock().insert(id, entries);
     }
 
-    /// Loses everything that is under way and tells nobody, as a firewall that forgets its connections.
+    /// Silently drops all in-flight messages, like a firewall that loses its connection table.
     pub(crate) fn forget(&self) {
         self.0.forgotten.fetch_add(1, Ordering::SeqCst);
     }
@@ -181,7 +180,7 @@ impl Network {
         self.0.cuts.lock().contains(&(from, to))
     }
 
-    /// One message's way, with so many log entries.
+    /// Simulates the transit of one message with the given number of log entries.
     async fn hop(&self, from: NodeId, to: NodeId, entries: u64) -> Result<(), NetLoss> {
         let forgotten = self.0.forgotten.load(Ordering::SeqCst);
         let slow = self.0.slow.lock().iter().any(|id| [from, to].contains(id));
@@ -194,7 +193,7 @@ impl Network {
             return Err(NetLoss);
         }
         while self.is_cut(from, to) {
-            // Half of what a cut meets is sent again by TCP when it is healed.
+            // TCP retransmits half of the blocked messages once the partition heals.
             if random::once_in(2) {
                 return Err(NetLoss);
             }
@@ -221,7 +220,7 @@ impl Endpoint {
         self.network.0.alive.lock().get(&self.id) == Some(&self.number)
     }
 
-    /// Sends a message with so many log entries and waits for its answer.
+    /// Sends a message with the given number of log entries and waits for the response.
     async fn exchange<T, F>(
         &self,
         to: NodeId,
@@ -245,12 +244,12 @@ impl Endpoint {
                 let number = process.number;
                 let result = serve(process).await;
                 network.hop(to, from, 0).await?;
-                // What a crashed process said never left it.
+                // A crashed process sends no response.
                 let alive = network.process(to).is_some_and(|p| p.number == number);
                 if alive { Ok(result) } else { Err(NetLoss) }
             };
             if let Ok(result) = way.await {
-                // Nobody may wait for it any more.
+                // The caller may have stopped waiting.
                 drop(answer.send(result));
             }
         });
@@ -271,7 +270,7 @@ impl PeerClient for Endpoint {
         Box::pin(async move {
             let cut = self.network.is_cut(self.id, to) || self.network.is_cut(to, self.id);
             let down = self.network.process(to).is_none();
-            // Without a connection it cannot be sent; with one, nobody can tell.
+            // Without a connection the request is not sent. With one, its outcome is unknown.
             if (cut || down) && random::once_in(2) {
                 runtime::sleep(Duration::from_millis(5)).await;
                 return Err(CallError::NotSent("cannot connect".to_owned()));
@@ -297,9 +296,9 @@ impl PeerClient for Endpoint {
 #[derive(Clone)]
 pub(crate) struct SimLinks {
     pub(crate) endpoint: Endpoint,
-    /// Known once Raft is there.
+    /// Set once Raft has started.
     pub(crate) consensus: Arc<std::sync::OnceLock<Consensus>>,
-    pub(crate) told: Rtts,
+    pub(crate) reported: Rtts,
     /// Whether a leader may be silent so that the others can elect another one.
     pub(crate) may_be_silent: bool,
 }
@@ -331,7 +330,7 @@ pub(crate) struct SimLink {
     to: NodeId,
     /// Taken out during a heartbeat and put back after its answer.
     connection: Option<(u64, BeatSender)>,
-    /// openraft sends nothing else over it, and takes no answer for news of the log.
+    /// openraft sends only heartbeats over this client, and infers no log progress from the responses.
     is_for_heartbeats: bool,
 }
 
@@ -371,7 +370,7 @@ impl SimLink {
 impl RaftNetworkV2<TypeConfig> for SimLink {
     type SnapshotData = SnapshotFile;
 
-    /// Heartbeats and appends alike; each carries what a heartbeat does.
+    /// Sends a heartbeat or an append. Both carry the heartbeat data.
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
@@ -387,13 +386,13 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
             let number = network.connections.fetch_add(1, Ordering::Relaxed);
             (number, BeatSender::default())
         });
-        let beat = sender.next(|| self.links.consensus.get()?.vouch());
+        let beat = sender.next(|| self.links.consensus.get()?.freshness());
         let commit = rpc.leader_commit.map_or(0, |id| id.index());
         let entries = rpc.entries.len() as u64;
-        let (from, told) = (self.links.endpoint.id, self.links.told.own);
+        let (from, reported) = (self.links.endpoint.id, self.links.reported.own);
         let is_heartbeat = self.is_for_heartbeats;
         let serve = move |process: SimNode| async move {
-            process.told.others.note(from, Some(told));
+            process.reported.others.note(from, Some(reported));
             let arrived = conclave_server::clock::now();
             let reply = match is_heartbeat {
                 true => take_heartbeat(&process.raft, rpc).await,
@@ -406,14 +405,14 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
                 .as_ref()
                 .is_ok_and(|reply| !matches!(reply, AppendEntriesResponse::HigherVote(_)))
             {
-                contact.heard(arrived, commit);
+                contact.record_contact(arrived, commit);
                 receiver.received(beat, &contact);
             }
             receiver.replying();
-            reply.map(|reply| (reply, process.told.own))
+            reply.map(|reply| (reply, process.reported.own))
         };
         let (reply, theirs) = self.exchange(entries, &option, serve).await?;
-        self.links.told.others.note(self.to, Some(theirs));
+        self.links.reported.others.note(self.to, Some(theirs));
         sender.replied();
         self.connection = Some((connection, sender));
         Ok(reply)

@@ -1,4 +1,4 @@
-//! Random choices of a run, all of them from its seed.
+//! Random choices, all derived from the run's random seed.
 
 use conclave_server::runtime;
 

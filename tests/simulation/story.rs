@@ -1,4 +1,4 @@
-//! A short log made by hand, to see that every rule of the checks can be broken.
+//! A short example log. Tests modify it to show that every check can fail.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use openraft_rt::AsyncRuntime;
 use crate::ledger::{CommitHistory, Ledger};
 use crate::workload::put;
 
-/// The one lock of the story.
+/// The only lock in the log.
 pub(crate) const LOCK: &str = "lock/a";
-/// Index of the write that the first holder's token allows, and of the one that it no longer does.
+/// Indexes of two writes with the first holder's token: one applied, one refused.
 pub(crate) const WRITTEN: u64 = 4;
 pub(crate) const REFUSED: u64 = 9;
 /// Index of the tick that ends the first holder's claim and grants the lock to the first waiter.
 pub(crate) const EXPIRY: u64 = 8;
-/// Index of the release by which the second waiter gets it.
+/// Index of the release that passes the lock to the second waiter.
 pub(crate) const RELEASE: u64 = 10;
 /// Index of the tick that ends the last claim.
 pub(crate) const LAST: u64 = 11;
@@ -77,8 +77,8 @@ fn entry(index: u64, log_time_ms: u64, op: Op, token: Option<u64>) -> Entry {
     }
 }
 
-/// Returns the story and what it came to: three claims, of which the first is renewed and then runs
-/// out, the second is given back, and the third runs out.
+/// Returns the example log and its changes. It has three claims: the first is renewed and then expires, the second is
+/// released, and the third expires.
 pub(crate) fn history() -> CommitHistory {
     let blank = Entry {
         log_id: LogId::new_term_index(1, 0),
@@ -104,7 +104,7 @@ pub(crate) fn history() -> CommitHistory {
 }
 
 impl CommitHistory {
-    /// Changes what an entry came to.
+    /// Modifies the changes recorded for an entry.
     pub(crate) fn alter(&mut self, index: u64, alter: impl FnOnce(&mut ChangeSet)) {
         let mut set = self.changes[&index].set().clone();
         alter(&mut set);
@@ -112,7 +112,7 @@ impl CommitHistory {
         self.changes.insert(index, entry);
     }
 
-    /// Puts an entry that changes nothing in the place of one, or after the last.
+    /// Replaces an entry with a no-op, or appends one.
     pub(crate) fn write(&mut self, index: u64, command: Command) {
         let mut entry = self.entries[&1].clone();
         entry.log_id = LogId::new_term_index(1, index);

@@ -1,5 +1,5 @@
-//! What must hold of every watcher: each change that it asked for is told once, whole and in the order
-//! of the log, and nothing is left out unless the watcher was told so.
+//! Watch invariants. Each matching change is delivered exactly once, complete and in log order. Any gap is reported to
+//! the watcher.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,8 +12,8 @@ use conclave_server::state::{Change, Key, LockChangeKind, LockName, Record, Sess
 use crate::ledger::CommitHistory;
 use crate::watchers::{Delivery, DeliveryLog};
 
-/// Returns the first thing that is wrong with what a watcher was told; it had time for everything up to
-/// revision `last`.
+/// Returns the first violation in a watcher's deliveries. The watcher had time to receive everything up to revision
+/// `last`.
 pub(crate) fn check(
     number: usize,
     watched: &DeliveryLog,
@@ -42,13 +42,13 @@ struct WatcherState {
     locks: BTreeMap<LockName, (SessionId, u64)>,
 }
 
-/// What a watcher was told, step by step.
+/// Replays a watcher's deliveries.
 struct SimReplay<'a> {
     history: &'a CommitHistory,
     filter: &'a Filter,
-    /// Everything up to here was told, or was said to be gone.
+    /// All changes up to this revision were delivered or reported as compacted.
     position: u64,
-    /// What has come of a state that is being told.
+    /// The part of a state transfer received so far.
     state: Option<WatcherState>,
 }
 
@@ -83,7 +83,7 @@ impl SimReplay<'_> {
         }
         self.move_to(revision - 1)?;
         self.position = revision;
-        // A stream that ends within a state begins anew.
+        // An interrupted state transfer starts over.
         self.state = None;
         match self.history.changes.get(&revision) {
             Some(known) if known.set() == entry.set() => Ok(()),
@@ -94,7 +94,7 @@ impl SimReplay<'_> {
         }
     }
 
-    /// Moves on to a revision, up to which nothing may have been left out.
+    /// Advances to a revision and checks that no change was skipped.
     fn move_to(&mut self, revision: u64) -> Result<(), String> {
         if revision < self.position {
             let position = self.position;
@@ -142,7 +142,7 @@ impl SimReplay<'_> {
         }
     }
 
-    /// Returns what the changes up to a revision come to, as far as it was asked for.
+    /// Returns the state at a revision, restricted to the watcher's filter.
     fn state_at(&self, revision: u64) -> WatcherState {
         let mut seen = WatcherState::default();
         let sets = self.history.changes.range(..=revision);
@@ -175,7 +175,7 @@ impl SimReplay<'_> {
         seen
     }
 
-    /// Judges the end: nothing up to `last` is left to be told.
+    /// Checks that everything up to `last` was delivered.
     fn finish(&mut self, last: u64) -> Result<(), String> {
         self.move_to(last.max(self.position))
             .map_err(|what| format!("ends too early: {what}"))
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
     use crate::story::{self, EXPIRY, LAST, RELEASE, WRITTEN};
 
-    /// Judges what a watcher of everything was told.
+    /// Checks the deliveries of an unfiltered watcher.
     fn judge(history: &CommitHistory, told: Vec<Delivery>) -> Option<String> {
         let watched = DeliveryLog {
             filter: Filter::prefixes(ChangeKind::ALL, Vec::new()),

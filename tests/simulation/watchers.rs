@@ -1,5 +1,5 @@
-//! Watchers: each follows the change stream of one node for a while, moves to another and resumes
-//! there after the last revision that it knows of, whatever has become of either node.
+//! Watch clients. Each follows one node's change stream for a while, then resumes on another node after the last
+//! revision it received. Either node may fail meanwhile.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,27 +20,27 @@ use crate::workload::Notes;
 pub(crate) const WATCHERS: usize = 3;
 /// Longest time that a watcher follows one stream, milliseconds.
 const FOLLOWED_MS: u64 = 2_500;
-/// Time that it follows one when nothing fails any more, milliseconds: longer than a run.
+/// Time to follow a stream after faults have ended, in milliseconds. Longer than a run.
 const CALM_MS: u64 = 60_000;
-/// Longest time that it stays away, when it does, milliseconds.
+/// Longest time that a watcher stays disconnected, in milliseconds.
 const AWAY_MS: u64 = 3_000;
-/// Longest time that a slow one takes for an event, milliseconds.
+/// Longest time that a slow watcher spends on an event, in milliseconds.
 const SLOWNESS_MS: u64 = 1_500;
 
-/// What a watcher was told.
+/// An event that a watcher received.
 #[derive(Debug)]
 pub(crate) enum Delivery {
     Changes(Vec<Arc<RingEntry>>),
-    /// Everything up to this revision has been told.
+    /// All changes up to this revision have been delivered.
     UpTo(u64),
-    /// The state follows, for changes are gone.
+    /// The full state follows, because the changes were compacted.
     Reset,
     State(StatePart),
-    /// The state up to this revision has been told.
+    /// The state at this revision has been delivered.
     Synced(u64),
-    /// Changes up to this revision are gone.
+    /// Changes up to this revision were compacted.
     Gone(u64),
-    /// Something that no stream may say.
+    /// An event that no stream may send.
     Wrong(String),
 }
 
@@ -58,11 +58,11 @@ pub(crate) struct SimWatcher {
     number: usize,
     cluster: SimCluster,
     notes: Arc<Mutex<Notes>>,
-    /// Everything up to this revision has been told, or has been said to be gone.
+    /// All changes up to this revision were delivered or reported as compacted.
     position: u64,
 }
 
-/// Returns what a watcher asks for: all, some names, or locks.
+/// Returns a watcher's filter: everything, some names, or locks.
 fn filter(number: usize) -> Filter {
     let some = ["register/a", "counter/", "lock/a", "guarded/"].map(str::to_owned);
     match number {
@@ -73,7 +73,7 @@ fn filter(number: usize) -> Filter {
 }
 
 impl SimWatcher {
-    /// Enters a new watcher into the notes.
+    /// Registers a new watcher in the run's records.
     pub(crate) fn new(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>) -> Self {
         let mut entered = notes.lock();
         let number = entered.watched.len();
@@ -94,7 +94,7 @@ impl SimWatcher {
         self.notes.lock().watched[self.number].told.push(told);
     }
 
-    /// Goes from node to node, and stays with one when nothing fails any more. Never ends.
+    /// Moves between nodes until faults end, then stays with one. Never returns.
     pub(crate) async fn run(mut self) {
         loop {
             let is_away = !self.cluster.is_calm() && random::once_in(4);
@@ -130,7 +130,7 @@ impl SimWatcher {
         }
     }
 
-    /// Takes a stream's events for as long as its process lives and has any, or for a while.
+    /// Reads events until the stream ends, its process crashes or the time is up.
     async fn follow(&mut self, mut watch: Watch, id: NodeId, number: u64) {
         let is_calm = self.cluster.is_calm();
         let is_slow = !is_calm && random::once_in(3);
@@ -146,7 +146,7 @@ impl SimWatcher {
             let Ok(next) = runtime::timeout(left, watch.next()).await else {
                 return;
             };
-            // What a crashed process said never left it.
+            // A crashed process sends no events.
             let process = self.cluster.network.process(id);
             if process.is_none_or(|process| process.number != number) {
                 return;
@@ -180,7 +180,7 @@ impl SimWatcher {
                 self.position = entries.last().map_or(self.position, |e| e.revision());
                 Delivery::Changes(entries)
             }
-            // After the last event the stream says no more; what comes next is for another one.
+            // The stream ends after its final event. Later changes need a new stream.
             WatchEvent::Progress(revision)
             | WatchEvent::Lagged {
                 resume: revision, ..

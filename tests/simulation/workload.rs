@@ -1,4 +1,4 @@
-//! Clients: they write, read at all levels and count, and note what they saw and when.
+//! Key-value clients. They write, read at all levels and increment counters, and record each result with its time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,14 +23,14 @@ use crate::watchers::DeliveryLog;
 
 /// Registers that all clients write and read.
 pub(crate) const REGISTERS: [&str; 4] = ["register/a", "register/b", "register/c", "register/d"];
-/// Counters that all clients raise.
+/// Counters that all clients increment.
 pub(crate) const COUNTERS: [&str; 2] = ["counter/a", "counter/b"];
-/// A client's own patience for one answer.
+/// The client's timeout for one response.
 const ANSWER: Duration = Duration::from_secs(3);
 /// Attempts under one id before a client settles it.
 pub(crate) const ATTEMPTS: u32 = 4;
 
-/// What a client got.
+/// The result that a client observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Observation {
     Wrote {
@@ -54,19 +54,19 @@ pub(crate) struct RegisterOp {
     pub(crate) saw: Observation,
 }
 
-/// How a request ended for good.
+/// The final outcome of a request.
 #[derive(Debug)]
 pub(crate) enum RequestEnd {
     Outcome(Outcome),
-    /// Its answer was lost, and it was settled.
+    /// The response was lost, and the request was settled afterwards.
     Settled(StoredOutcome),
-    /// It is certainly not applied.
+    /// The request was definitely not applied.
     Not,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Open,
 }
 
-/// How a put ended for good.
+/// The final outcome of a put.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PutOutcome {
     Applied { revision: u64 },
@@ -74,21 +74,21 @@ pub(crate) enum PutOutcome {
     Open,
 }
 
-/// All that the clients saw.
+/// The observations of all clients.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
     pub(crate) events: Vec<RegisterOp>,
     /// Writes of keys that nobody else writes.
     pub(crate) singles: BTreeMap<String, PutOutcome>,
-    /// Increments that count, and those of which nobody knows.
+    /// Increments that were applied, and those of unknown outcome.
     pub(crate) counted: BTreeMap<&'static str, u64>,
     pub(crate) open_counts: BTreeMap<&'static str, u64>,
     pub(crate) replays: u64,
     pub(crate) settled: u64,
     pub(crate) locks: LockNotes,
-    /// What each watcher was told.
+    /// The deliveries to each watcher.
     pub(crate) watched: Vec<DeliveryLog>,
-    /// Clients that have come to their end.
+    /// Number of clients that have finished.
     pub(crate) done: u64,
 }
 
@@ -100,10 +100,10 @@ pub(crate) struct SimClient {
     written: u64,
 }
 
-/// What one attempt of a write came to.
+/// The result of one write attempt.
 enum AttemptResult {
     Outcome(Outcome),
-    /// Certainly not applied, and under this id it may be tried again.
+    /// Definitely not applied; may be retried with the same id.
     NotApplied,
     Unclear,
 }
@@ -118,12 +118,12 @@ impl SimClient {
         }
     }
 
-    /// Returns whether clients are to write nothing at the moment.
+    /// Returns whether writes are paused.
     pub(crate) fn must_be_quiet(&self) -> bool {
         self.cluster.quiet.load(Ordering::SeqCst)
     }
 
-    /// Works until `end`.
+    /// Runs the client until `end`.
     pub(crate) async fn run(mut self, end: Instant) {
         while clock::now() < end {
             runtime::sleep(Duration::from_millis(random::below(40))).await;
@@ -139,7 +139,7 @@ impl SimClient {
         }
     }
 
-    /// Calls a node; nothing comes back from one that has crashed meanwhile.
+    /// Calls a node. A node that crashes during the call sends no response.
     pub(crate) async fn ask<T, F>(&self, call: impl FnOnce(Node) -> F) -> Option<(NodeId, T)>
     where
         T: Send,
@@ -178,7 +178,7 @@ impl SimClient {
         RequestId::new(&id).expect("visible characters")
     }
 
-    /// Sends a write under one id until it is clear what became of it, or nobody can be asked.
+    /// Retries a write with one id until its outcome is known or no node is reachable.
     pub(crate) async fn send(&mut self, op: Op, guard: Option<Guard>) -> RequestEnd {
         let id = self.next_id();
         let request = WriteRequest {
@@ -238,7 +238,7 @@ impl SimClient {
         self.notes.lock().singles.insert(key, fate);
     }
 
-    /// Raises a counter by one, with a condition on the revision that was read.
+    /// Increments a counter, conditional on the revision that was read.
     async fn count(&mut self) {
         let counter = random::pick(&COUNTERS);
         let Some((_, record)) = self.get(counter, ReadLevel::Consistent).await else {
@@ -318,7 +318,7 @@ pub(crate) fn put(key: &str, value: &str, condition: KeyCondition) -> Op {
     }
 }
 
-/// Returns what became of a put.
+/// Returns the outcome of a put.
 pub(crate) fn fate(end: &RequestEnd) -> PutOutcome {
     match end {
         RequestEnd::Outcome(Outcome::Put { stamps, .. })

@@ -109,7 +109,7 @@ impl Candidates<'_> {
             return; // this node under another name
         }
         let Reply { member, .. } = &reply;
-        let problem = match &reply.standing {
+        let problem = match &reply.state {
             FormationState::Elsewhere(what) => Some(format!("`{}` at {name}: {what}", member.name)),
             FormationState::Seeking { group, .. } => differs(question, &reply, group),
             FormationState::Member { .. } => None,
@@ -143,7 +143,7 @@ impl PledgedNode {
 
 /// Returns a message if the replies come from more than one cluster.
 fn several_clusters(replies: &[Reply]) -> Option<String> {
-    let member = |reply: &Reply| match &reply.standing {
+    let member = |reply: &Reply| match &reply.state {
         FormationState::Member { cluster, .. } => {
             Some((cluster.to_string(), reply.member.name.clone()))
         }

@@ -60,7 +60,7 @@ pub(super) async fn who_is_at(address: &HostPort, own: &Member) -> Option<NodeLo
     let reply = ask_forming(&address.to_string(), &question, POLL)
         .await
         .ok()?;
-    match reply.standing {
+    match reply.state {
         FormationState::Member { cluster, .. } => Some(NodeLocation {
             node: reply.member.name,
             raft: reply.member.raft,

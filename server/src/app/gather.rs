@@ -52,7 +52,7 @@ fn candidates<'a>(parts: &'a NodeParts<'_>) -> Candidates<'a> {
             }
         }
         (_, Some(discovery)) => Candidates::Found(discovery),
-        // Not reached: `Forming::Alone` has no group.
+        // Not reached: `FormationMode::Alone` has no group.
         (_, None) => Candidates::List {
             others: Vec::new(),
             learnt: std::collections::BTreeMap::new(),

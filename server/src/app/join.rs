@@ -168,7 +168,7 @@ pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
         if added.is_ok() || node.is_removed() {
             return;
         }
-        let since_contact = node.contact().since_heard();
+        let since_contact = node.contact().since_last_contact();
         if since_contact.is_some_and(|since| since < CONTACT_TIMEOUT) {
             continue;
         }
@@ -238,7 +238,7 @@ async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) ->
         .clamp(PAUSE, ANSWER);
     match tokio::time::timeout(left, ask_http(target, request)).await {
         Err(_elapsed) => JoinAnswer::Later("the request timed out".to_owned()),
-        Ok(Ok(said)) => said,
+        Ok(Ok(result)) => result,
         Ok(Err(HttpFailure::Connect(error))) => JoinAnswer::Later(error),
         // The port is open but not HTTP: try it as a Raft address.
         Ok(Err(HttpFailure::NoHttp)) => {
@@ -284,15 +284,15 @@ mod tests {
     /// A member that refuses joins with the given codes in turn, then accepts one.
     struct FakeMember {
         address: HostPort,
-        asked: Arc<AtomicUsize>,
+        request_count: Arc<AtomicUsize>,
     }
 
     impl FakeMember {
         async fn start(refusals: impl Iterator<Item = ErrorCode> + Send + 'static) -> Self {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let address = listener.local_addr().unwrap().to_string().parse().unwrap();
-            let asked = Arc::new(AtomicUsize::new(0));
-            let counter = Arc::clone(&asked);
+            let request_count = Arc::new(AtomicUsize::new(0));
+            let counter = Arc::clone(&request_count);
             tokio::spawn(async move {
                 let answers = refusals.map(Some).chain(std::iter::once(None));
                 for refusal in answers {
@@ -301,7 +301,10 @@ mod tests {
                     answer(stream, refusal).await.unwrap();
                 }
             });
-            Self { address, asked }
+            Self {
+                address,
+                request_count,
+            }
         }
 
         async fn ask(&self, limit: Duration) -> Result<usize, String> {
@@ -320,10 +323,11 @@ mod tests {
                 replace: false,
             };
             let targets = std::slice::from_ref(&self.address);
-            let asked = || self.asked.load(Ordering::Relaxed);
-            let said = ask_until(&request, targets, limit, reached_within).await;
-            said.map(|()| asked())
-                .map_err(|error| format!("after {}: {error}", asked()))
+            let request_count = || self.request_count.load(Ordering::Relaxed);
+            let result = ask_until(&request, targets, limit, reached_within).await;
+            result
+                .map(|()| request_count())
+                .map_err(|error| format!("after {}: {error}", request_count()))
         }
     }
 
@@ -390,16 +394,16 @@ mod tests {
         let refusals = nobody_leads.chain([ErrorCode::NotWaiting]);
         let member = FakeMember::start(refusals).await;
         let limit = Duration::from_secs(20);
-        let asked = member.ask_reached_within(limit, 2 * PAUSE).await;
-        assert_eq!(asked, Ok(6));
+        let request_count = member.ask_reached_within(limit, 2 * PAUSE).await;
+        assert_eq!(request_count, Ok(6));
     }
 
     #[tokio::test]
     async fn a_node_that_is_never_reached_has_another_address() {
         let member = FakeMember::start(std::iter::repeat(ErrorCode::NotWaiting)).await;
         let limit = Duration::from_secs(20);
-        let said = member.ask_reached_within(limit, 2 * PAUSE).await;
-        let error = said.unwrap_err();
+        let result = member.ask_reached_within(limit, 2 * PAUSE).await;
+        let error = result.unwrap_err();
         assert!(error.contains("refused the join: not this time"), "{error}");
         assert!(!error.starts_with("after 1:"), "{error}");
     }
@@ -417,13 +421,13 @@ mod tests {
         let until = clock::now() + Duration::from_secs(20);
         let in_use = || async { refused(ErrorCode::NameInUse) };
         let added = tokio::time::sleep(3 * PAUSE);
-        let asked = AtomicUsize::new(0);
+        let request_count = AtomicUsize::new(0);
         let again = |_left| {
-            asked.fetch_add(1, Ordering::Relaxed);
+            request_count.fetch_add(1, Ordering::Relaxed);
             in_use()
         };
         assert!(ask_on(in_use(), added, again, until).await.is_ok());
-        assert!(asked.into_inner() > 0);
+        assert!(request_count.into_inner() > 0);
     }
 
     #[tokio::test]

@@ -218,7 +218,7 @@ async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>,
     };
     let question = FormRequest::who(form::member(parts.config));
     let reply = ask_forming(&raft, &question, ANSWER).await;
-    match reply.map_err(|error| error.to_string())?.standing {
+    match reply.map_err(|error| error.to_string())?.state {
         FormationState::Member { cluster, .. } => Ok(Some(cluster.to_string())),
         FormationState::Seeking { .. } | FormationState::Elsewhere(_) => Ok(None),
     }

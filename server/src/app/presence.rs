@@ -71,7 +71,7 @@ impl Presence {
             PresenceState::Elsewhere(what) => Reply {
                 from: None,
                 member: self.member.clone(),
-                standing: FormationState::Elsewhere(what.clone()),
+                state: FormationState::Elsewhere(what.clone()),
             },
             PresenceState::Member(identity, node) => Reply {
                 from: identity.directory,
@@ -79,7 +79,7 @@ impl Presence {
                     name: identity.name.clone(),
                     ..self.member.clone()
                 },
-                standing: FormationState::Member {
+                state: FormationState::Member {
                     cluster: identity.cluster,
                     environment: self.environment.clone(),
                     founding: founding_for(identity, question.from, |id| {
@@ -206,12 +206,12 @@ mod tests {
             founding: Some(founding.clone()),
             unconfirmed: false,
         };
-        let told = |digit, gone: &[NodeId]| {
+        let reply_to = |digit, gone: &[NodeId]| {
             founding_for(&identity, DirectoryId([digit; 16]), |id| gone.contains(&id))
         };
-        assert_eq!(told(2, &[]), Some(founding.clone()));
-        assert_eq!(told(2, &[1]), Some(founding));
-        assert_eq!(told(2, &[2]), None, "it was removed");
-        assert_eq!(told(3, &[]), None, "it is no founder");
+        assert_eq!(reply_to(2, &[]), Some(founding.clone()));
+        assert_eq!(reply_to(2, &[1]), Some(founding));
+        assert_eq!(reply_to(2, &[2]), None, "it was removed");
+        assert_eq!(reply_to(3, &[]), None, "it is no founder");
     }
 }

@@ -65,7 +65,7 @@ async fn ask(me: &Member, name: &str, raft: &str, cluster: &str) -> Option<Strin
     let question = FormRequest::who(me.clone());
     match ask_forming(raft, &question, ANSWER).await {
         Err(error) => Some(format!("`{name}` at {raft} (unreachable: {error})")),
-        Ok(reply) => match reply.standing {
+        Ok(reply) => match reply.state {
             FormationState::Member { cluster: other, .. } if other.to_string() == cluster => None,
             FormationState::Member { cluster: other, .. } => {
                 Some(format!("`{name}` at {raft} (it is in cluster {other} now)"))

@@ -36,7 +36,7 @@ pub(super) struct RunningNode {
     pub(super) node: Node,
     /// Tasks that stop with the node.
     pub(super) tasks: Vec<Task>,
-    _housekeeping: BackgroundTasks,
+    _background_tasks: BackgroundTasks,
     recorder: HistoryTask,
     multi: Multi,
 }
@@ -146,7 +146,7 @@ pub(super) async fn start_node(
     );
     node.attach_history(recorder.history.clone());
     let notified = addresses.clone();
-    let housekeeping = BackgroundTasks::start(&node, move |members| notified.set(members));
+    let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Must precede serving other founders: a node that has voted can no longer be given its initial membership.
     if identity.formation == Formation::Formed {
         consensus
@@ -176,7 +176,7 @@ pub(super) async fn start_node(
     Ok(RunningNode {
         tasks,
         node,
-        _housekeeping: housekeeping,
+        _background_tasks: background_tasks,
         recorder,
         multi: multi.clone(),
     })
@@ -215,7 +215,7 @@ fn reach_members(
     (asking, returning): (Peers, mpsc::Receiver<NodeId>),
     (consensus, addresses): (Consensus, Addresses),
 ) -> Vec<Task> {
-    let leads = move || consensus.vouch().is_some();
+    let leads = move || consensus.freshness().is_some();
     let callbacks = offer_callbacks(asking, Arc::new(node.clone()), leads, returning);
     let moved = find::look_for_members(config.clone(), node.clone(), addresses);
     vec![runtime::spawn(callbacks), runtime::spawn(moved)]
@@ -240,7 +240,7 @@ fn network(
 ) -> NetworkFactory {
     let [leader, silent, notified] = [late.clone(), late.clone(), late.clone()];
     NetworkFactory::new(local.clone(), addresses.clone(), local.stall(), move || {
-        leader.get()?.vouch()
+        leader.get()?.freshness()
     })
     .silent_while(move || silent.get().is_some_and(Consensus::is_silent))
     .telling(move |member| {
@@ -325,7 +325,7 @@ mod tests {
         };
         let peers = Arc::new(Peers::new(local, addresses));
         let node = Node::new(options, consensus, peers, Contact::default());
-        let _housekeeping = BackgroundTasks::start(&node, |_members| {});
+        let _background_tasks = BackgroundTasks::start(&node, |_members| {});
         assert_eq!(node.fatal(), None);
         drop(raft.external_request(|_state| panic!("on purpose")).await);
         let noticed = async {

@@ -74,7 +74,7 @@ impl SettingType {
         }
     }
 
-    const fn wanted(self) -> &'static str {
+    const fn expected(self) -> &'static str {
         match self {
             Self::Text => "a string in quotes",
             Self::Number => "a whole number",
@@ -136,8 +136,8 @@ fn parse(file: &str, text: &str, flags: &[&Arg]) -> Result<Vec<Setting>, String>
         let flag = flag.ok_or_else(|| format!("{location}: {}", unknown(name, flags)))?;
         let kind = SettingType::of(flag);
         let values = values(kind, value.get_ref()).ok_or_else(|| {
-            let (wanted, found) = (kind.wanted(), value.get_ref().type_str());
-            format!("{location}: `{name}` must be {wanted}, found {found}")
+            let (expected, found) = (kind.expected(), value.get_ref().type_str());
+            format!("{location}: `{name}` must be {expected}, found {found}")
         })?;
         settings.push(Setting {
             key: name.to_owned(),
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_named_with_file_line_and_key() {
-        for (text, wanted) in [
+        for (text, expected) in [
             (
                 "haddr = 1",
                 "f.toml:1: `haddr` must be a string in quotes, found integer",
@@ -281,7 +281,7 @@ mod tests {
             ("haddr = ", "f.toml:1: "),
         ] {
             let error = read(text).unwrap_err();
-            assert!(error.contains(wanted), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

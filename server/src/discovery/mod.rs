@@ -153,11 +153,11 @@ impl Discovery {
     /// Withdraws the advert and shuts down.
     pub async fn stop(self) {
         self.search.abort();
-        if let Ok(said) = self
+        if let Ok(unregistered) = self
             .daemon
             .unregister(&format!("{}.{SERVICE}", self.instance))
         {
-            drop(tokio::time::timeout(GOODBYE, said.recv_async()).await);
+            drop(tokio::time::timeout(GOODBYE, unregistered.recv_async()).await);
         }
         if let Ok(ended) = self.daemon.shutdown() {
             drop(tokio::time::timeout(GOODBYE, ended.recv_async()).await);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     /// Waits until the node has sent `times` queries, and returns the time.
-    async fn asked(discovery: &Discovery, times: i64) -> Instant {
+    async fn wait_for_queries(discovery: &Discovery, times: i64) -> Instant {
         let begin = clock::now();
         loop {
             let seen = queries(discovery).await;
@@ -282,11 +282,11 @@ mod tests {
     async fn others_are_asked_for_ever_more_rarely() {
         let discovery = start();
         let _nobody = discovery.found();
-        let mut last = asked(&discovery, 1).await;
+        let mut last = wait_for_queries(&discovery, 1).await;
         for (times, least) in [(2, 1), (3, 2), (4, 4)] {
             // Repeated calls must not reset the backoff.
             let _nobody = discovery.found();
-            let next = asked(&discovery, times).await;
+            let next = wait_for_queries(&discovery, times).await;
             let interval = next.duration_since(last).as_secs_f64();
             assert!(
                 interval > f64::from(least) - 0.2,
@@ -304,7 +304,7 @@ mod tests {
         for _ in 0..2 {
             let _nobody = discovery.found();
             let before = queries(&discovery).await;
-            asked(&discovery, before + 1).await;
+            wait_for_queries(&discovery, before + 1).await;
             discovery.rest();
             // The next query would come after a second.
             tokio::time::sleep(Duration::from_millis(1_500)).await;

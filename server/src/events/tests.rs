@@ -393,8 +393,8 @@ async fn what_came_after_the_moment_is_left_for_later() {
     );
     let after = clock::now() + Duration::from_millis(1);
     assert_eq!(selected(&events, &all, Some(after)).await.upto(), 3);
-    let told = events.select(3, &all, Some(before), 100, 1 << 20).await;
-    assert!(matches!(told, Ok(EventBatch::UpTo(4))), "{told:?}");
+    let batch = events.select(3, &all, Some(before), 100, 1 << 20).await;
+    assert!(matches!(batch, Ok(EventBatch::UpTo(4))), "{batch:?}");
 }
 
 #[tokio::test]

@@ -201,7 +201,7 @@ pub struct Reply {
     /// `None` for a member whose cluster was not formed in this way.
     pub from: Option<DirectoryId>,
     pub member: Member,
-    pub standing: FormationState,
+    pub state: FormationState,
 }
 
 /// A node's bootstrap state.

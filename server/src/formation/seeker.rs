@@ -134,7 +134,7 @@ impl<L: PledgeStore> Seeker<L> {
         Reply {
             from: Some(self.kept.directory),
             member: self.me.clone(),
-            standing: FormationState::Seeking {
+            state: FormationState::Seeking {
                 group: self.group.clone(),
                 leads: leads.then_some(self.kept.pledge.attempt),
                 pledged_to: self.kept.pledge.name.clone(),
@@ -231,7 +231,7 @@ impl<L: PledgeStore> Seeker<L> {
             let FormationState::Member {
                 founding: Some(founding),
                 ..
-            } = &reply.standing
+            } = &reply.state
             else {
                 return None;
             };
@@ -248,7 +248,7 @@ impl<L: PledgeStore> Seeker<L> {
         replies
             .iter()
             .filter(|reply| reply.from == Some(pledge.leader))
-            .any(|reply| match &reply.standing {
+            .any(|reply| match &reply.state {
                 FormationState::Seeking { leads, .. } => *leads != Some(pledge.attempt),
                 // If this directory were a founder, the reply would include the founding record.
                 FormationState::Member { founding, .. } => founding.is_none(),
@@ -258,7 +258,7 @@ impl<L: PledgeStore> Seeker<L> {
 
     /// Returns the members to join through.
     fn members(&self, replies: &[Reply]) -> Vec<Member> {
-        let is_ours = |reply: &&Reply| match (&reply.standing, &self.group) {
+        let is_ours = |reply: &&Reply| match (&reply.state, &self.group) {
             (FormationState::Member { .. }, Group::List(list)) => {
                 list.contains(&normalised(&reply.member.http))
             }
@@ -278,7 +278,7 @@ impl<L: PledgeStore> Seeker<L> {
     /// later abandoned.
     fn could_form(&self, replies: &[Reply]) -> bool {
         let here = replies.iter().filter(|reply| {
-            matches!(&reply.standing, FormationState::Seeking { group, .. } if *group == self.group)
+            matches!(&reply.state, FormationState::Seeking { group, .. } if *group == self.group)
         });
         let needed = match &self.group {
             Group::List(list) => list.len(),
@@ -298,7 +298,7 @@ impl<L: PledgeStore> Seeker<L> {
                 group,
                 leads: Some(attempt),
                 ..
-            } = &reply.standing
+            } = &reply.state
             else {
                 return None;
             };

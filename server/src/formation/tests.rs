@@ -155,7 +155,7 @@ impl FormationSim {
         Some(Reply {
             from: disk.seeking.as_ref().map(|seeking| seeking.directory),
             member: node.member.clone(),
-            standing: FormationState::Member {
+            state: FormationState::Member {
                 cluster: disk.cluster.expect("a member"),
                 environment: "dev".to_owned(),
                 founding: founding.filter(|founding| founding.founder(question.from).is_some()),
@@ -423,7 +423,7 @@ fn whoever_was_counted_is_not_after_the_attempt_is_over() {
         SeekerStep::Again
     );
     let reply = Reply {
-        standing: FormationState::Seeking {
+        state: FormationState::Seeking {
             group: environment(2),
             leads: None,
             pledged_to: "z".to_owned(),

@@ -143,7 +143,7 @@ impl PageHeader {
 pub(super) struct PageRecord {
     pub(super) first: u64,
     pub(super) header: PageHeader,
-    pub(super) place: SegmentOffset,
+    pub(super) position: SegmentOffset,
     /// Of the first revision, the header and the body.
     crc: u32,
 }
@@ -151,10 +151,10 @@ pub(super) struct PageRecord {
 impl PageRecord {
     fn encode(&self) -> [u8; RECORD_BYTES] {
         let mut bytes = [0; RECORD_BYTES];
-        let (place, header) = (&self.place, &self.header);
+        let (position, header) = (&self.position, &self.header);
         let numbers = [
-            place.segment,
-            place.offset,
+            position.segment,
+            position.offset,
             header.after,
             header.last,
             header.before.revisions,
@@ -184,7 +184,7 @@ impl PageRecord {
         };
         let stored = Self {
             first,
-            place: SegmentOffset {
+            position: SegmentOffset {
                 segment: long(0)?,
                 offset: long(1)?,
             },
@@ -225,7 +225,7 @@ impl PageRecord {
     /// The disk fails, or the page is damaged.
     pub(super) fn read(&self, store: &Store) -> io::Result<Option<HistoryPage>> {
         let Self { first, header, .. } = *self;
-        let Some(body) = store.segments.read(self.place, header.body as usize)? else {
+        let Some(body) = store.segments.read(self.position, header.body as usize)? else {
             return Ok(None);
         };
         if self.checksum(&body) != self.crc {
@@ -264,7 +264,7 @@ pub(super) fn write(
     let mut stored = PageRecord {
         first,
         header,
-        place: store.segments.append(body)?,
+        position: store.segments.append(body)?,
         crc: 0,
     };
     stored.crc = stored.checksum(body);

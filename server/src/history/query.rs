@@ -252,7 +252,7 @@ impl Walk<'_> {
         most: usize,
     ) -> Result<Versions, HistoryError> {
         let before = before.unwrap_or(u64::MAX);
-        let mut place = match self.step_at(before)? {
+        let mut position = match self.step_at(before)? {
             // Continue from the page cursor.
             Some(step) => step.older(),
             None => newest(current),
@@ -260,7 +260,7 @@ impl Walk<'_> {
         let mut found = Versions::default();
         let mut bytes = 0;
         loop {
-            let step = match self.step(place) {
+            let step = match self.step(position) {
                 // The client can continue from the last version found.
                 Err(HistoryError::TooFar { .. }) if !found.versions.is_empty() => {
                     found.more = true;
@@ -274,7 +274,7 @@ impl Walk<'_> {
                 found.complete = self.inner.floor() == 0;
                 return Ok(found);
             };
-            place = step.older();
+            position = step.older();
             if step.version.revision >= before {
                 continue;
             }
@@ -295,15 +295,15 @@ impl Walk<'_> {
         revision: u64,
     ) -> Result<Option<Arc<Record>>, HistoryError> {
         let mut record = current.cloned();
-        let mut place = newest(current.map(|record| &**record));
+        let mut position = newest(current.map(|record| &**record));
         loop {
-            if record.is_some() && matches!(place, VersionCursor::At(at) if at <= revision) {
+            if record.is_some() && matches!(position, VersionCursor::At(at) if at <= revision) {
                 break; // written by then, and the same ever since
             }
             if self.inner.floor() > revision {
                 return Err(self.inner.gone());
             }
-            let Some(step) = self.step(place)? else {
+            let Some(step) = self.step(position)? else {
                 record = None; // it was created later, and nothing was before that
                 break;
             };
@@ -311,7 +311,7 @@ impl Walk<'_> {
                 record = None; // ended by then, and created again later
                 break;
             }
-            place = step.older();
+            position = step.older();
             record = step.previous;
         }
         match self.inner.floor() > revision {
@@ -366,9 +366,9 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns the change that `place` refers to; `None` if there is none or it was trimmed.
-    fn step(&mut self, place: VersionCursor) -> Result<Option<VersionStep>, HistoryError> {
-        let at = match place {
+    /// Returns the change that `position` refers to; `None` if there is none or it was trimmed.
+    fn step(&mut self, position: VersionCursor) -> Result<Option<VersionStep>, HistoryError> {
+        let at = match position {
             VersionCursor::At(at) => at,
             VersionCursor::EndBefore(bound) => match self.end_before(bound)? {
                 Some(at) => at,

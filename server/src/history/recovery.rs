@@ -173,7 +173,8 @@ fn cut(store: &Store) -> io::Result<u64> {
         index.remove(&page::page_name(last.first))?;
     }
     // Trimming may have deleted a segment before the index change was durable.
-    while let Some(front) = page::next(index, 0)?.filter(|it| !store.segments.has(it.place.segment))
+    while let Some(front) =
+        page::next(index, 0)?.filter(|it| !store.segments.has(it.position.segment))
     {
         index.remove(&page::page_name(front.first))?;
     }

@@ -132,15 +132,19 @@ impl Segments {
     /// # Errors
     ///
     /// The disk fails, or the segment ends before the page does.
-    pub(super) fn read(&self, place: SegmentOffset, bytes: usize) -> io::Result<Option<Vec<u8>>> {
-        let segment = self.all.read().get(&place.segment).cloned();
+    pub(super) fn read(
+        &self,
+        position: SegmentOffset,
+        bytes: usize,
+    ) -> io::Result<Option<Vec<u8>>> {
+        let segment = self.all.read().get(&position.segment).cloned();
         let Some(segment) = segment else {
             return Ok(None);
         };
         let SegmentOffset {
             segment: at,
             offset,
-        } = place;
+        } = position;
         let short = || damaged(format!("segment {at} ends within a page"));
         if offset + bytes as u64 > segment.bytes() {
             return Err(short());

@@ -301,7 +301,7 @@ impl HistoryInner {
         if trimmed > 0 {
             self.trim_times(&store.index)?;
             if let Some(front) = &writer.front {
-                store.segments.remove_before(front.place.segment)?;
+                store.segments.remove_before(front.position.segment)?;
             }
         }
         Ok(match trimmed {

@@ -88,10 +88,10 @@ pub(crate) fn put_request_id(headers: &mut HeaderMap, id: &RequestId) {
 
 /// Returns the read level in a response's headers.
 pub(crate) fn level_of(headers: &HeaderMap) -> Option<ReadLevel> {
-    let said = headers.get(CONSISTENCY)?.as_bytes();
+    let header_value = headers.get(CONSISTENCY)?.as_bytes();
     ReadLevel::ALL
         .into_iter()
-        .find(|level| level.as_str().as_bytes() == said)
+        .find(|level| level.as_str().as_bytes() == header_value)
 }
 
 /// Returns the strong validator of a record.

@@ -96,9 +96,9 @@ pub(crate) fn put_headers<B>(
     context: &str,
     values: usize,
 ) -> Response<B> {
-    let standing = edge.multi().map(|multi| multi.standing());
-    let standing = standing.unwrap_or_default();
-    let peers = (standing.covered, standing.members);
+    let sync_status = edge.multi().map(|multi| multi.sync_status());
+    let sync_status = sync_status.unwrap_or_default();
+    let peers = (sync_status.covered, sync_status.members);
     let headers = response.headers_mut();
     headers::put_multi(headers, (context, values), peers, &edge.whoami().name);
     response

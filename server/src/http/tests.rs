@@ -115,14 +115,14 @@ async fn moving_to_another_cluster_needs_a_node_and_addresses() {
         ("[]", 400),
     ] {
         let answer = ask("POST", "/cluster/join", &[], body).await;
-        let said: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        let parsed: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
         assert_eq!(
-            (answer.status.as_u16(), &said["Status"]),
+            (answer.status.as_u16(), &parsed["Status"]),
             (status, &"error".into()),
-            "{said}"
+            "{parsed}"
         );
         assert!(
-            said["Error"]
+            parsed["Error"]
                 .as_str()
                 .is_some_and(|error| !error.is_empty())
         );

@@ -281,8 +281,8 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
                 .with_meta(meta)
         }
         // The service has already turned this rejection into an error.
-        Rejection::Forgotten { wanted } => Failure::internal(&format_args!(
-            "a request from before log index {wanted} was applied"
+        Rejection::Forgotten { requested } => Failure::internal(&format_args!(
+            "a request from before log index {requested} was applied"
         )),
     }
 }

@@ -32,8 +32,8 @@ struct Family {
 }
 
 macro_rules! families {
-    ($($place:ident = $kind:ident $name:literal, $unit:literal, $help:literal;)*) => {
-        $(const $place: Family = Family {
+    ($($constant:ident = $kind:ident $name:literal, $unit:literal, $help:literal;)*) => {
+        $(const $constant: Family = Family {
             name: $name,
             unit: $unit,
             kind: MetricType::$kind,
@@ -41,7 +41,7 @@ macro_rules! families {
         };)*
 
         #[cfg(test)]
-        const FAMILIES: &[Family] = &[$($place,)*];
+        const FAMILIES: &[Family] = &[$($constant,)*];
     };
 }
 

@@ -91,7 +91,7 @@ impl Window {
     }
 
     /// Returns the index of the point that contains a second.
-    fn place(&self, second: u64) -> Option<usize> {
+    fn slot(&self, second: u64) -> Option<usize> {
         let back = self.last.checked_sub(second / self.step_s)?;
         (self.steps - 1).checked_sub(usize::try_from(back).ok()?)
     }
@@ -221,12 +221,12 @@ impl SampleRing {
         let mut counts = vec![0_u32; window.steps];
         for sample in &self.samples {
             let value = value(sample);
-            let place = window.place(sample.second).filter(|_| !value.is_nan());
-            let Some(place) = place else { continue };
-            let until_now = points[place].unwrap_or(value);
-            counts[place] += 1;
-            points[place] = Some(match aggregation {
-                Aggregation::Mean => until_now + (value - until_now) / f64::from(counts[place]),
+            let slot = window.slot(sample.second).filter(|_| !value.is_nan());
+            let Some(slot) = slot else { continue };
+            let until_now = points[slot].unwrap_or(value);
+            counts[slot] += 1;
+            points[slot] = Some(match aggregation {
+                Aggregation::Mean => until_now + (value - until_now) / f64::from(counts[slot]),
                 Aggregation::Last => value,
                 Aggregation::Max => value.max(until_now),
             });
@@ -240,11 +240,11 @@ impl SampleRing {
 
 fn followers(status: &NodeStatus) -> [(u64, u64); FOLLOWERS] {
     let mut all = [(0, 0); FOLLOWERS];
-    for (place, follower) in all.iter_mut().zip(&status.followers) {
+    for (slot, follower) in all.iter_mut().zip(&status.followers) {
         let mut members = status.members.iter();
         let id = members.find(|member| member.node == follower.node);
         let lag = lag(follower, status.last_log_index).unwrap_or(0);
-        *place = (id.map_or(0, |member| member.id), lag);
+        *slot = (id.map_or(0, |member| member.id), lag);
     }
     all
 }
@@ -437,8 +437,8 @@ mod tests {
         let ring = ring(0..40);
         let (early, late) = (shown(&ring, 31, 30, 7), shown(&ring, 39, 30, 7));
         let at = |series: &MetricsSeries, time| {
-            let place = series.times.iter().position(|one| *one == time).unwrap();
-            points(series, SeriesName::Keys)[place]
+            let slot = series.times.iter().position(|one| *one == time).unwrap();
+            points(series, SeriesName::Keys)[slot]
         };
         for time in [1_014_000, 1_021_000] {
             assert_eq!(at(&early, time), at(&late, time), "{time}");

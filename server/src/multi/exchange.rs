@@ -77,7 +77,7 @@ fn last(of: &BTreeMap<u64, u64>, run: u64) -> u64 {
 
 impl Outbox {
     /// Takes a report of the receiver.
-    pub fn heard(&mut self, seen: &[(u64, u64)]) {
+    pub fn record_report(&mut self, seen: &[(u64, u64)]) {
         self.known.extend(seen.iter().copied());
         (self.has_first_report, self.has_new_report) = (true, true);
     }
@@ -156,7 +156,7 @@ impl Outbox {
 pub struct Frames {
     state: MultiState,
     known: BTreeMap<u64, u64>,
-    place: CopyCursor,
+    cursor: CopyCursor,
 }
 
 #[derive(Debug)]
@@ -174,7 +174,7 @@ impl Frames {
         Self {
             state,
             known,
-            place: CopyCursor::Start,
+            cursor: CopyCursor::Start,
         }
     }
 
@@ -206,7 +206,7 @@ impl Iterator for Frames {
     type Item = SyncMessage;
 
     fn next(&mut self) -> Option<SyncMessage> {
-        let (frame, place) = match &self.place {
+        let (frame, cursor) = match &self.cursor {
             CopyCursor::Start => {
                 let StateCopy { seen, early, .. } = self.state.frame();
                 (SyncMessage::Start { seen, early }, CopyCursor::After(None))
@@ -218,7 +218,7 @@ impl Iterator for Frames {
             CopyCursor::End => (SyncMessage::End, CopyCursor::Over),
             CopyCursor::Over => return None,
         };
-        self.place = place;
+        self.cursor = cursor;
         Some(frame)
     }
 }

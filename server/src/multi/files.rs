@@ -294,7 +294,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::multi::state::{ChangeId, Content, MultiWrite as Wish};
+    use crate::multi::state::{ChangeId, Content, MultiWrite};
     use crate::state::{Key, shared};
 
     /// Writes so many values, each in a record of its own, and returns what the state is then.
@@ -303,7 +303,7 @@ mod tests {
         let files = Files::load(directory, &mut keeper).unwrap();
         let mut files = files.unwrap_or_else(|| Files::create(directory).unwrap());
         for n in 1..=values {
-            let wish = Wish {
+            let request = MultiWrite {
                 key: Key::try_from(format!("key{}", n % 3).as_str()).unwrap(),
                 context: (n % 2 == 0).then(Vec::new),
                 content: Some(Content {
@@ -312,7 +312,7 @@ mod tests {
                 }),
             };
             let state = &keeper.view.state;
-            let change = Arc::new(state.change(ChangeId { run, n }, wish, n).unwrap());
+            let change = Arc::new(state.change(ChangeId { run, n }, request, n).unwrap());
             keeper.take(&change).unwrap();
             files.append(&[change]).unwrap();
         }

@@ -119,7 +119,7 @@ struct MultiInner {
     copying: Arc<Semaphore>,
     backups: Arc<Semaphore>,
     reports: Mutex<Reports>,
-    standing: ArcSwap<SyncStatus>,
+    sync_status: ArcSwap<SyncStatus>,
 }
 
 /// State shared by the writer thread and readers.
@@ -185,7 +185,7 @@ impl Multi {
             copying: Arc::new(Semaphore::new(1)),
             backups: Arc::new(Semaphore::new(BACKUPS)),
             reports: Mutex::default(),
-            standing: ArcSwap::default(),
+            sync_status: ArcSwap::default(),
         }))
     }
 
@@ -263,8 +263,8 @@ impl Multi {
 
     /// Returns this node's replication status.
     #[must_use]
-    pub fn standing(&self) -> SyncStatus {
-        **self.0.standing.load()
+    pub fn sync_status(&self) -> SyncStatus {
+        **self.0.sync_status.load()
     }
 
     /// Returns the other members.
@@ -347,9 +347,12 @@ impl Multi {
     }
 
     /// Records a member's report. The first report on a connection is complete; later ones are updates.
-    pub fn heard(&self, member: u64, seen: &[(u64, u64)], is_first: bool) {
+    pub fn record_report(&self, member: u64, seen: &[(u64, u64)], is_first: bool) {
         let now = clock::now();
-        self.0.reports.lock().heard(member, seen, is_first, now);
+        self.0
+            .reports
+            .lock()
+            .record_report(member, seen, is_first, now);
     }
 
     /// Notes that the connection to a member has ended.
@@ -360,15 +363,15 @@ impl Multi {
     /// Updates the replication status from the members' reports. Call it often.
     pub fn look(&self) {
         let Ok(view) = self.view() else { return };
-        let (standing, is_new) = {
+        let (sync_status, is_new) = {
             let mut reports = self.0.reports.lock();
             let was_open = reports.is_open;
-            let standing = reports.look(&view.state, clock::now());
-            (standing, reports.is_open && !was_open)
+            let sync_status = reports.look(&view.state, clock::now());
+            (sync_status, reports.is_open && !was_open)
         };
         let metrics = &self.0.shown.metrics;
-        metrics.multi_exchange(standing.missing, standing.unsent);
-        self.0.standing.store(Arc::new(standing));
+        metrics.multi_exchange(sync_status.missing, sync_status.unsent);
+        self.0.sync_status.store(Arc::new(sync_status));
         if is_new {
             self.0.shown.changed.notify_waiters();
         }
@@ -380,14 +383,14 @@ impl Multi {
             loop {
                 self.look();
                 let has_recent_contact = self.0.reports.lock().has_recent_contact(clock::now());
-                if self.standing().unsent == 0 || !has_recent_contact {
+                if self.sync_status().unsent == 0 || !has_recent_contact {
                     return;
                 }
                 runtime::sleep(Duration::from_millis(20)).await;
             }
         };
         if runtime::timeout(HANDING_ON, handed_on).await.is_err() {
-            let unsent = self.standing().unsent;
+            let unsent = self.sync_status().unsent;
             tracing::warn!(
                 "{unsent} multi-master changes are on this node only, not yet replicated"
             );

@@ -71,7 +71,13 @@ impl Reports {
     }
 
     /// Records a report. The first report on a connection is complete; later ones are updates.
-    pub(super) fn heard(&mut self, id: u64, seen: &[(u64, u64)], is_first: bool, now: Instant) {
+    pub(super) fn record_report(
+        &mut self,
+        id: u64,
+        seen: &[(u64, u64)],
+        is_first: bool,
+        now: Instant,
+    ) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
         };
@@ -97,7 +103,7 @@ impl Reports {
     pub(super) fn look(&mut self, state: &MultiState, now: Instant) -> SyncStatus {
         let since = |at: Instant| now.saturating_duration_since(at);
         let mut most: BTreeMap<u64, u64> = BTreeMap::new();
-        let mut standing = SyncStatus {
+        let mut sync_status = SyncStatus {
             members: self.members.len(),
             ..SyncStatus::default()
         };
@@ -106,21 +112,22 @@ impl Reports {
             if is_reachable && state.covers(&member.seen) {
                 member.covered = Some(now);
             }
-            standing.covered += usize::from(member.covered.is_some_and(|at| since(at) <= RECENT));
+            sync_status.covered +=
+                usize::from(member.covered.is_some_and(|at| since(at) <= RECENT));
             for (run, n) in &member.seen {
                 let most = most.entry(*run).or_default();
                 *most = (*most).max(*n);
             }
         }
         for (run, n) in &most {
-            standing.missing += n.saturating_sub(state.last(*run));
+            sync_status.missing += n.saturating_sub(state.last(*run));
         }
         if !self.members.is_empty() {
             let lacked = |(run, n): (u64, u64)| n - n.min(most.get(&run).copied().unwrap_or(0));
-            standing.unsent = state.seen().map(lacked).sum();
+            sync_status.unsent = state.seen().map(lacked).sum();
         }
         self.is_open |= self.may_open(state, now);
-        standing
+        sync_status
     }
 
     /// Returns whether this node has caught up with each member's first report, or has stopped waiting for it.
@@ -193,14 +200,14 @@ mod tests {
         reports.look(&state(7, 0), began);
         assert!(!reports.is_open, "the members are not known");
         reports.set(members(), &state(7, 0), began);
-        reports.heard(2, &[(7, 3)], true, began);
-        reports.heard(2, &[(7, 9)], false, began);
+        reports.record_report(2, &[(7, 3)], true, began);
+        reports.record_report(2, &[(7, 9)], false, began);
         reports.look(&state(7, 2), began + second);
         assert!(!reports.is_open, "node2 is not waited for, node1 is");
-        let standing = reports.look(&state(7, 3), began + second);
+        let sync_status = reports.look(&state(7, 3), began + second);
         assert!(reports.is_open);
-        assert_eq!((standing.missing, standing.unsent), (6, 0));
-        assert_eq!((standing.covered, standing.members), (0, 2));
+        assert_eq!((sync_status.missing, sync_status.unsent), (6, 0));
+        assert_eq!((sync_status.covered, sync_status.members), (0, 2));
     }
 
     #[test]
@@ -208,7 +215,7 @@ mod tests {
         let (began, second) = (clock::now(), Duration::from_secs(1));
         let mut reports = Reports::default();
         reports.set(members(), &state(7, 0), began);
-        reports.heard(2, &[(7, 3)], true, began);
+        reports.record_report(2, &[(7, 3)], true, began);
         reports.look(&state(7, 0), began + 60 * second);
         assert!(!reports.is_open, "an empty node is not empty by mistake");
         reports.ended(2);
@@ -217,11 +224,11 @@ mod tests {
 
         let mut reports = Reports::default();
         reports.set(members(), &state(8, 1), began);
-        reports.heard(2, &[(7, 3)], true, began);
+        reports.record_report(2, &[(7, 3)], true, began);
         reports.look(&state(8, 1), began + 9 * second);
         assert!(!reports.is_open);
-        let standing = reports.look(&state(8, 1), began + 10 * second);
+        let sync_status = reports.look(&state(8, 1), began + 10 * second);
         assert!(reports.is_open);
-        assert_eq!((standing.missing, standing.unsent), (3, 1));
+        assert_eq!((sync_status.missing, sync_status.unsent), (3, 1));
     }
 }

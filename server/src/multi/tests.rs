@@ -223,7 +223,7 @@ impl MultiSim {
     fn step(&mut self, at: usize, most: usize) {
         let link = &mut self.links[at];
         let seen: Vec<_> = self.nodes[link.to].state().seen().collect();
-        link.outbox.heard(&seen);
+        link.outbox.record_report(&seen);
         let from = &self.nodes[link.from].keeper.view;
         // Two steps are the time after which a receiver counts as standing still.
         let now = self.began + Duration::from_millis(500) * u32::try_from(self.ticks).unwrap();

@@ -154,7 +154,7 @@ impl AppendSession {
             };
             match frame {
                 Ok(frame) => {
-                    self.movement.heard();
+                    self.movement.record_progress();
                     return frame;
                 }
                 // An idle stream is healthy, and so is one that is busy with a large request.

@@ -255,7 +255,7 @@ async fn session(
             },
         };
         if pending.is_empty() {
-            movement.heard();
+            movement.record_progress();
         }
         gather(call, &mut buffer, &pending);
         while buffer.len() < WRITE_BYTES {

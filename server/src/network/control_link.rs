@@ -63,7 +63,7 @@ impl ControlLink {
     pub(super) async fn exchange(
         &mut self,
         request: Control,
-        vouch: &(dyn Fn() -> Option<Freshness> + Send + Sync),
+        freshness: &(dyn Fn() -> Option<Freshness> + Send + Sync),
     ) -> io::Result<ControlReply> {
         while self.unanswered >= UNDER_WAY {
             self.answer().await?;
@@ -74,8 +74,8 @@ impl ControlLink {
                 rpc,
                 // While a reply is outstanding, the time of the peer's last reply is unknown.
                 beat: match self.unanswered {
-                    0 => self.beats.next(vouch),
-                    _ => BeatSender::default().next(vouch),
+                    0 => self.beats.next(freshness),
+                    _ => BeatSender::default().next(freshness),
                 },
             }),
         };

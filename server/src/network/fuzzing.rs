@@ -169,13 +169,13 @@ pub(crate) mod tests {
 
     /// The seeds of Raft's own messages.
     fn raft_seeds() -> Vec<Seed> {
-        let vouch = Freshness {
+        let freshness = Freshness {
             quorum_age: Duration::from_millis(40),
             covers: 6,
         };
         let heartbeat = ControlRequest::Heartbeat(BeatRequest {
             rpc: append(Vec::new()),
-            beat: BeatSender::default().next(|| Some(vouch)),
+            beat: BeatSender::default().next(|| Some(freshness)),
         });
         let entries = [Payload::Blank, Payload::Normal(command().into())];
         let entries = entries.into_iter().zip(8..);

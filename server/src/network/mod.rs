@@ -1,6 +1,6 @@
 //! The peer protocol on `-raddr`: TCP, length-delimited postcard frames.
 //!
-//! Every connection starts with a `Hello` that names both sides and its purpose, so that a
+//! Every connection starts with a `Handshake` that names both sides and its purpose, so that a
 //! stale address can never reach another node or another cluster. Then, by purpose:
 //!
 //! - *append*: pipelined `AppendEntries`, one connection per replication session;

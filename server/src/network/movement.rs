@@ -41,7 +41,7 @@ impl Movement {
     }
 
     /// Notes that something has come from the peer.
-    pub(super) fn heard(&mut self) {
+    pub(super) fn record_progress(&mut self) {
         self.moved = clock::now();
     }
 
@@ -59,7 +59,7 @@ impl Movement {
     pub(super) fn is_blocked(&mut self, limit: Duration) -> bool {
         let is_sending = self.look();
         if !is_sending {
-            self.heard();
+            self.record_progress();
         }
         is_sending && clock::since(self.moved) >= limit
     }

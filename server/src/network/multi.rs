@@ -100,8 +100,8 @@ async fn hear(
         let frame = timeout(SILENT, reports.next()).await?;
         match decode(&frame.ok_or(io::ErrorKind::UnexpectedEof)??)? {
             PeerReport::Seen(seen) => {
-                multi.heard(to, &seen, is_first);
-                outbox.lock().heard(&seen);
+                multi.record_report(to, &seen, is_first);
+                outbox.lock().record_report(&seen);
                 is_first = false;
             }
             PeerReport::Copy => wants_copy.notify_one(),
@@ -167,15 +167,15 @@ pub(super) async fn receive(connection: Connection, multi: &Multi) -> io::Result
 
 /// Reports this node's progress: in full first, then incrementally, at least once a second.
 async fn report(multi: &Multi, mut sink: Sink, wants_copy: &Notify) -> io::Result<()> {
-    let mut told = MultiState::default();
+    let mut reported = MultiState::default();
     let mut is_first = true;
     let mut at = clock::now();
     loop {
         let state = multi.view().map_err(io::Error::other)?.state;
-        let news = state.news_since(&told);
+        let news = state.news_since(&reported);
         if is_first || !news.is_empty() || clock::since(at) >= REPORT_AGAIN {
             sink.send(encode(&PeerReport::Seen(news))?).await?;
-            (told, is_first, at) = (state, false, clock::now());
+            (reported, is_first, at) = (state, false, clock::now());
         }
         tokio::select! {
             () = sleep(REPORT) => {}

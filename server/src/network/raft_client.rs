@@ -36,7 +36,7 @@ type ReconnectHook = Arc<dyn Fn(NodeId) + Send + Sync>;
 #[derive(Clone)]
 pub struct NetworkFactory {
     dialler: Dialler,
-    vouch: FreshnessSource,
+    freshness: FreshnessSource,
     returned: ReconnectHook,
     is_silent: SilenceCheck,
     /// A connection on which nothing has moved for this long is given up.
@@ -59,11 +59,11 @@ impl NetworkFactory {
         local: LocalNode,
         addresses: Addresses,
         stall: Duration,
-        vouch: impl Fn() -> Option<Freshness> + Send + Sync + 'static,
+        freshness: impl Fn() -> Option<Freshness> + Send + Sync + 'static,
     ) -> Self {
         Self {
             dialler: Dialler::new(local, addresses),
-            vouch: Arc::new(vouch),
+            freshness: Arc::new(freshness),
             returned: Arc::new(|_member| {}),
             is_silent: Arc::new(|| false),
             stall,
@@ -191,7 +191,9 @@ impl PeerLink {
         };
         let is_new = !link.has_answered();
         let reply =
-            match tokio::time::timeout(limit, link.exchange(request, &*self.network.vouch)).await {
+            match tokio::time::timeout(limit, link.exchange(request, &*self.network.freshness))
+                .await
+            {
                 Ok(Ok(reply)) => reply,
                 Ok(Err(error)) => {
                     self.control = None;

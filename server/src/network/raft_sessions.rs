@@ -158,7 +158,7 @@ async fn beat(
         Ok(reply) => {
             // A refused heartbeat comes from a deposed leader and proves nothing.
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
-                contact.heard(arrived, commit_index);
+                contact.record_contact(arrived, commit_index);
                 beats.received(beat, contact);
             }
             ControlReply::Append(reply)

@@ -244,7 +244,7 @@ impl Consensus {
             ServerState::Leader => Role::Leader,
             ServerState::Candidate => Role::Candidate,
             ServerState::Follower => Role::Follower,
-            // Removal is detected by querying the peers: see `node::standing`.
+            // Removal is detected by querying the peers: see `node::id_status`.
             ServerState::Learner | ServerState::Shutdown => Role::Learner,
         };
         let leader = metrics.current_leader.and_then(|id| {
@@ -330,7 +330,7 @@ impl Consensus {
 
     /// Returns the freshness guarantee that this node can give as leader.
     #[must_use]
-    pub fn vouch(&self) -> Option<Freshness> {
+    pub fn freshness(&self) -> Option<Freshness> {
         // Read the age first, so that the state includes every write acknowledged before the round.
         let (term, quorum_age) = self.quorum()?;
         let position = self.published.position();

@@ -38,7 +38,7 @@ pub struct Beat {
     /// Time between receiving the previous reply on this connection and sending this heartbeat.
     since_reply: Option<Duration>,
     /// `None` while the leader has committed nothing in its own term.
-    vouch: Option<Freshness>,
+    freshness: Option<Freshness>,
 }
 
 /// The leader's end of one connection for heartbeats.
@@ -50,12 +50,12 @@ pub struct BeatSender {
 
 impl BeatSender {
     /// Builds the data for the next heartbeat.
-    pub fn next(&self, vouch: impl FnOnce() -> Option<Freshness>) -> Beat {
+    pub fn next(&self, freshness: impl FnOnce() -> Option<Freshness>) -> Beat {
         // Read the clock first, so that the guarantee is not older than the reported send time.
         let since_reply = self.replied.map(clock::since);
         Beat {
             since_reply,
-            vouch: vouch(),
+            freshness: freshness(),
         }
     }
 
@@ -77,8 +77,8 @@ impl BeatReceiver {
     pub fn received(&self, beat: Beat, contact: &Contact) {
         // The leader had our reply before it sent this.
         let sent = self.replied.zip(beat.since_reply);
-        if let Some(((replied, after), vouch)) = sent.zip(beat.vouch) {
-            contact.note_freshness(replied + after, vouch);
+        if let Some(((replied, after), freshness)) = sent.zip(beat.freshness) {
+            contact.note_freshness(replied + after, freshness);
         }
     }
 
@@ -112,16 +112,16 @@ pub struct Contact(Arc<Mutex<ContactInner>>);
 
 impl Contact {
     /// Notes that a heartbeat arrived at `arrived`.
-    pub fn heard(&self, arrived: Instant, commit_index: u64) {
+    pub fn record_contact(&self, arrived: Instant, commit_index: u64) {
         let mut inner = self.0.lock();
         inner.last_contact = Some(arrived);
         inner.commit_index = commit_index;
     }
 
     /// Records the freshness guarantee of a heartbeat sent no earlier than `sent`.
-    fn note_freshness(&self, sent: Instant, vouch: Freshness) {
+    fn note_freshness(&self, sent: Instant, freshness: Freshness) {
         let mut inner = self.0.lock();
-        let Some(round_began) = sent.checked_sub(vouch.quorum_age) else {
+        let Some(round_began) = sent.checked_sub(freshness.quorum_age) else {
             return;
         };
         // Keep the oldest, so that a state that keeps falling behind still reaches one. Keep the newest for a state
@@ -131,15 +131,15 @@ impl Contact {
         }
         inner.ahead.push_back(ReceivedBeat {
             round_began,
-            covers: vouch.covers,
+            covers: freshness.covers,
         });
     }
 
     /// Records this leader's last quorum round, whose age was read at `asked` or later. After a leader change, the
     /// round bounds this node's staleness until the first contact with the new leader.
-    pub(super) fn led(&self, asked: Instant, vouch: Freshness) {
+    pub(super) fn led(&self, asked: Instant, freshness: Freshness) {
         // The covered index came from this node's state, so it is already applied.
-        let round_began = asked.checked_sub(vouch.quorum_age);
+        let round_began = asked.checked_sub(freshness.quorum_age);
         let mut inner = self.0.lock();
         inner.covered = inner.covered.max(round_began);
     }
@@ -169,7 +169,7 @@ impl Contact {
 
     /// Returns the time since any heartbeat.
     #[must_use]
-    pub fn since_heard(&self) -> Option<Duration> {
+    pub fn since_last_contact(&self) -> Option<Duration> {
         self.0.lock().last_contact.map(clock::since)
     }
 }
@@ -178,7 +178,7 @@ impl Contact {
 mod tests {
     use super::*;
 
-    fn vouch(seconds: u64, covers: u64) -> Freshness {
+    fn freshness(seconds: u64, covers: u64) -> Freshness {
         Freshness {
             quorum_age: Duration::from_secs(seconds),
             covers,
@@ -189,8 +189,8 @@ mod tests {
     fn age_counts_from_the_newest_heartbeat_that_is_applied() {
         let contact = Contact::default();
         assert_eq!(contact.age(100), None);
-        contact.note_freshness(clock::now(), vouch(5, 10));
-        contact.note_freshness(clock::now(), vouch(1, 20));
+        contact.note_freshness(clock::now(), freshness(5, 10));
+        contact.note_freshness(clock::now(), freshness(1, 20));
         assert_eq!(contact.age(9), None);
         assert!(contact.age(15).unwrap() >= Duration::from_secs(5));
         let age = contact.age(20).unwrap();
@@ -206,42 +206,42 @@ mod tests {
         let held_up = clock::now()
             .checked_sub(Duration::from_secs(9))
             .expect("the machine runs for longer than that");
-        contact.heard(clock::now(), 10);
-        contact.note_freshness(held_up, vouch(0, 10));
+        contact.record_contact(clock::now(), 10);
+        contact.note_freshness(held_up, freshness(0, 10));
         assert!(contact.age(10).unwrap() >= Duration::from_secs(9));
-        assert!(contact.since_heard().unwrap() < Duration::from_secs(9));
+        assert!(contact.since_last_contact().unwrap() < Duration::from_secs(9));
     }
 
     #[test]
     fn only_a_heartbeat_that_answers_a_reply_is_dated() {
         let (mut leader, mut follower) = (BeatSender::default(), BeatReceiver::default());
         let contact = Contact::default();
-        follower.received(leader.next(|| Some(vouch(0, 10))), &contact);
+        follower.received(leader.next(|| Some(freshness(0, 10))), &contact);
         assert_eq!(contact.age(10), None, "it may have been sent at any time");
         follower.replying();
         leader.replied();
-        follower.received(leader.next(|| Some(vouch(0, 10))), &contact);
+        follower.received(leader.next(|| Some(freshness(0, 10))), &contact);
         assert!(contact.age(10).unwrap() < Duration::from_secs(1));
     }
 
     #[test]
     fn a_leader_that_vouches_for_nothing_proves_nothing() {
         let contact = Contact::default();
-        contact.heard(clock::now(), 10);
+        contact.record_contact(clock::now(), 10);
         assert_eq!(contact.age(10), None);
-        assert!(contact.since_heard().is_some());
+        assert!(contact.since_last_contact().is_some());
     }
 
     #[test]
     fn a_leader_that_was_followed_counts_from_its_own_last_round() {
         let contact = Contact::default();
-        contact.led(clock::now(), vouch(9, 10));
+        contact.led(clock::now(), freshness(9, 10));
         assert!(contact.age(10).unwrap() >= Duration::from_secs(9));
-        contact.led(clock::now(), vouch(3, 12));
+        contact.led(clock::now(), freshness(3, 12));
         let age = contact.age(12).unwrap();
         let bounds = Duration::from_secs(3)..Duration::from_secs(9);
         assert!(bounds.contains(&age), "{age:?}");
-        contact.note_freshness(clock::now(), vouch(1, 20));
+        contact.note_freshness(clock::now(), freshness(1, 20));
         assert!(contact.age(19).unwrap() >= Duration::from_secs(3));
         assert!(contact.age(20).unwrap() < Duration::from_secs(3));
     }
@@ -250,7 +250,7 @@ mod tests {
     fn memory_is_bounded_while_the_state_lags() {
         let contact = Contact::default();
         for index in 0..1_000 {
-            contact.note_freshness(clock::now(), vouch(1_000 - index, 1_000 + index));
+            contact.note_freshness(clock::now(), freshness(1_000 - index, 1_000 + index));
         }
         assert_eq!(contact.0.lock().ahead.len(), REMEMBERED);
         let age = |applied| contact.age(applied).expect("the oldest is remembered");

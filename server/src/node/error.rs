@@ -23,11 +23,11 @@ pub enum ServiceError {
         request_id: RequestId,
         reason: String,
     },
-    /// The node did not reach `wanted` within the request's wait.
+    /// The node did not reach `requested` within the request's wait.
     #[error(
-        "this node has not caught up: its applied index is {applied}, the request needs {wanted}"
+        "this node has not caught up: its applied index is {applied}, the request needs {requested}"
     )]
-    NotCaughtUp { wanted: u64, applied: u64 },
+    NotCaughtUp { requested: u64, applied: u64 },
     #[error("this node is stopping")]
     Draining,
     #[error("this node is starting: {0}")]
@@ -51,9 +51,9 @@ pub enum ServiceError {
     /// The text is for the log, not for the client.
     #[error("internal: {0}")]
     Internal(String),
-    #[error("revision {wanted} has been compacted; the oldest available revision is {oldest}")]
+    #[error("revision {requested} has been compacted; the oldest available revision is {oldest}")]
     RevisionGone {
-        wanted: u64,
+        requested: u64,
         oldest: u64,
         current: u64,
     },
@@ -85,11 +85,11 @@ pub enum ServiceError {
     ReadOnly,
     /// A stream's resume point is ahead of the cluster's latest revision.
     #[error(
-        "revision {wanted} is ahead of the cluster's latest revision, {current}; was the cluster \
+        "revision {requested} is ahead of the cluster's latest revision, {current}; was the cluster \
          restored from a backup? Read the state again, or use `on_compacted=snapshot`"
     )]
     RevisionAhead {
-        wanted: u64,
+        requested: u64,
         oldest: u64,
         current: u64,
     },

@@ -141,7 +141,7 @@ impl Node {
             let others = facts.voters.iter().copied().filter(|id| *id != me);
             // Only a reachability probe; this request is answered at once.
             let asked = others.map(|id| {
-                let question = PeerRequest::Standing { id };
+                let question = PeerRequest::IdStatus { id };
                 self.0.peers.call(id, question, TRANSFER_WAIT)
             });
             let answers = futures::future::join_all(asked).await;

@@ -90,10 +90,10 @@ impl Node {
                     .map(PeerReply::Changed)
                     .map_err(|error| ServiceError::Internal(error.to_string()))
             }
-            PeerRequest::Standing { id } => self
+            PeerRequest::IdStatus { id } => self
                 .member_state_for_peer(from, id)
                 .await
-                .map(PeerReply::Standing),
+                .map(PeerReply::IdStatus),
             PeerRequest::UpdateMember { id, .. } => Err(ServiceError::InvalidArgument(format!(
                 "node {from} must not change the addresses of node {id}"
             ))),

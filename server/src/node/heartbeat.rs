@@ -28,9 +28,9 @@ impl Node {
     /// Returns the cluster status. A separate task collects it: a watcher whose client does not read is not polled,
     /// and would block the other watchers.
     pub(super) fn heartbeat(&self) -> BoxFuture<'static, Arc<ClusterSample>> {
-        let (told, heartbeat) = oneshot::channel();
+        let (sender, heartbeat) = oneshot::channel();
         let node = self.clone();
-        runtime::detach(async move { drop(told.send(node.ask_members().await)) });
+        runtime::detach(async move { drop(sender.send(node.ask_members().await)) });
         async move {
             match heartbeat.await {
                 Ok(heartbeat) => heartbeat,

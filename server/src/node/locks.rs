@@ -62,7 +62,7 @@ struct RenewedClaim {
     due: Instant,
     /// The claim certainly lives until a TTL after this moment.
     confirmed: Instant,
-    standing: watch::Sender<ClaimState>,
+    claim_state: watch::Sender<ClaimState>,
 }
 
 /// Keeps a claim alive until it is dropped. The claim itself is not ended by that.
@@ -71,7 +71,7 @@ pub struct RenewalGuard {
     keeper: Arc<ClaimRenewer>,
     session: SessionId,
     number: u64,
-    standing: watch::Receiver<ClaimState>,
+    claim_state: watch::Receiver<ClaimState>,
 }
 
 impl Drop for RenewalGuard {
@@ -87,7 +87,7 @@ impl Drop for RenewalGuard {
 impl RenewalGuard {
     /// Returns whether another request for the same claim keeps it now.
     fn is_superseded(&self) -> bool {
-        self.standing.has_changed().is_err()
+        self.claim_state.has_changed().is_err()
     }
 
     /// Returns a moment after which the claim certainly lived for a TTL; `None` when another request
@@ -101,8 +101,12 @@ impl RenewalGuard {
 
     /// Waits until the claim is no longer in `known` standing, and returns the new one. Cancel safe.
     pub async fn changed(&mut self, known: ClaimState) -> ClaimState {
-        match self.standing.wait_for(|standing| *standing != known).await {
-            Ok(standing) => *standing,
+        match self
+            .claim_state
+            .wait_for(|claim_state| *claim_state != known)
+            .await
+        {
+            Ok(claim_state) => *claim_state,
             // Another request for the same claim has replaced this one.
             Err(_closed) => ClaimState::Lost,
         }
@@ -216,7 +220,7 @@ impl Node {
         confirmed: Instant,
         first: ClaimState,
     ) -> RenewalGuard {
-        let (sender, standing) = watch::channel(first);
+        let (sender, claim_state) = watch::channel(first);
         let keeper = self.0.keeper.clone();
         let number = keeper.numbers.fetch_add(1, Ordering::Relaxed);
         let kept = RenewedClaim {
@@ -225,7 +229,7 @@ impl Node {
             ttl,
             due: confirmed + ttl / 3,
             confirmed,
-            standing: sender,
+            claim_state: sender,
         };
         keeper.claims.lock().insert(session, kept);
         // Catch up on changes applied before the insert; `follow_claims` handles later ones.
@@ -235,7 +239,7 @@ impl Node {
             keeper,
             session,
             number,
-            standing,
+            claim_state,
         }
     }
 
@@ -264,10 +268,10 @@ impl Node {
 
 impl RenewedClaim {
     fn note(&self, found: ClaimState) {
-        self.standing.send_if_modified(|standing| {
-            let is_news = *standing != found && *standing != ClaimState::Lost;
+        self.claim_state.send_if_modified(|claim_state| {
+            let is_news = *claim_state != found && *claim_state != ClaimState::Lost;
             if is_news {
-                *standing = found;
+                *claim_state = found;
             }
             is_news
         });
@@ -277,29 +281,29 @@ impl RenewedClaim {
 /// Tracks the state of the claims that this node renews. Runs until it is dropped.
 pub(super) async fn follow_claims(node: Node) {
     let events = node.0.consensus.published().events().clone();
-    let mut told = events.applied();
+    let mut cursor = events.applied();
     loop {
-        match events.take(told, TAKE, TAKE_BYTES).await {
+        match events.take(cursor, TAKE, TAKE_BYTES).await {
             Ok(EventBatch::Changes(entries)) => {
                 let claims = node.0.keeper.claims.lock();
                 for entry in &entries {
-                    told = entry.revision();
+                    cursor = entry.revision();
                     for change in &entry.set().changes {
                         if let Change::Lock(change) = change
                             && let Some(kept) = claims.get(&change.session)
-                            && let Some(standing) = standing_after(change)
+                            && let Some(claim_state) = claim_state_after(change)
                         {
-                            kept.note(standing);
+                            kept.note(claim_state);
                         }
                     }
                 }
             }
             Ok(EventBatch::UpTo(applied)) => {
-                told = told.max(applied);
-                events.changed(told).await;
+                cursor = cursor.max(applied);
+                events.changed(cursor).await;
             }
             Ok(EventBatch::Gone { .. }) | Err(_) => {
-                told = events.applied();
+                cursor = events.applied();
                 let kept: Vec<_> = node.0.keeper.claims.lock().keys().copied().collect();
                 for session in kept {
                     node.look_up(session);
@@ -311,7 +315,7 @@ pub(super) async fn follow_claims(node: Node) {
 }
 
 /// Ignores `Queued`: a claim is registered only after it was queued or granted, so that change is always outdated.
-fn standing_after(change: &ClaimChange) -> Option<ClaimState> {
+fn claim_state_after(change: &ClaimChange) -> Option<ClaimState> {
     match change.kind {
         LockChangeKind::Queued => None,
         LockChangeKind::Granted => change.token.map(|token| ClaimState::Holds { token }),
@@ -347,7 +351,7 @@ impl ClaimRenewer {
             if lost_at <= now {
                 kept.note(ClaimState::Lost);
             }
-            if *kept.standing.borrow() == ClaimState::Lost {
+            if *kept.claim_state.borrow() == ClaimState::Lost {
                 continue;
             }
             if kept.due <= now + TOGETHER {
@@ -404,30 +408,30 @@ mod tests {
     fn claim(keeper: &ClaimRenewer, left: Duration) -> watch::Receiver<ClaimState> {
         let now = clock::now();
         let ttl = Duration::from_secs(10);
-        let (standing, told) = watch::channel(ClaimState::Holds { token: 7 });
+        let (claim_state, cursor) = watch::channel(ClaimState::Holds { token: 7 });
         let kept = RenewedClaim {
             number: 0,
             lock: LockName::try_from("lock").unwrap(),
             ttl,
             due: now + left + IDLE,
             confirmed: now + left - ttl,
-            standing,
+            claim_state,
         };
         keeper.claims.lock().insert(SessionId(7), kept);
-        told
+        cursor
     }
 
     #[test]
     fn a_claim_that_cannot_be_renewed_is_lost_before_its_time_is_over() {
         let keeper = ClaimRenewer::default();
-        let told = claim(&keeper, Duration::from_millis(300));
+        let cursor = claim(&keeper, Duration::from_millis(300));
         let (_, next) = keeper.take_due();
-        assert_eq!(*told.borrow(), ClaimState::Holds { token: 7 });
+        assert_eq!(*cursor.borrow(), ClaimState::Holds { token: 7 });
         assert!(next <= Duration::from_millis(200), "{next:?}");
 
         // The next look would be too late.
-        let told = claim(&keeper, TOGETHER);
+        let cursor = claim(&keeper, TOGETHER);
         keeper.take_due();
-        assert_eq!(*told.borrow(), ClaimState::Lost);
+        assert_eq!(*cursor.borrow(), ClaimState::Lost);
     }
 }

@@ -10,6 +10,7 @@
 //! A follower forwards a `default` read of one key. A `default` listing may be large, so the follower serves it
 //! locally after applying the leader's lease-based read index.
 
+mod background;
 pub mod backup;
 mod consensus;
 mod contact;
@@ -19,16 +20,17 @@ mod foreign;
 mod hand_over;
 mod handler;
 pub mod heartbeat;
-mod housekeeping;
+#[cfg(not(feature = "simulation"))]
+pub mod history;
+mod id_status;
 pub mod listing;
 pub mod locks;
 mod log_clock;
 mod log_reach;
+mod member_tasks;
 mod membership;
 #[cfg(not(feature = "simulation"))]
 mod older_copy;
-#[cfg(not(feature = "simulation"))]
-pub mod past;
 mod proposals;
 mod quorum;
 mod reads;
@@ -42,11 +44,9 @@ mod round_trips;
 mod rounds;
 mod slots;
 mod stalled_commits;
-mod standing;
 mod status;
 mod succession;
 mod ticks;
-mod upkeep;
 pub mod watch;
 mod without_entries;
 mod writes;
@@ -66,12 +66,13 @@ use crate::runtime;
 use crate::state::{Position, RequestId};
 
 pub use crate::state::StateView;
+pub use background::BackgroundTasks;
 pub use consensus::Consensus;
 pub use contact::{Beat, BeatReceiver, BeatSender, Contact, Freshness};
 pub use disk::FullDisks;
 pub use error::ServiceError;
 pub use foreign::ForeignNode;
-pub use housekeeping::BackgroundTasks;
+pub use id_status::IdStatus;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use older_copy::MissingEntries;
 pub use remote::{
@@ -84,7 +85,6 @@ pub use request::{
 };
 pub use revision_lists::RevisionList;
 pub use round_trips::RoundTrips;
-pub use standing::IdStatus;
 
 use consensus::{Facts, Leader};
 use log_clock::LogClock;
@@ -152,7 +152,7 @@ struct NodeInner {
     backups: Arc<Semaphore>,
     /// This node's history; set once, before requests are served.
     #[cfg(not(feature = "simulation"))]
-    history: past::HistoryAccess,
+    history: history::HistoryAccess,
     /// Wakes streams when the leader changes or is lost.
     facts_changed: Notify,
 }
@@ -211,7 +211,7 @@ impl Node {
             keeper: Arc::default(),
             backups: Arc::new(Semaphore::new(backup::AT_ONCE)),
             #[cfg(not(feature = "simulation"))]
-            history: past::HistoryAccess::new(),
+            history: history::HistoryAccess::new(),
             facts_changed: Notify::new(),
         }))
     }
@@ -241,7 +241,13 @@ impl Node {
         }
         let remote = facts.remote_leader(self.0.consensus.id()).is_some();
         let silence = 2 * self.0.options.raft.election_max;
-        if remote && self.0.contact.since_heard().is_none_or(|age| age > silence) {
+        if remote
+            && self
+                .0
+                .contact
+                .since_last_contact()
+                .is_none_or(|age| age > silence)
+        {
             return Arc::new(Facts {
                 leader: None,
                 ..(*facts).clone()
@@ -296,8 +302,8 @@ impl Node {
     /// Records the latest quorum round, to bound staleness after losing leadership. Call frequently.
     fn note_own_round(&self) {
         let asked = clock::now();
-        if let Some(vouch) = self.0.consensus.vouch() {
-            self.0.contact.led(asked, vouch);
+        if let Some(freshness) = self.0.consensus.freshness() {
+            self.0.contact.led(asked, freshness);
         }
     }
 

@@ -200,8 +200,8 @@ impl Node {
                 }
             }
         }
-        if let Some(wanted) = options.min_revision {
-            self.reach(wanted, options.wait).await?;
+        if let Some(requested) = options.min_revision {
+            self.reach(requested, options.wait).await?;
         }
         let mut answer = self.answer(level, self.dated(read));
         if level != ReadLevel::Stale {
@@ -217,8 +217,8 @@ impl Node {
         facts: &Facts,
         read: impl Fn(&StateView) -> T + Send + Sync,
     ) -> Result<Answer<T>, ServiceError> {
-        if let Some(wanted) = options.min_revision {
-            self.reach(wanted, options.wait).await?;
+        if let Some(requested) = options.min_revision {
+            self.reach(requested, options.wait).await?;
         }
         // Read before the lease is checked: while the lease held, this was the newest state.
         let dated = self.dated(&read);
@@ -308,17 +308,17 @@ impl Node {
         }
     }
 
-    /// Waits until this node has applied `wanted`.
-    async fn reach(&self, wanted: u64, wait: Duration) -> Result<(), ServiceError> {
+    /// Waits until this node has applied `requested`.
+    async fn reach(&self, requested: u64, wait: Duration) -> Result<(), ServiceError> {
         let published = self.0.consensus.published();
-        if published.position().applied_index >= wanted {
+        if published.position().applied_index >= requested {
             return Ok(());
         }
         let wait = wait.min(Duration::from_millis(limits::READ_WAIT_MS));
-        match runtime::timeout(wait, published.reached(wanted)).await {
+        match runtime::timeout(wait, published.reached(requested)).await {
             Ok(()) => Ok(()),
             Err(Elapsed) => Err(ServiceError::NotCaughtUp {
-                wanted,
+                requested,
                 applied: published.position().applied_index,
             }),
         }

@@ -57,7 +57,7 @@ pub enum PeerRequest {
     /// Removes or promotes a member, possibly as a dry run.
     Change(ChangeRequest),
     /// Checks whether `id` is still a member. Sent by that node, and forwarded to the leader.
-    Standing {
+    IdStatus {
         id: NodeId,
     },
     /// A read of one key at `consistent` on the leader, for a node whose disk is full.
@@ -81,7 +81,7 @@ pub enum PeerReply {
     Updated,
     /// `MemberPlan` as JSON.
     Changed(Vec<u8>),
-    Standing(IdStatus),
+    IdStatus(IdStatus),
 }
 
 /// Why a peer has not answered.

@@ -36,8 +36,8 @@ impl RoundTrips {
     /// Returns a member's value, or else the default, which is also the minimum.
     #[must_use]
     pub fn of(&self, id: NodeId) -> Duration {
-        let told = self.0.read().get(&id).copied();
-        told.unwrap_or(RaftOptions::ROUND_TRIP)
+        let reported = self.0.read().get(&id).copied();
+        reported.unwrap_or(RaftOptions::ROUND_TRIP)
     }
 }
 

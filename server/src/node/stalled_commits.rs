@@ -64,14 +64,14 @@ struct CommitWatch {
 }
 
 impl CommitWatch {
-    /// Samples the log. `last` is its last index; `is_heard` is true while a majority responds.
-    fn look(&mut self, log: LeadersLog, last: u64, is_heard: bool, now: Instant) {
+    /// Samples the log. `last` is its last index; `has_quorum_contact` is true while a majority responds.
+    fn look(&mut self, log: LeadersLog, last: u64, has_quorum_contact: bool, now: Instant) {
         let looked = self.looked.replace(now);
         let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
         let is_same = self.log.replace(log) == Some(log);
         // Missing responses are expected while heartbeats are paused.
-        let is_heard = is_heard || self.was_silent(now);
-        let waits = has_looked && is_same && is_heard && log.committed < last;
+        let has_quorum_contact = has_quorum_contact || self.was_silent(now);
+        let waits = has_looked && is_same && has_quorum_contact && log.committed < last;
         self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
     }
 
@@ -246,8 +246,8 @@ mod tests {
     ) -> Instant {
         let looks = u32::try_from(time.as_millis() / LOOK.as_millis()).unwrap();
         for look in 1..=looks {
-            let (log, is_heard) = log(look);
-            watch.look(log, 100, is_heard, from + look * LOOK);
+            let (log, has_quorum_contact) = log(look);
+            watch.look(log, 100, has_quorum_contact, from + look * LOOK);
         }
         from + looks * LOOK
     }

@@ -73,7 +73,9 @@ impl Node {
             },
             quorum_ack_age_ms: age(inner.consensus.quorum_age()),
             commit_stalled_ms: age(self.commit_stalled_for()),
-            leader_contact_age_ms: age((!leads).then(|| inner.contact.since_heard()).flatten()),
+            leader_contact_age_ms: age((!leads)
+                .then(|| inner.contact.since_last_contact())
+                .flatten()),
             followers: self.follower_progress(&facts),
             members: facts
                 .members
@@ -158,7 +160,7 @@ impl Node {
                 last_heard_ms: Some(0),
             },
             Err(error) => MemberStatus {
-                last_heard_ms: self.last_heard(facts, id).map(clock::millis),
+                last_heard_ms: self.last_contact_with(facts, id).map(clock::millis),
                 address,
                 role: None,
                 reachable: false,
@@ -185,9 +187,9 @@ impl Node {
         }
     }
 
-    fn last_heard(&self, facts: &Facts, id: NodeId) -> Option<Duration> {
+    fn last_contact_with(&self, facts: &Facts, id: NodeId) -> Option<Duration> {
         if facts.leader.as_ref().is_some_and(|leader| leader.id == id) {
-            return self.0.contact.since_heard();
+            return self.0.contact.since_last_contact();
         }
         self.0
             .consensus

@@ -30,8 +30,8 @@ impl Node {
         let mut turn = first;
         while turn < raft.lease() + 2 * raft.election_max {
             runtime::sleep(turn.saturating_sub(clock::since(ended))).await;
-            let heard = self.0.contact.since_heard();
-            if heard.is_some_and(|age| age < raft.lease()) || self.is_removed() {
+            let contact_age = self.0.contact.since_last_contact();
+            if contact_age.is_some_and(|age| age < raft.lease()) || self.is_removed() {
                 return;
             }
             match consensus.stand_for_election_after(leader).await {

@@ -90,7 +90,7 @@ pub struct WatchStart {
     /// The revision of the node's state.
     pub revision: u64,
     /// The resume point if the connection closes before any further event.
-    pub place: u64,
+    pub resume_point: u64,
     /// The oldest available revision.
     pub oldest: u64,
 }
@@ -111,16 +111,16 @@ pub struct Watch {
     request: WatchRequest,
     stage: WatchStage,
     /// Every change up to this revision was sent or filtered out.
-    told: u64,
+    sent_upto: u64,
     /// When the client last got an id.
     id_given: Instant,
     /// The client is up to date; new changes are batched until this time.
     gathers_until: Option<Instant>,
     heartbeat_due: Instant,
     /// The cluster status query in progress. An unreachable member makes it slow, so changes do not wait for it.
-    asking: Option<BoxFuture<'static, Arc<ClusterSample>>>,
+    sampling: Option<BoxFuture<'static, Arc<ClusterSample>>>,
     /// The result of that query, to be sent next.
-    asked: Option<Arc<ClusterSample>>,
+    sample: Option<Arc<ClusterSample>>,
     /// Whether the resume point is ahead of the cluster. `None` until a quorum can decide.
     is_foreign: Option<bool>,
     leader: (Option<SmolStr>, u64),
@@ -149,7 +149,7 @@ impl std::fmt::Debug for Watch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Watch")
             .field("request", &self.request)
-            .field("told", &self.told)
+            .field("sent_upto", &self.sent_upto)
             .finish_non_exhaustive()
     }
 }
@@ -175,21 +175,21 @@ impl Node {
         let events = self.0.consensus.published().events().clone();
         let facts = self.facts();
         let leader = facts.leader.as_ref().map(|leader| leader.name.clone());
-        let mut told = request.since.unwrap_or_else(|| events.applied());
+        let mut sent_upto = request.since.unwrap_or_else(|| events.applied());
         if mutants::is(Mutant::ResumeOffByOne) && request.since.is_some() {
-            told += 1;
+            sent_upto += 1;
         }
         let hello = WatchStart {
             node: self.0.name.clone(),
             leader: leader.clone(),
             term: facts.term,
             revision: self.0.consensus.published().position().revision,
-            place: told,
+            resume_point: sent_upto,
             oldest: events.oldest(),
         };
-        if told.saturating_add(1) < hello.oldest && !request.reset_when_gone {
+        if sent_upto.saturating_add(1) < hello.oldest && !request.reset_when_gone {
             return Err(ServiceError::RevisionGone {
-                wanted: told + 1,
+                requested: sent_upto + 1,
                 oldest: hello.oldest,
                 current: hello.revision,
             });
@@ -197,7 +197,7 @@ impl Node {
         let is_foreign = self.is_ahead_of_all(request.since).await;
         if is_foreign == Some(true) && !request.reset_when_gone {
             return Err(ServiceError::RevisionAhead {
-                wanted: told,
+                requested: sent_upto,
                 oldest: hello.oldest,
                 current: hello.revision,
             });
@@ -208,12 +208,12 @@ impl Node {
             events,
             stage: WatchStage::Hello(hello),
             is_foreign,
-            told,
+            sent_upto,
             id_given: now,
             gathers_until: None,
             heartbeat_due: now,
-            asking: None,
-            asked: None,
+            sampling: None,
+            sample: None,
             leader: (leader, facts.term),
             request,
             _counted: counted,
@@ -243,7 +243,8 @@ impl Watch {
     pub async fn next(&mut self) -> Result<Option<WatchEvent>, ServiceError> {
         match std::mem::replace(&mut self.stage, WatchStage::Follow) {
             WatchStage::Hello(hello) => {
-                if self.is_foreign == Some(true) || self.told.saturating_add(1) < hello.oldest {
+                if self.is_foreign == Some(true) || self.sent_upto.saturating_add(1) < hello.oldest
+                {
                     self.stage = WatchStage::Reset;
                 }
                 Ok(Some(WatchEvent::Hello(hello)))
@@ -323,10 +324,10 @@ impl Watch {
                 }
             }
         } else {
-            self.told = telling.view.applied_index;
+            self.sent_upto = telling.view.applied_index;
             self.is_foreign = Some(false);
             self.id_given = clock::now();
-            return WatchEvent::Synced(self.told);
+            return WatchEvent::Synced(self.sent_upto);
         }
         self.stage = WatchStage::State(telling);
         WatchEvent::State(part)
@@ -336,7 +337,7 @@ impl Watch {
     fn lag(&mut self, oldest: u64) -> WatchEvent {
         self.stage = WatchStage::Ended;
         WatchEvent::Lagged {
-            resume: self.told,
+            resume: self.sent_upto,
             oldest,
         }
     }
@@ -353,14 +354,16 @@ impl Watch {
             self.gathers_until = None;
             let slots = self.slots();
             let before = slots.map(|slots| slots.began(clock::now()));
-            let (filter, told) = (&self.request.filter, self.told);
-            let taken = self.events.select(told, filter, before, TAKE, TAKE_BYTES);
+            let (filter, sent_upto) = (&self.request.filter, self.sent_upto);
+            let taken = self
+                .events
+                .select(sent_upto, filter, before, TAKE, TAKE_BYTES);
             match taken
                 .await
                 .map_err(|error| ServiceError::Internal(error.to_string()))?
             {
                 EventBatch::Changes(selection) => {
-                    self.told = selection.upto();
+                    self.sent_upto = selection.upto();
                     if selection.is_all() {
                         self.gathers_until = slots.map(|slots| slots.end(clock::now()));
                     }
@@ -372,18 +375,18 @@ impl Watch {
                 }
                 EventBatch::UpTo(applied) => {
                     if self.is_foreign.is_none() {
-                        self.is_foreign = self.node.is_ahead_of_all(Some(self.told)).await;
+                        self.is_foreign = self.node.is_ahead_of_all(Some(self.sent_upto)).await;
                     }
                     match self.is_foreign {
                         Some(true) if self.request.reset_when_gone => return Ok(self.reset()),
                         Some(true) => return Ok(self.lag(self.events.oldest())),
                         Some(false) | None => {}
                     }
-                    self.told = self.told.max(applied);
+                    self.sent_upto = self.sent_upto.max(applied);
                     self.wait().await;
                 }
                 EventBatch::Gone { .. } if mutants::is(Mutant::SilentLag) => {
-                    self.told = self.events.applied();
+                    self.sent_upto = self.events.applied();
                 }
                 EventBatch::Gone { oldest } => return Ok(self.lag(oldest)),
             }
@@ -407,24 +410,24 @@ impl Watch {
         let now = clock::now();
         if let Some(interval) = self.request.heartbeat
             && now >= self.heartbeat_due
-            && self.asking.is_none()
+            && self.sampling.is_none()
         {
             self.heartbeat_due = now + interval;
-            self.asking = Some(self.node.heartbeat());
+            self.sampling = Some(self.node.heartbeat());
         }
-        if self.asked.is_none()
-            && let Some(asking) = &mut self.asking
+        if self.sample.is_none()
+            && let Some(sampling) = &mut self.sampling
         {
-            self.asked = asking.now_or_never();
+            self.sample = sampling.now_or_never();
         }
-        if let Some(asked) = self.asked.take() {
-            self.asking = None;
+        if let Some(sample) = self.sample.take() {
+            self.sampling = None;
             let status = Box::new(self.node.status());
-            return Some(WatchEvent::Heartbeat(status, asked));
+            return Some(WatchEvent::Heartbeat(status, sample));
         }
         if now.duration_since(self.id_given) >= PROGRESS {
             self.id_given = now;
-            return Some(WatchEvent::Progress(self.told));
+            return Some(WatchEvent::Progress(self.sent_upto));
         }
         None
     }
@@ -443,7 +446,7 @@ impl Watch {
     /// Waits until an event may be ready.
     async fn wait(&mut self) {
         let mut until = self.id_given + PROGRESS;
-        if self.request.heartbeat.is_some() && self.asking.is_none() {
+        if self.request.heartbeat.is_some() && self.sampling.is_none() {
             until = until.min(self.heartbeat_due);
         }
         let mut limit = until.saturating_duration_since(clock::now());
@@ -455,16 +458,16 @@ impl Watch {
         }
         let (slots, gathers_until) = (self.slots(), self.gathers_until);
         let facts_changed = self.node.0.facts_changed.notified();
-        let asking = &mut self.asking;
-        let asked = async {
-            match asking {
-                Some(asking) => asking.await,
+        let sampling = &mut self.sampling;
+        let sample = async {
+            match sampling {
+                Some(sampling) => sampling.await,
                 None => std::future::pending().await,
             }
         };
         let changes = async {
             if gathers_until.is_none() {
-                self.events.changed(self.told).await;
+                self.events.changed(self.sent_upto).await;
             }
             let now = clock::now();
             let end = gathers_until.or_else(|| slots.map(|slots| slots.end(now)));
@@ -474,7 +477,7 @@ impl Watch {
         };
         let something = async {
             tokio::select! {
-                asked = asked => self.asked = Some(asked),
+                sample = sample => self.sample = Some(sample),
                 () = changes => {}
                 () = facts_changed, if self.request.leader => {}
             }

@@ -151,9 +151,9 @@ impl Node {
             Err(ProposeError::Refused(reason)) => return Err(ServiceError::Internal(reason)),
         };
         let (outcome, replayed) = match applied.outcome {
-            Outcome::Rejected(Rejection::Forgotten { wanted }) => {
+            Outcome::Rejected(Rejection::Forgotten { requested }) => {
                 let applied = taken_at;
-                return Err(ServiceError::NotCaughtUp { wanted, applied });
+                return Err(ServiceError::NotCaughtUp { requested, applied });
             }
             Outcome::Replayed(first) => (*first, true),
             outcome => (outcome, false),

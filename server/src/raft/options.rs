@@ -89,7 +89,7 @@ pub fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, S
         enable_leader_restore: Some(false),
         max_payload_entries: 1_024,
         max_append_entries: Some(4_096),
-        // By size, not by count: `node::housekeeping` triggers it.
+        // By size, not by count: `node::background` triggers it.
         snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: CAUGHT_UP_ENTRIES,
         max_in_snapshot_log_to_keep: options.snapshot_log_keep,

@@ -214,8 +214,8 @@ fn hash(key: &Key, record: &Record) -> u64 {
         record.version,
         record.deadline_ms.map_or(0, |at| at + 1),
     ];
-    for (place, number) in stamps.chunks_exact_mut(8).zip(numbers) {
-        place.copy_from_slice(&number.to_le_bytes());
+    for (chunk, number) in stamps.chunks_exact_mut(8).zip(numbers) {
+        chunk.copy_from_slice(&number.to_le_bytes());
     }
     let parts = [
         key.as_bytes(),

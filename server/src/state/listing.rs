@@ -240,11 +240,11 @@ mod tests {
             ..all()
         };
         assert_eq!(shown(&page(&state, &listing)), ["a/b/(2)", "a/c"]);
-        let past = Listing {
+        let beyond_end = Listing {
             start: "b",
             ..listing.clone()
         };
-        assert_eq!(page(&state, &past), Page::default());
+        assert_eq!(page(&state, &beyond_end), Page::default());
         let within = Listing {
             start: "a/b/2",
             ..listing

@@ -93,9 +93,9 @@ pub enum Rejection {
     KeyReused,
     /// The request id was withdrawn.
     Withdrawn,
-    /// The request was received before log index `wanted`, up to which outcomes were evicted. Its id may already
+    /// The request was received before log index `requested`, up to which outcomes were evicted. Its id may already
     /// have been settled.
-    Forgotten { wanted: u64 },
+    Forgotten { requested: u64 },
     /// Condition `at` of the transaction, from 0, does not hold, and it has no `else`.
     ConditionFailed { at: u64 },
     /// The lock is held by another, and the caller does not wait. `holder` is `None` in a replayed

@@ -272,7 +272,7 @@ impl Requests {
             Some(_) => Some(Outcome::Rejected(Rejection::KeyReused)),
             None if command.taken_at < self.forgotten => {
                 Some(Outcome::Rejected(Rejection::Forgotten {
-                    wanted: self.forgotten,
+                    requested: self.forgotten,
                 }))
             }
             None => None,
@@ -440,8 +440,8 @@ fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
 fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
     let numbers = [entry.index, entry.log_time_ms, entry.fingerprint];
     let mut bytes = [0; HASHED_BYTES];
-    for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
-        place.copy_from_slice(&number.to_le_bytes());
+    for (chunk, number) in bytes.chunks_exact_mut(8).zip(numbers) {
+        chunk.copy_from_slice(&number.to_le_bytes());
     }
     // What is left of the buffer is enough for any outcome.
     let written = postcard::to_slice(&entry.settled, &mut bytes[3 * 8..]).map_or(0, |s| s.len());
@@ -625,7 +625,9 @@ mod tests {
         assert!(forgotten > 0);
         let op = || put("1", KeyCondition::default());
         let late = machine.apply("late", forgotten - 1, 0, op());
-        let refused = Rejection::Forgotten { wanted: forgotten };
+        let refused = Rejection::Forgotten {
+            requested: forgotten,
+        };
         assert_eq!(late, Outcome::Rejected(refused));
         let in_time = machine.apply("late", forgotten, 0, op());
         assert!(

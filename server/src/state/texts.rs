@@ -25,12 +25,12 @@ pub fn shared(text: &str) -> Arc<str> {
     if text.len() > LONGEST {
         return text.into();
     }
-    let place = xxh3_64(text.as_bytes()) as usize % REMEMBERED;
-    TEXTS.with_borrow_mut(|texts| match &texts[place] {
+    let slot = xxh3_64(text.as_bytes()) as usize % REMEMBERED;
+    TEXTS.with_borrow_mut(|texts| match &texts[slot] {
         Some(known) if **known == *text => known.clone(),
         _ => {
             let text: Arc<str> = text.into();
-            texts[place] = Some(text.clone());
+            texts[slot] = Some(text.clone());
             text
         }
     })

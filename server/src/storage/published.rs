@@ -77,10 +77,10 @@ impl PublishedState {
     }
 
     /// Waits until a log index is applied. Cancel safe.
-    pub async fn reached(&self, wanted: u64) {
+    pub async fn reached(&self, requested: u64) {
         loop {
             let next = self.applied.notified();
-            if self.position().applied_index >= wanted {
+            if self.position().applied_index >= requested {
                 return;
             }
             next.await;

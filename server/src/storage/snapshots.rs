@@ -26,7 +26,7 @@ enum SnapshotStore {
 /// Handle to a node's snapshots; clones share it.
 #[derive(Debug, Clone)]
 pub struct Snapshots {
-    place: Arc<SnapshotStore>,
+    store: Arc<SnapshotStore>,
     /// Gives unfinished files distinct names.
     unfinished: Arc<AtomicU64>,
 }
@@ -103,9 +103,9 @@ impl Snapshots {
         Self::at(SnapshotStore::Memory(Mutex::default()))
     }
 
-    fn at(place: SnapshotStore) -> Self {
+    fn at(store: SnapshotStore) -> Self {
         Self {
-            place: Arc::new(place),
+            store: Arc::new(store),
             unfinished: Arc::default(),
         }
     }
@@ -138,7 +138,7 @@ impl Snapshots {
     }
 
     fn begin_as(&self, name: &str) -> io::Result<IncomingSnapshot> {
-        let (file, unfinished) = match &*self.place {
+        let (file, unfinished) = match &*self.store {
             SnapshotStore::Directory(directory) => {
                 let path = directory.join(name);
                 let file = File::options()
@@ -186,7 +186,7 @@ impl Snapshots {
 
     /// Returns the current snapshot, unverified but for its header.
     pub(super) fn current(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
-        let file = match &*self.place {
+        let file = match &*self.store {
             SnapshotStore::Memory(current) => current.lock().clone(),
             SnapshotStore::Directory(directory) => loop {
                 let Some(path) = newest(directory)? else {
@@ -215,7 +215,7 @@ impl Snapshots {
 
     /// Renames a synced file to its final name, and deletes older ones.
     fn publish(&self, meta: &SnapshotMeta, file: SnapshotFile) -> io::Result<SnapshotFile> {
-        let (directory, from) = match (&*self.place, file.path.as_deref()) {
+        let (directory, from) = match (&*self.store, file.path.as_deref()) {
             (SnapshotStore::Memory(current), _) => {
                 let mut current = current.lock();
                 let kept = current

@@ -208,7 +208,7 @@ async fn a_log_that_could_not_begin_a_new_file_takes_nothing_more() {
 
 #[tokio::test]
 async fn a_damaged_record_that_is_not_the_last_is_an_error() {
-    for place in ["value", "length", "log id"] {
+    for temp_dir in ["value", "length", "log id"] {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("raft");
         let mut log = LogStore::Durable(Wal::open(&path, Metrics::default()).unwrap());
@@ -222,7 +222,7 @@ async fn a_damaged_record_that_is_not_the_last_is_an_error() {
             .windows(9)
             .position(|window| window == b"key000005")
             .unwrap();
-        let at = match place {
+        let at = match temp_dir {
             "value" => key + 40,
             "length" => key - 30,
             _ => key - 45,
@@ -237,9 +237,9 @@ async fn a_damaged_record_that_is_not_the_last_is_an_error() {
         drop(out);
         let error = reopen(&path)
             .err()
-            .unwrap_or_else(|| panic!("damaged {place} went unnoticed"));
+            .unwrap_or_else(|| panic!("damaged {temp_dir} went unnoticed"));
         let name = file.file_name().unwrap().to_str().unwrap();
-        assert!(error.to_string().contains(name), "{place}: {error}");
+        assert!(error.to_string().contains(name), "{temp_dir}: {error}");
     }
 }
 

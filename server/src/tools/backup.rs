@@ -140,7 +140,7 @@ async fn download(
     if answer.status != 200 {
         return Err(unavailable(answer.refusal().await));
     }
-    let (mut bytes, mut said) = (0, clock::now());
+    let (mut bytes, mut reported_at) = (0, clock::now());
     let wanted = answer
         .length
         .map_or_else(String::new, |length| format!(" of {length}"));
@@ -153,8 +153,8 @@ async fn download(
             .write_all(&piece)
             .map_err(|error| ToolError::writing(new.path(), &error))?;
         bytes += piece.len() as u64;
-        if clock::since(said) > PROGRESS {
-            said = clock::now();
+        if clock::since(reported_at) > PROGRESS {
+            reported_at = clock::now();
             say(&format!("{bytes}{wanted} bytes"));
         }
     }

@@ -65,7 +65,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         "node",
         &["raft", "state", "clock", "runtime", "metrics", "events"],
     ),
-    ("node/past", &["state", "runtime", "history"]),
+    ("node/history", &["state", "runtime", "history"]),
     ("node/backup", &["clock", "runtime", "storage"]),
     // The only file of `node` that holds the Raft handle and the published state.
     (

@@ -47,13 +47,13 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
 
 #[test]
 fn ends_that_a_crash_left_go_when_history_starts_over() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     for _ in 0..20 {
         world.puts("a", 10, 1);
         world.change(|world| world.remove("a", ChangeKind::Delete).into_iter().collect());
     }
-    let history = place.open(ALL);
+    let history = dir.open(ALL);
     history.0.take(0, &world.entries(0));
     history.0.save();
     let floor = world.revision + 10;

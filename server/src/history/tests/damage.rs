@@ -10,11 +10,11 @@ use crate::history::{History, HistoryError, Limits, page};
 
 #[test]
 fn another_cluster_and_another_format_are_set_aside() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     world.puts("a", 500, 20);
     for (owner, format) in [("one", None), ("two", None), ("three", Some(9))] {
-        let history = History::open(&place.path(), owner, ALL);
+        let history = History::open(&dir.path(), owner, ALL);
         assert_eq!(history.taken(), Some(0), "{owner}");
         history.0.take(0, &world.entries(0));
         history.sync().unwrap();
@@ -23,9 +23,9 @@ fn another_cluster_and_another_format_are_set_aside() {
             store.index.insert(page::META, &[format]).unwrap();
         }
     }
-    drop(place.open(ALL));
+    drop(dir.open(ALL));
     assert_eq!(
-        place.set_aside(),
+        dir.set_aside(),
         ["history.broken-3"],
         "only the newest stays"
     );
@@ -74,18 +74,18 @@ fn damage(folder: &Path, random: &mut Xorshift) -> String {
 #[test]
 fn damage_is_never_served_and_ends_with_a_usable_history() {
     let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     for _ in 0..1_500 {
         world.random_change(&mut random);
     }
-    let history = place.open(ALL);
+    let history = dir.open(ALL);
     history.0.take(0, &world.entries(0));
     history.sync().unwrap();
     drop(history);
     let mut outcomes = BTreeMap::<&str, usize>::new();
     for _ in 0..30 {
-        let copy = place.crash();
+        let copy = dir.crash();
         let what = damage(&copy.path(), &mut random);
         let history = copy.open(ALL);
         let known = history.taken().expect("a history after any damage");
@@ -127,10 +127,10 @@ fn damage_is_never_served_and_ends_with_a_usable_history() {
 
 #[test]
 fn pages_that_are_lost_are_damage() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     world.puts("a", 500, 500);
-    let history = place.open(Limits {
+    let history = dir.open(Limits {
         bytes: 1 << 20,
         ..ALL
     });
@@ -138,7 +138,7 @@ fn pages_that_are_lost_are_damage() {
     history.sync().unwrap();
     drop(history);
     let segments = || {
-        let entries = fs::read_dir(place.path().join("pages")).unwrap();
+        let entries = fs::read_dir(dir.path().join("pages")).unwrap();
         let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
         paths.sort();
         paths
@@ -147,23 +147,23 @@ fn pages_that_are_lost_are_damage() {
     assert!(paths.len() > 3, "{paths:?}");
     // The oldest are trimmed before the index says so.
     fs::remove_file(&paths[0]).unwrap();
-    let history = place.open(ALL);
-    assert_eq!(place.set_aside(), [""; 0]);
+    let history = dir.open(ALL);
+    assert_eq!(dir.set_aside(), [""; 0]);
     assert!(history.floor() > 0 && taken(&history) == world.revision);
     assert_answers(&world, &history, &mut Xorshift::new(1));
     drop(history);
     // Nothing else ever goes.
     fs::remove_file(&paths[2]).unwrap();
-    drop(place.open(ALL));
-    assert_eq!(place.set_aside(), ["history.broken-1"]);
+    drop(dir.open(ALL));
+    assert_eq!(dir.set_aside(), ["history.broken-1"]);
 }
 
 #[test]
 fn a_history_that_was_given_up_takes_and_answers_nothing() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     world.puts("a", 500, 20);
-    let history = place.open(ALL);
+    let history = dir.open(ALL);
     history.0.take(0, &world.entries(0));
     history.give_up("a test");
     assert_eq!(history.taken(), None);
@@ -175,16 +175,16 @@ fn a_history_that_was_given_up_takes_and_answers_nothing() {
     history.sync().unwrap();
     // It is no damage: the next start goes on with what was stored.
     drop(history);
-    let again = place.open(ALL);
-    assert_eq!(place.set_aside(), [""; 0]);
+    let again = dir.open(ALL);
+    assert_eq!(dir.set_aside(), [""; 0]);
     assert!(taken(&again) <= 20);
 }
 
 #[test]
 fn a_place_that_cannot_be_written_is_no_reason_to_stop() {
-    let place = HistoryDir::new();
-    fs::write(place.path(), "a file").unwrap();
-    let history = place.open(ALL);
+    let dir = HistoryDir::new();
+    fs::write(dir.path(), "a file").unwrap();
+    let history = dir.open(ALL);
     assert_eq!(history.taken(), Some(0), "the file is set aside");
     let history = History::open(Path::new("/proc/history"), OWNER, ALL);
     assert_eq!(history.taken(), None);

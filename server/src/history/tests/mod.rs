@@ -181,8 +181,8 @@ fn random_changes_read_back_through_restarts_and_crashes() {
     };
     for limits in [ALL, tight] {
         let mut world = HistoryModel::new();
-        let mut place = HistoryDir::new();
-        let mut history = place.open(limits);
+        let mut dir = HistoryDir::new();
+        let mut history = dir.open(limits);
         for _ in 0..40 {
             for _ in 0..random.below(30) {
                 world.random_change(&mut random);
@@ -195,15 +195,15 @@ fn random_changes_read_back_through_restarts_and_crashes() {
                 1 => history.sync().unwrap(),
                 2 => {
                     drop(history);
-                    let before = place.set_aside();
-                    history = place.open(limits);
-                    assert_eq!(place.set_aside(), before);
+                    let before = dir.set_aside();
+                    history = dir.open(limits);
+                    assert_eq!(dir.set_aside(), before);
                 }
                 3 => {
-                    let copy = place.crash();
+                    let copy = dir.crash();
                     drop(history);
-                    place = copy;
-                    history = place.open(limits);
+                    dir = copy;
+                    history = dir.open(limits);
                     let known = taken(&history);
                     assert!(known <= world.revision);
                     // The log brings more than is missing.
@@ -246,9 +246,9 @@ fn memory_answers_like_the_disk() {
 
 #[test]
 fn sets_above_a_page_and_of_many_keys_read_back() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
-    let history = place.open(ALL);
+    let history = dir.open(ALL);
     for size in [
         1,
         3_800,
@@ -286,7 +286,7 @@ fn sets_above_a_page_and_of_many_keys_read_back() {
     check(&history);
     history.sync().unwrap();
     drop(history);
-    check(&place.open(ALL));
+    check(&dir.open(ALL));
 }
 
 #[test]
@@ -305,10 +305,10 @@ fn an_answer_of_large_values_is_cut() {
 
 #[test]
 fn a_gap_drops_what_is_older_for_good() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     world.puts("a", 500, 100);
-    let history = place.open(ALL);
+    let history = dir.open(ALL);
     history.0.take(0, &world.entries(0));
     world.puts("a", 500, 50);
     let floor = world.revision - 10;
@@ -325,8 +325,8 @@ fn a_gap_drops_what_is_older_for_good() {
     };
     check(&history);
     history.sync().unwrap();
-    let crashed = place.crash();
-    check(&place_closed(history, &place));
+    let crashed = dir.crash();
+    check(&close_and_reopen(history, &dir));
     check(&crashed.open(ALL));
 
     let fresh = History::in_memory(ALL);
@@ -335,9 +335,9 @@ fn a_gap_drops_what_is_older_for_good() {
 }
 
 /// Opens a history again.
-fn place_closed(history: History, place: &HistoryDir) -> History {
+fn close_and_reopen(history: History, dir: &HistoryDir) -> History {
     drop(history);
-    place.open(ALL)
+    dir.open(ALL)
 }
 
 #[test]
@@ -371,12 +371,12 @@ fn what_is_too_old_or_too_much_goes() {
 
 #[test]
 fn the_disk_holds_little_more_than_what_is_kept() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let limits = Limits {
         bytes: 1 << 20,
         ..ALL
     };
-    let (mut world, history) = (HistoryModel::new(), place.open(limits));
+    let (mut world, history) = (HistoryModel::new(), dir.open(limits));
     for _ in 0..40 {
         world.puts("a", 1_000, 100);
         history.0.take(0, &world.entries(taken(&history)));
@@ -389,9 +389,9 @@ fn the_disk_holds_little_more_than_what_is_kept() {
 
 #[test]
 fn a_crash_keeps_what_was_made_durable() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
-    let history = place.open(ALL);
+    let history = dir.open(ALL);
     for _ in 0..3 {
         world.puts("a", 1_000, 100);
         history.0.take(0, &world.entries(taken(&history)));
@@ -399,7 +399,7 @@ fn a_crash_keeps_what_was_made_durable() {
         let durable = world.revision;
         world.puts("b", 1_000, 100);
         history.0.take(0, &world.entries(taken(&history)));
-        let crashed = place.crash();
+        let crashed = dir.crash();
         let again = crashed.open(ALL);
         assert_eq!(crashed.set_aside(), [""; 0]);
         assert_eq!((again.floor(), taken(&again)), (0, durable));
@@ -411,9 +411,9 @@ fn a_crash_keeps_what_was_made_durable() {
 
 #[tokio::test]
 async fn it_takes_what_the_ring_lets_go_of_and_stops() {
-    let place = HistoryDir::new();
+    let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
-    let (events, history) = (Events::default(), place.open(ALL));
+    let (events, history) = (Events::default(), dir.open(ALL));
     let task = history.start(events.clone(), || true);
     for _ in 0..40 {
         world.puts("a", 1 << 19, 1);
@@ -445,5 +445,5 @@ async fn it_takes_what_the_ring_lets_go_of_and_stops() {
     history.close().await;
     assert_eq!(history.taken(), None);
     // sled has let go of its files, though handles are left.
-    assert_eq!(taken(&place.open(ALL)), 100);
+    assert_eq!(taken(&dir.open(ALL)), 100);
 }

@@ -202,7 +202,7 @@ impl sse::EventFormat for NativeFormat {
                     revision: hello.revision,
                     oldest: hello.oldest,
                 };
-                sse::event(out, "hello", Some(hello.place), &data);
+                sse::event(out, "hello", Some(hello.resume_point), &data);
             }
             &WatchEvent::Progress(revision) => sse::event(
                 out,

@@ -11,7 +11,7 @@ use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
 use crate::http::wire;
 use crate::node::ReadOptions;
-use crate::node::past::HistoryPoint;
+use crate::node::history::HistoryPoint;
 use crate::state::{Key, Put};
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
@@ -82,8 +82,8 @@ fn wall_time(text: &str) -> Result<u64, Failure> {
 pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result<Put, Failure> {
     let revision = number("restore", revision)?;
     let options = ReadOptions::level(ReadLevel::Consistent);
-    let past = HistoryPoint::Revision(revision);
-    let answer = edge.node()?.get_past(&options, key, past).await?;
+    let point = HistoryPoint::Revision(revision);
+    let answer = edge.node()?.get_historical(&options, key, point).await?;
     match answer.value {
         Some(record) => Ok(Put {
             key: key.clone(),

@@ -48,7 +48,7 @@ async fn read_key(
     let options = extract::read_options(&mut params)?;
     let answer = match moment {
         None => edge.node()?.get(&options, key).await?,
-        Some(past) => edge.node()?.get_past(&options, key, past).await?,
+        Some(point) => edge.node()?.get_historical(&options, key, point).await?,
     };
     let Some(record) = answer.value else {
         return Err(wire::key_not_found(key, answer.meta));

@@ -368,7 +368,7 @@ struct HoldConnection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SentState {
     Nothing,
-    Standing(ClaimState),
+    Claim(ClaimState),
 }
 
 impl HoldConnection {
@@ -377,12 +377,12 @@ impl HoldConnection {
         let state = match self.last_sent {
             SentState::Nothing => {
                 let state = self.write_first_event(&mut out);
-                self.last_sent = SentState::Standing(state);
+                self.last_sent = SentState::Claim(state);
                 return Some(out.freeze());
             }
             // The session has ended, so close the stream.
-            SentState::Standing(ClaimState::Lost) => return None,
-            SentState::Standing(state) => state,
+            SentState::Claim(ClaimState::Lost) => return None,
+            SentState::Claim(state) => state,
         };
         let news = tokio::select! {
             news = self.hold.changed(state) => Some(news),
@@ -409,7 +409,7 @@ impl HoldConnection {
             }
         }
         if let Some(news) = news {
-            self.last_sent = SentState::Standing(news);
+            self.last_sent = SentState::Claim(news);
         }
         Some(out.freeze())
     }

@@ -210,7 +210,7 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> 
 pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     multi::finish(Params::parse(uri.query())?)?;
     let multi = edge.multi()?;
-    let (found, standing) = (multi.state_now(), multi.standing());
+    let (found, sync_status) = (multi.state_now(), multi.sync_status());
     let (state, reason) = match &found {
         Ok(_) => ("open", None),
         Err(error @ Error::Starting) => ("starting", Some(error.to_string())),
@@ -228,8 +228,8 @@ pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Respons
         bytes: known.bytes(),
         conflicts: known.conflicts(),
         hash: format!("{:016x}", known.hash()),
-        missing: standing.missing,
-        unsent: standing.unsent,
+        missing: sync_status.missing,
+        unsent: sync_status.unsent,
         members: multi.contacts().into_iter().map(member).collect(),
     };
     wire::json(StatusCode::OK, &status)

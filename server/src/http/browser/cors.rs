@@ -161,11 +161,14 @@ mod tests {
             let found = reader(method, "/api/keys/a", &headers).is_some();
             assert_eq!(found, is_read, "{method} {asks}");
         }
-        let told = MemberOrigin(HeaderValue::from_static(PAGE)).preflight();
-        assert_eq!(told.status(), StatusCode::NO_CONTENT);
-        assert_eq!(told.headers()[ACCESS_CONTROL_ALLOW_ORIGIN], PAGE);
-        assert_eq!(told.headers()[ACCESS_CONTROL_ALLOW_METHODS], "GET, HEAD");
-        assert_eq!(told.headers()[VARY], "origin");
+        let response = MemberOrigin(HeaderValue::from_static(PAGE)).preflight();
+        assert_eq!(response.status(), StatusCode::NO_CONTENT);
+        assert_eq!(response.headers()[ACCESS_CONTROL_ALLOW_ORIGIN], PAGE);
+        assert_eq!(
+            response.headers()[ACCESS_CONTROL_ALLOW_METHODS],
+            "GET, HEAD"
+        );
+        assert_eq!(response.headers()[VARY], "origin");
     }
 
     #[test]

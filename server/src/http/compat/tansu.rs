@@ -124,8 +124,9 @@ impl sse::EventFormat for Tansu {
     fn write_event(&self, out: &mut BytesMut, event: &WatchEvent) {
         match event {
             // Tansu has no such events, but the client still needs the resume point.
-            WatchEvent::Hello(WatchStart { place, .. }) | WatchEvent::Progress(place) => {
-                sse::write_resume_point(out, *place);
+            WatchEvent::Hello(WatchStart { resume_point, .. })
+            | WatchEvent::Progress(resume_point) => {
+                sse::write_resume_point(out, *resume_point);
             }
             WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
             WatchEvent::Changes(_)

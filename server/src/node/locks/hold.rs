@@ -113,7 +113,7 @@ impl Node {
             }
         }
         let outcome = answer.value;
-        let (session, standing) = match &outcome {
+        let (session, claim_state) = match &outcome {
             Outcome::LockGranted { session, token, .. } => {
                 (*session, ClaimState::Holds { token: *token })
             }
@@ -127,7 +127,7 @@ impl Node {
         };
         let ttl = Duration::from_millis(CONNECTION_TTL_MS);
         Ok(Some(Hold {
-            keeping: self.keep(lock.clone(), session, ttl, began, standing),
+            keeping: self.keep(lock.clone(), session, ttl, began, claim_state),
             node: self.clone(),
             lock: lock.clone(),
             session,

@@ -72,18 +72,18 @@ impl Locks {
         &mut self,
         moment: &mut LockContext<'_>,
         name: &LockName,
-        wanted: &ClaimOptions<'_>,
+        options: &ClaimOptions<'_>,
     ) -> Outcome {
-        if let Some(session) = wanted.session {
-            return self.reacquire(moment, name, session, wanted.ttl_ms);
+        if let Some(session) = options.session {
+            return self.reacquire(moment, name, session, options.ttl_ms);
         }
         let session = SessionId(moment.index);
         let claim = Claim {
             session,
-            owner: wanted.owner.clone(),
-            node: wanted.node.clone(),
-            ttl_ms: wanted.ttl_ms,
-            deadline_ms: moment.now_ms + wanted.ttl_ms,
+            owner: options.owner.clone(),
+            node: options.node.clone(),
+            ttl_ms: options.ttl_ms,
+            deadline_ms: moment.now_ms + options.ttl_ms,
             since_ms: moment.now_ms,
         };
         let Some(lock) = self.locks.get_mut(name) else {
@@ -97,10 +97,10 @@ impl Locks {
                     waiters: Vec::new(),
                 },
             );
-            return granted(session, token, wanted.ttl_ms);
+            return granted(session, token, options.ttl_ms);
         };
         let (holder, position) = (lock.held_by(moment.now_ms), lock.waiters.len() as u64 + 1);
-        if !wanted.queue {
+        if !options.queue {
             return Outcome::Rejected(Rejection::LockHeld {
                 holder: Some(holder),
                 position,

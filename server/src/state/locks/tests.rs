@@ -32,7 +32,7 @@ impl LockMachine {
     }
 
     fn ask(&mut self, now_ms: u64, owner: &str, session: Option<u64>, queue: bool) -> Outcome {
-        let wanted = ClaimOptions {
+        let options = ClaimOptions {
             owner: &owner.into(),
             node: &"n".into(),
             ttl_ms: 1_000,
@@ -40,7 +40,7 @@ impl LockMachine {
             queue,
         };
         self.at(now_ms, |locks, moment| {
-            locks.acquire(moment, &name(), &wanted)
+            locks.acquire(moment, &name(), &options)
         })
     }
 
@@ -103,10 +103,10 @@ fn first_come_first_served_and_tokens_rise() {
         Outcome::LockReleased { revision: 5 }
     );
     assert_eq!(machine.holder(), Some(("c".to_owned(), 5)));
-    let wanted = [
+    let options = [
         Granted, Queued, Queued, Released, Granted, Released, Granted,
     ];
-    assert_eq!(machine.kinds(), wanted);
+    assert_eq!(machine.kinds(), options);
     assert_eq!(
         machine.release(Some(3), None),
         Outcome::LockReleased { revision: 6 }

@@ -26,13 +26,13 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
         return (DirectoryInfo::default(), vec![Finding::ok(WHAT, text)]);
     };
     let shown = path.display();
-    let mut place = DirectoryInfo {
+    let mut dir_info = DirectoryInfo {
         existing: nearest(path),
         ..DirectoryInfo::default()
     };
     if !path.exists() {
         let text = format!("`{shown}` does not exist yet: the node creates it at startup");
-        return (place, vec![Finding::ok(WHAT, text)]);
+        return (dir_info, vec![Finding::ok(WHAT, text)]);
     }
     let locked = match DataDirectory::open_stopped(path) {
         Ok(_unlocked_again) => Ok(false),
@@ -41,11 +41,11 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
     };
     let name = config.name_given.then_some(config.name.as_str());
     let found = locked.and_then(|is_in_use| {
-        place.is_in_use = is_in_use;
+        dir_info.is_in_use = is_in_use;
         let directory = DataDirectory::look_at(path)?;
         directory.identity(name)
     });
-    let use_of_it = if place.is_in_use {
+    let use_of_it = if dir_info.is_in_use {
         "; in use by a running process"
     } else {
         ""
@@ -59,12 +59,12 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
             } = &identity;
             let text =
                 format!("`{shown}` is node `{name}` (id {id}) of cluster {cluster}{use_of_it}");
-            place.members = last_known_members(path).unwrap_or_default();
-            place.identity = Some(identity);
+            dir_info.members = last_known_members(path).unwrap_or_default();
+            dir_info.identity = Some(identity);
             Finding::ok(WHAT, text)
         }
     };
-    (place, vec![finding])
+    (dir_info, vec![finding])
 }
 
 fn nearest(path: &Path) -> Option<PathBuf> {

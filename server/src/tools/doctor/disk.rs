@@ -24,8 +24,8 @@ const MIB: u64 = 1 << 20;
 const LITTLE: u64 = 1 << 30;
 const TOO_LITTLE: u64 = 128 * MIB;
 
-pub(super) fn examine(place: &DirectoryInfo) -> Vec<Finding> {
-    match &place.existing {
+pub(super) fn examine(dir_info: &DirectoryInfo) -> Vec<Finding> {
+    match &dir_info.existing {
         Some(path) => vec![space(path), sync(path)],
         None => Vec::new(),
     }

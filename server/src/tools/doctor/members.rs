@@ -80,7 +80,7 @@ pub(super) async fn running_here(config: &Config) -> Option<NodeStatus> {
 pub(super) async fn examine(
     config: &Config,
     running: Option<&NodeStatus>,
-    place: &DirectoryInfo,
+    dir_info: &DirectoryInfo,
 ) -> Vec<Finding> {
     let mut known = BTreeSet::new();
     known.extend(targets(config).iter().map(ToString::to_string));
@@ -89,11 +89,11 @@ pub(super) async fn examine(
             .iter()
             .flat_map(|node| node.members.iter().map(|one| one.http.clone())),
     );
-    known.extend(place.members.iter().map(|member| member.http.clone()));
+    known.extend(dir_info.members.iter().map(|member| member.http.clone()));
     known.remove(&config.http.to_string());
 
-    let needs_one = place.identity.is_none() && !targets(config).is_empty();
-    let own = match (&place.identity, running) {
+    let needs_one = dir_info.identity.is_none() && !targets(config).is_empty();
+    let own = match (&dir_info.identity, running) {
         (Some(identity), _) => Some(identity.cluster.to_string()),
         (None, Some(node)) if node.node == config.name => Some(node.cluster_id.clone()),
         (None, _) => None,

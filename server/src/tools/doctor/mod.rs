@@ -123,12 +123,12 @@ impl Findings {
 
 /// Runs all checks without changing anything.
 pub(super) async fn examine(config: &Config) -> Findings {
-    let (place, mut checks) = directory::examine(config);
-    checks.extend(disk::examine(&place));
+    let (dir_info, mut checks) = directory::examine(config);
+    checks.extend(disk::examine(&dir_info));
     checks.extend(network::names(config).await);
     let running = members::running_here(config).await;
-    checks.extend(network::ports(config, running.as_ref(), &place).await);
-    checks.extend(members::examine(config, running.as_ref(), &place).await);
+    checks.extend(network::ports(config, running.as_ref(), &dir_info).await);
+    checks.extend(members::examine(config, running.as_ref(), &dir_info).await);
     checks.extend(multicast::examine(config).await);
     Findings::of(&config.name, checks)
 }

@@ -73,7 +73,7 @@ fn list(found: &[SocketAddr]) -> String {
 pub(super) async fn ports(
     config: &Config,
     running: Option<&NodeStatus>,
-    place: &DirectoryInfo,
+    dir_info: &DirectoryInfo,
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(shared_port(config).await);
     for (flag, address) in [
@@ -88,9 +88,9 @@ pub(super) async fn ports(
             (Ok(()), _) => Finding::ok(what, "free"),
             (Err(error), Some(node)) if error.kind() == io::ErrorKind::AddrInUse => {
                 let name = &node.node;
-                let is_own = match &place.identity {
+                let is_own = match &dir_info.identity {
                     Some(own) => own.cluster.to_string() == node.cluster_id && own.id == node.id,
-                    None => *name == config.name && place.is_in_use,
+                    None => *name == config.name && dir_info.is_in_use,
                 };
                 match is_own {
                     true => Finding::ok(what, format!("held by the running node `{name}` itself")),
@@ -100,7 +100,9 @@ pub(super) async fn ports(
                     ),
                 }
             }
-            (Err(error), None) if error.kind() == io::ErrorKind::AddrInUse && place.is_in_use => {
+            (Err(error), None)
+                if error.kind() == io::ErrorKind::AddrInUse && dir_info.is_in_use =>
+            {
                 Finding::warn(
                     what,
                     "in use, probably by the node that is starting on this data directory",

@@ -99,30 +99,30 @@ impl Node {
     ///
     /// As [`Self::get`]; `RevisionGone` when that is no longer kept here; `NotCaughtUp` for a
     /// revision that is still to come; `Overloaded`; `TooFarBack`. Cancel safe.
-    pub async fn get_past(
+    pub async fn get_historical(
         &self,
         options: &ReadOptions,
         key: &Key,
-        past: HistoryPoint,
+        point: HistoryPoint,
     ) -> Result<Answer<Option<Arc<Record>>>, ServiceError> {
         let mut options = options.clone();
-        if let HistoryPoint::Revision(revision) = past {
+        if let HistoryPoint::Revision(revision) = point {
             options.min_revision = options.min_revision.max(Some(revision));
         }
         let answer = self.view(&options).await?;
-        let wanted = match past {
+        let requested = match point {
             HistoryPoint::Revision(revision) => revision,
             HistoryPoint::WallTime(_) => 0,
         };
         let asked = key.clone();
         let look = move |history: &History, current: Option<&Arc<Record>>| {
-            let revision = match past {
+            let revision = match point {
                 HistoryPoint::Revision(revision) => revision,
                 HistoryPoint::WallTime(wall_ms) => history.revision_at(wall_ms)?,
             };
             history.value_at(&asked, current, revision)
         };
-        let value = self.look_back(key, &answer.value, wanted, look).await?;
+        let value = self.look_back(key, &answer.value, requested, look).await?;
         Ok(Answer {
             value,
             meta: answer.meta,
@@ -134,13 +134,13 @@ impl Node {
         &self,
         key: &Key,
         view: &Arc<StateView>,
-        wanted: u64,
+        requested: u64,
         look: impl FnOnce(&History, Option<&Arc<Record>>) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ServiceError> {
         let events = self.0.consensus.published().events().clone();
         let current = view.state.revision();
         let gone = move |oldest| ServiceError::RevisionGone {
-            wanted,
+            requested,
             oldest,
             current,
         };
@@ -152,7 +152,7 @@ impl Node {
             .is_err()
         {
             return Err(ServiceError::NotCaughtUp {
-                wanted: current,
+                requested: current,
                 applied: current,
             });
         }
@@ -168,7 +168,7 @@ impl Node {
             Ok(value) => Ok(value),
             Err(HistoryError::Gone { oldest }) => Err(gone(oldest)),
             Err(HistoryError::Behind { taken }) => Err(ServiceError::NotCaughtUp {
-                wanted: current,
+                requested: current,
                 applied: taken,
             }),
             Err(HistoryError::TooFar { pages }) => Err(ServiceError::TooFarBack { pages }),

@@ -9,7 +9,7 @@ use conclave_shared::MarkKind;
 use super::Node;
 use super::consensus::Facts;
 use super::log_reach::LogReach;
-use super::upkeep::LoggedMembers;
+use super::member_tasks::LoggedMembers;
 use crate::clock;
 use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
 use crate::runtime::{self, Task};
@@ -155,7 +155,7 @@ struct LoggedStatus {
     caught_up: bool,
     members: LoggedMembers,
     /// Time of the last removal check, and how many checks in a row reported this node as removed.
-    asked: Option<Instant>,
+    removal_checked_at: Option<Instant>,
     denied: u8,
 }
 
@@ -247,8 +247,11 @@ impl Node {
             logged.denied = 0;
             return;
         }
-        if logged.asked.is_none_or(|at| clock::since(at) >= ASK_AGAIN) {
-            logged.asked = Some(clock::now());
+        if logged
+            .removal_checked_at
+            .is_none_or(|at| clock::since(at) >= ASK_AGAIN)
+        {
+            logged.removal_checked_at = Some(clock::now());
             self.query_own_membership(&mut logged.denied).await;
         }
     }

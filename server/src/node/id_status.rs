@@ -42,17 +42,17 @@ impl Node {
         let asked = others.map(|id| {
             self.0
                 .peers
-                .call(id, PeerRequest::Standing { id: me }, ANSWER_WAIT)
+                .call(id, PeerRequest::IdStatus { id: me }, ANSWER_WAIT)
         });
         let answers = futures::future::join_all(asked).await;
-        let standings = answers.into_iter().filter_map(|answer| match answer {
-            Ok(Ok(PeerReply::Standing(standing))) => Some(standing),
+        let id_statuses = answers.into_iter().filter_map(|answer| match answer {
+            Ok(Ok(PeerReply::IdStatus(id_status))) => Some(id_status),
             _ => None,
         });
-        let standings: Vec<_> = standings.collect();
-        if standings.contains(&IdStatus::Member) {
+        let id_statuses: Vec<_> = id_statuses.collect();
+        if id_statuses.contains(&IdStatus::Member) {
             *confirmations = 0;
-        } else if standings.contains(&IdStatus::Removed) {
+        } else if id_statuses.contains(&IdStatus::Removed) {
             *confirmations += 1;
         }
         if *confirmations >= CONFIRMATIONS {
@@ -106,9 +106,9 @@ impl Node {
                 let asked = self
                     .0
                     .peers
-                    .call(leader.id, PeerRequest::Standing { id }, ANSWER_WAIT);
+                    .call(leader.id, PeerRequest::IdStatus { id }, ANSWER_WAIT);
                 match asked.await {
-                    Ok(Ok(PeerReply::Standing(standing))) => Ok(standing),
+                    Ok(Ok(PeerReply::IdStatus(id_status))) => Ok(id_status),
                     _ => Ok(IdStatus::Unsure),
                 }
             }
