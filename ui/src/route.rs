@@ -30,7 +30,7 @@ impl Route {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the route")
     }
 
@@ -90,7 +90,7 @@ impl Route {
 pub(crate) fn link(to: impl Fn() -> Address + 'static) -> El {
     let to = std::rc::Rc::new(to);
     let target = std::rc::Rc::clone(&to);
-    let route = Route::here();
+    let route = Route::from_context();
     el("a")
         .attr_of("href", move || Some(to().href()))
         .on("click", move |event| {

@@ -16,9 +16,9 @@ pub(crate) fn watch() {
 }
 
 fn message(panic: &PanicHookInfo<'_>) -> String {
-    let place = panic.location().map(ToString::to_string);
+    let location = panic.location().map(ToString::to_string);
     let text = panic.payload_as_str().unwrap_or("no message");
-    format!("{text} ({})", place.unwrap_or_default())
+    format!("{text} ({})", location.unwrap_or_default())
 }
 
 fn show(message: &str) {

@@ -64,7 +64,7 @@ impl Claims {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the claims")
     }
 
@@ -154,17 +154,17 @@ impl Claims {
     }
 
     async fn ask(self, ask: ClaimCall) {
-        let said = said(&ask).await;
+        let reply = send_call(&ask).await;
         let now = self.clock();
-        // If the user dismissed the claim, no `Hold` handles the response and the session must be released.
-        let mut unwanted = match &said {
+        // If the user dismissed the claim, no `TabClaim` handles the response and the session must be released.
+        let mut unwanted = match &reply {
             ClaimReply::Granted { session, .. } | ClaimReply::Queued { session, .. } => {
                 Some(session.clone())
             }
             ClaimReply::Lost { .. } | ClaimReply::Nothing(_) | ClaimReply::Refused(_) => None,
         };
         self.change(ask.number, |hold| {
-            unwanted = hold.answered(said.clone(), now)
+            unwanted = hold.answered(reply.clone(), now)
         });
         if let Some(session) = unwanted {
             self.release(ask.number, ask.name, session);
@@ -179,7 +179,7 @@ impl Claims {
         let now = self.clock();
         for news in batch {
             match news {
-                LiveEvent::Lock(change) => self.change_all(|hold| hold.heard(change, now)),
+                LiveEvent::Lock(change) => self.change_all(|hold| hold.on_change(change, now)),
                 LiveEvent::Gap { .. } => self.change_all(|hold| hold.missed(now)),
                 LiveEvent::Key(..) | LiveEvent::Member(_) | LiveEvent::Leader(_) => {}
             }
@@ -239,15 +239,15 @@ fn target(name: &str, session: &str) -> String {
 }
 
 /// Sends a claim or a renewal.
-async fn said(ask: &ClaimCall) -> ClaimReply {
-    let wanted = AcquireLock {
+async fn send_call(ask: &ClaimCall) -> ClaimReply {
+    let options = AcquireLock {
         owner: Some(ask.owner.clone()),
         ttl_ms: Some(ask.ttl_ms),
         // Join the queue and return at once; an event announces the grant.
         wait_ms: Some(1),
         session: ask.session.clone(),
     };
-    let body = serde_json::to_string(&wanted).unwrap_or_default();
+    let body = serde_json::to_string(&options).unwrap_or_default();
     let mut request = FetchRequest::new(
         Method::POST,
         format!("/api/locks?name={}", escape(&ask.name)),
@@ -288,7 +288,7 @@ fn refused(failure: ApiError, session: Option<&String>) -> ClaimReply {
         (ErrorCode::LockHeld, Some(lock)) => match lock.session.as_ref().or(session) {
             Some(session) => ClaimReply::Queued {
                 session: session.clone(),
-                place: lock.position,
+                position: lock.position,
             },
             None => ClaimReply::Refused(words),
         },

@@ -45,12 +45,12 @@ impl Feed {
         };
         provide_context(feed);
         live.on_news(move |batch| feed.record(live, batch));
-        let heard = RefCell::new(FeedCoverage::default());
+        let coverage = RefCell::new(FeedCoverage::default());
         effect(move || {
-            let (interest, told) = live.told.get();
-            let missed = heard.borrow_mut().want(&interest, told);
+            let (interest, cursor) = live.subscription.get();
+            let missed = coverage.borrow_mut().want(&interest, cursor);
             if let Some(missed) = missed {
-                spawn_apart(feed.backfill(live, interest, missed, told));
+                spawn_apart(feed.backfill(live, interest, missed, cursor));
             }
         });
     }
@@ -60,7 +60,7 @@ impl Feed {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the feed")
     }
 
@@ -70,10 +70,10 @@ impl Feed {
     }
 
     fn record(self, live: Live, batch: &[LiveEvent]) {
-        let (now_ms, heard_ms) = (live.now.get_untracked(), monotonic_ms());
+        let (now_ms, received_ms) = (live.now.get_untracked(), monotonic_ms());
         let ring = self.ring.get_value();
         for news in batch {
-            ring.borrow_mut().push(news, now_ms, heard_ms);
+            ring.borrow_mut().push(news, now_ms, received_ms);
         }
         self.notify();
     }
@@ -143,10 +143,10 @@ impl Feed {
         controller.abort();
     }
 
-    fn fill(self, live: Live, after: u64, until: u64, told: &[LiveEvent]) {
+    fn fill(self, live: Live, after: u64, until: u64, replayed: &[LiveEvent]) {
         let (now_ms, ring) = (live.now.get_untracked(), self.ring.get_value());
         // Backfilled events do not count towards the rate.
-        ring.borrow_mut().fill(after, until, told, now_ms, 0.0);
+        ring.borrow_mut().fill(after, until, replayed, now_ms, 0.0);
         self.notify();
     }
 }

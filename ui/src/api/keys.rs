@@ -10,14 +10,18 @@ const FIRST_ENTRIES: usize = 500;
 const ENTRIES: usize = 1_000;
 
 /// Reads a page of a level from the serving node's local state, which matches its events and needs no leader.
-pub(crate) async fn page(wanted: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
-    let limit = if wanted.is_first {
+pub(crate) async fn page(page_request: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
+    let limit = if page_request.is_first {
         FIRST_ENTRIES
     } else {
         ENTRIES
     };
-    let count = if wanted.is_first { "&count=true" } else { "" };
-    let (prefix, start) = (escape(&wanted.level), escape(&wanted.start));
+    let count = if page_request.is_first {
+        "&count=true"
+    } else {
+        ""
+    };
+    let (prefix, start) = (escape(&page_request.level), escape(&page_request.start));
     FetchRequest::get(format!(
         "/api/keys?stale&keys=true&prefix={prefix}&delimiter={}&start={start}&limit={limit}{count}",
         escape(delimiter)

@@ -17,7 +17,7 @@ use crate::{
         live::{
             resume::{Action, Hangup, Inbox, Resume},
             sse::SseMessage,
-            status::{as_told, writes_off},
+            status::{with_leader_change, writes_off},
         },
         news::{Interest, LiveEvent},
     },
@@ -51,7 +51,7 @@ pub(crate) struct Live {
     /// Why nothing can be written at this moment, in a sentence; none when it can.
     pub(crate) writes_off: Memo<Option<String>>,
     /// The active event filter, and the revision after which it applies.
-    pub(crate) told: RwSignal<(Interest, u64)>,
+    pub(crate) subscription: RwSignal<(Interest, u64)>,
     inner: StoredValue<Rc<RefCell<LiveInner>>, LocalStorage>,
 }
 
@@ -93,7 +93,7 @@ impl Live {
                 let connection = leptos::prelude::Get::get(&connection);
                 status.with(|status| writes_off(status.as_deref(), connection))
             }),
-            told: RwSignal::default(),
+            subscription: RwSignal::default(),
             inner: StoredValue::new_local(Rc::new(RefCell::new(inner))),
         };
         provide_context(live);
@@ -110,13 +110,13 @@ impl Live {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the live view")
     }
 
     /// Calls `listener` with each batch of events, under the current owner and until that is cleaned up.
     pub(crate) fn on_news(self, listener: impl Fn(&[LiveEvent]) + 'static) {
-        let part = PageScope::here();
+        let part = PageScope::from_context();
         let acting = move |news: &[LiveEvent]| part.act(|| listener(news));
         let number = self.with_inner(|inner| {
             inner.next += 1;
@@ -182,7 +182,7 @@ impl Live {
     }
 
     fn follow_the_browser(self) {
-        let seen = move |_: Event| {
+        let on_visibility = move |_: Event| {
             let is_hidden = document().hidden();
             self.with_inner(|inner| {
                 if is_hidden {
@@ -206,8 +206,8 @@ impl Live {
             self.with_inner(|inner| inner.resume.leave(monotonic_ms()));
             self.act();
         };
-        listen(&document(), "visibilitychange", Box::new(seen));
-        listen(&window(), "pageshow", Box::new(seen));
+        listen(&document(), "visibilitychange", Box::new(on_visibility));
+        listen(&window(), "pageshow", Box::new(on_visibility));
         listen(&window(), "pagehide", Box::new(leave));
         listen(&window(), "online", Box::new(network));
         listen(&window(), "offline", Box::new(network));
@@ -221,7 +221,7 @@ impl Live {
         let now = monotonic_ms();
         let (silent, clock) = self.with_inner(|inner| {
             inner.resume.tick(now, chance());
-            (now - inner.resume.heard_ms(), now + inner.clock_ms)
+            (now - inner.resume.last_contact_ms(), now + inner.clock_ms)
         });
         let silence = if silent < SILENT_FROM_MS { 0.0 } else { silent };
         set_second(self.silence, silence);
@@ -261,13 +261,13 @@ impl Live {
         // Deferred, so that on navigation only the new screen's filter is applied.
         spawn_apart(async move {
             pause(0).await;
-            let told = self.with_inner(|inner| {
+            let updated = self.with_inner(|inner| {
                 let interest = inner.interests.values().next_back().cloned();
                 let interest = interest.unwrap_or_default();
                 inner.resume.want(monotonic_ms(), interest.clone());
-                (interest, inner.resume.told().unwrap_or(0))
+                (interest, inner.resume.cursor().unwrap_or(0))
             });
-            self.told.set(told);
+            self.subscription.set(updated);
             self.act();
         });
     }
@@ -335,7 +335,7 @@ impl Live {
     /// Shows another leader at once: the next heartbeat is up to a second away.
     fn lead(self, change: &LeaderChange) {
         let status = self.status.get_untracked();
-        if let Some(status) = status.and_then(|status| as_told(&status, change)) {
+        if let Some(status) = status.and_then(|status| with_leader_change(&status, change)) {
             self.status.set(Some(Arc::new(status)));
         }
     }

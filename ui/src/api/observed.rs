@@ -36,7 +36,7 @@ impl HistorySignal {
                 _ => None,
             });
             for change in members {
-                observed.0.update(|story| story.hear(change));
+                observed.0.update(|story| story.observe(change));
             }
         });
     }
@@ -46,7 +46,7 @@ impl HistorySignal {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the memory")
     }
 

@@ -10,11 +10,11 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
-        live::fate::{WriteStep, WriteTracker},
+        live::tracker::{WriteStep, WriteTracker},
     },
 };
 
-pub(crate) use crate::model::live::fate::WritePhase;
+pub(crate) use crate::model::live::tracker::WritePhase;
 
 /// Longest wait for one answer: a node knows within an election timeout and a lease.
 const ATTEMPT_MS: u32 = 8_000;
@@ -100,9 +100,9 @@ impl ApiWrite {
         phase: impl Fn(WritePhase) + 'static,
     ) -> Result<HttpReply, ApiError> {
         let phase: Box<dyn Fn(WritePhase)> = Box::new(phase);
-        let mut fate = WriteTracker::default();
-        let mut told = fate.phase();
-        phase(told);
+        let mut tracker = WriteTracker::default();
+        let mut reported = tracker.phase();
+        phase(reported);
         let mut step = WriteStep::Send { after_ms: 0 };
         let mut failure = ApiError::Unknown(self.id.clone());
         loop {
@@ -112,29 +112,29 @@ impl ApiWrite {
                     match self.attempt().await {
                         Ok(answer) => return Ok(answer),
                         Err(why) => {
-                            let next = fate.failed(monotonic_ms(), &why);
+                            let next = tracker.failed(monotonic_ms(), &why);
                             failure = why;
                             next
                         }
                     }
                 }
                 WriteStep::Ask => {
-                    let said = self.outcome(Method::GET).await;
-                    fate.looked_up(monotonic_ms(), said)
+                    let response = self.outcome(Method::GET).await;
+                    tracker.looked_up(monotonic_ms(), response)
                 }
                 WriteStep::Settle { after_ms } => {
                     wait(after_ms).await;
-                    let said = self.outcome(Method::DELETE).await;
-                    fate.settled(monotonic_ms(), said)
+                    let response = self.outcome(Method::DELETE).await;
+                    tracker.settled(monotonic_ms(), response)
                 }
                 WriteStep::Applied(outcome) => return Ok(repeated(&outcome)),
                 WriteStep::Refused if failure.may_be_applied() => return Err(ApiError::Withdrawn),
                 WriteStep::Refused => return Err(failure.of_write()),
                 WriteStep::Unknown => return Err(ApiError::Unknown(self.id)),
             };
-            if told != fate.phase() {
-                told = fate.phase();
-                phase(told);
+            if reported != tracker.phase() {
+                reported = tracker.phase();
+                phase(reported);
             }
         }
     }

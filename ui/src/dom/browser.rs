@@ -60,7 +60,7 @@ pub(crate) fn every(ms: u32, run: impl FnMut() + 'static) {
 }
 
 fn every_boxed(ms: u32, mut run: Box<dyn FnMut()>) {
-    let part = PageScope::here();
+    let part = PageScope::from_context();
     StoredValue::new_local(Interval::new(ms, move || part.act(&mut run)));
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn listen_here(
     event: &'static str,
     mut listener: Box<dyn FnMut(Event)>,
 ) {
-    let part = PageScope::here();
+    let part = PageScope::from_context();
     let acting: Box<dyn FnMut(Event)> = Box::new(move |event| part.act(|| listener(event)));
     let closure = Closure::wrap(acting);
     // Fails only for an invalid listener.

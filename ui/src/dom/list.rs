@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::HashMap, rc::Rc};
 use leptos::prelude::{GetUntracked, Owner, RwSignal, Set, untrack};
 use web_sys::Node;
 
-use super::{El, View, effect, insert_before, place};
+use super::{El, View, effect, index, insert_before};
 
 /// Renders a keyed list. A row keeps its element while its key exists, and its signal tracks the item. Items with a
 /// duplicate key are skipped.
@@ -26,13 +26,13 @@ where
         listed.replace(items);
         keys
     };
-    let make = move |place: usize| {
-        let signal = RwSignal::new(now.borrow()[place].clone());
+    let make = move |index: usize| {
+        let signal = RwSignal::new(now.borrow()[index].clone());
         let now = Rc::clone(&now);
-        let update: Update = Box::new(move |place| {
+        let update: Update = Box::new(move |index| {
             let items = now.borrow();
-            if signal.try_get_untracked().as_ref() != Some(&items[place]) {
-                let item = items[place].clone();
+            if signal.try_get_untracked().as_ref() != Some(&items[index]) {
+                let item = items[index].clone();
                 drop(items);
                 signal.set(item);
             }
@@ -64,7 +64,7 @@ impl ListRow {
 }
 
 fn rows(keys: Box<dyn Fn() -> Vec<String>>, make: RowFactory) -> View {
-    let (all, begin, end) = place();
+    let (all, begin, end) = placeholder();
     let parent = Owner::current().unwrap_or_default();
     let rows: RefCell<HashMap<String, ListRow>> = RefCell::default();
     effect(move || {
@@ -72,16 +72,16 @@ fn rows(keys: Box<dyn Fn() -> Vec<String>>, make: RowFactory) -> View {
         let mut old = rows.take();
         let mut kept = HashMap::with_capacity(keys.len());
         let mut order = Vec::with_capacity(keys.len());
-        for (place, key) in keys.into_iter().enumerate() {
+        for (index, key) in keys.into_iter().enumerate() {
             if kept.contains_key(&key) {
                 continue;
             }
             let row = if let Some(row) = old.remove(&key) {
-                untrack(|| (row.update)(place));
+                untrack(|| (row.update)(index));
                 row
             } else {
                 let owner = parent.child();
-                let (element, update) = owner.with(|| untrack(|| make(place)));
+                let (element, update) = owner.with(|| untrack(|| make(index)));
                 let node = element.element().into();
                 ListRow {
                     node,

@@ -337,7 +337,7 @@ fn when_boxed(condition: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> 
 }
 
 fn switch_boxed(changed: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> View {
-    let (all, begin, end) = place();
+    let (all, begin, end) = placeholder();
     // What a body starts must outlive the effect's next run, unless the body is rebuilt.
     let parent = Owner::current().unwrap_or_default();
     let shown = Cell::new(None::<Owner>);
@@ -358,7 +358,7 @@ fn switch_boxed(changed: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> 
 }
 
 /// Creates a fragment with two comment nodes that delimit dynamic content.
-fn place() -> (Node, Node, Node) {
+fn placeholder() -> (Node, Node, Node) {
     let all: Node = document().create_document_fragment().into();
     let begin: Node = document().create_comment("").into();
     let end: Node = document().create_comment("").into();

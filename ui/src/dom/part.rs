@@ -20,7 +20,7 @@ pub(crate) struct PageScope(Option<WeakOwner>);
 
 impl PageScope {
     /// The current scope. Outside any scope, returns a handle that never expires.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         Self(Owner::current().map(|owner| owner.downgrade()))
     }
 

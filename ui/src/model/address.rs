@@ -108,12 +108,12 @@ impl Address {
     /// Returns the address with this value under that name, or without the name.
     #[must_use]
     pub fn with(mut self, name: &str, value: Option<&str>) -> Self {
-        let place = self.query.iter().position(|(n, _)| n == name);
+        let position = self.query.iter().position(|(n, _)| n == name);
         self.query.retain(|(n, _)| n != name);
         if let Some(value) = value {
-            let place = place.unwrap_or(self.query.len()).min(self.query.len());
+            let position = position.unwrap_or(self.query.len()).min(self.query.len());
             self.query
-                .insert(place, (name.to_owned(), value.to_owned()));
+                .insert(position, (name.to_owned(), value.to_owned()));
         }
         self
     }
@@ -122,8 +122,8 @@ impl Address {
     #[must_use]
     pub fn href(&self) -> String {
         let mut href = format!("{BASE}{}", self.screen.path());
-        for (place, (name, value)) in self.query.iter().enumerate() {
-            href.push(if place == 0 { '?' } else { '&' });
+        for (position, (name, value)) in self.query.iter().enumerate() {
+            href.push(if position == 0 { '?' } else { '&' });
             href.push_str(&escape(name));
             href.push('=');
             href.push_str(&escape(value));

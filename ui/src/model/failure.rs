@@ -123,17 +123,17 @@ fn refusal(problem: &Problem) -> String {
     let Some(meaning) = meaning(problem.code) else {
         return reason.clone();
     };
-    let mut said = format!("{meaning}: {}.", reason.trim_end_matches('.'));
+    let mut message = format!("{meaning}: {}.", reason.trim_end_matches('.'));
     if let Some(ms) = problem.retry_after_ms {
         let seconds = ms.div_ceil(1_000).max(1);
-        said.push_str(&format!(" Try again in {seconds} s."));
+        message.push_str(&format!(" Try again in {seconds} s."));
     }
     if problem.applied == Applied::Unknown
         && let Some(id) = &problem.request_id
     {
-        said.push_str(&format!(" Request ID: {id}."));
+        message.push_str(&format!(" Request ID: {id}."));
     }
-    said
+    message
 }
 
 /// Returns whether the code is a general refusal, not specific to the request.
@@ -210,7 +210,7 @@ pub(crate) mod tests {
 
     #[test]
     fn each_kind_of_refusal_says_what_it_means_f_13() {
-        let mut said: Vec<String> = [
+        let mut message: Vec<String> = [
             ErrorCode::CrossSite,
             ErrorCode::KeyNotFound,
             ErrorCode::PreconditionFailed,
@@ -222,11 +222,11 @@ pub(crate) mod tests {
         ]
         .map(|code| refused(code).sentence())
         .into();
-        for text in &said {
+        for text in &message {
             assert!(text.contains("what the node said"), "{text}");
         }
-        said.dedup();
-        assert_eq!(said.len(), 8);
+        message.dedup();
+        assert_eq!(message.len(), 8);
     }
 
     #[test]

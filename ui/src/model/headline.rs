@@ -50,9 +50,9 @@ pub fn headline(status: &NodeStatus) -> Headline {
         _ if status.role == Role::Removed => {
             danger(format!("{node} is no longer a member of this cluster."))
         }
-        (Some(leader), Some(heard)) if heard > UNREACHABLE_AFTER_MS => warn(format!(
+        (Some(leader), Some(contact_ms)) if contact_ms > UNREACHABLE_AFTER_MS => warn(format!(
             "{node} has had no contact with leader {leader} for {}.",
-            age(heard)
+            age(contact_ms)
         )),
         (Some(leader), Some(_)) => calm(format!("{node} is connected to leader {leader}.")),
         (Some(leader), None) => calm(format!("{leader} is the leader.")),
@@ -86,7 +86,7 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
         .filter(|learner| !is_reachable(learner, status, cluster))
         .map(|learner| learner.address.node.as_str())
         .collect();
-    let mut said = if healthy < majority {
+    let mut summary = if healthy < majority {
         danger(format!(
             "No quorum: {healthy} of {all} voters reachable from {node}. Writes are refused."
         ))
@@ -101,32 +101,34 @@ pub fn of_cluster(status: &NodeStatus, cluster: &ClusterStatus) -> Headline {
     } else {
         failure_tolerance(all, cluster.members.len(), down)
     };
-    if !unreachable.is_empty() && said.tone != Tone::Danger {
-        said.tone = Tone::Warn;
-        said.text.push_str(&format!(
+    if !unreachable.is_empty() && summary.tone != Tone::Danger {
+        summary.tone = Tone::Warn;
+        summary.text.push_str(&format!(
             " Learner {} is unreachable.",
             unreachable.join(", ")
         ));
     }
-    if status.joint && said.tone != Tone::Danger {
-        said.tone = Tone::Warn;
-        said.text.push_str(" A membership change is in progress.");
+    if status.joint && summary.tone != Tone::Danger {
+        summary.tone = Tone::Warn;
+        summary
+            .text
+            .push_str(" A membership change is in progress.");
     }
-    with_room(said, room(status, Some(cluster)))
+    with_room(summary, room(status, Some(cluster)))
 }
 
 /// Adds the disk space warning, unless the headline already reports something worse.
-fn with_room(mut said: Headline, room: Option<DiskWarning>) -> Headline {
+fn with_room(mut summary: Headline, room: Option<DiskWarning>) -> Headline {
     match room {
-        _ if said.tone == Tone::Danger => {}
+        _ if summary.tone == Tone::Danger => {}
         Some(DiskWarning::Refused(text)) => return danger(text),
         Some(DiskWarning::Scarce(text)) => {
-            said.tone = Tone::Warn;
-            said.text = format!("{} {text}", said.text);
+            summary.tone = Tone::Warn;
+            summary.text = format!("{} {text}", summary.text);
         }
         None => {}
     }
-    said
+    summary
 }
 
 /// Names the voters that are down and how many more may fail. The cluster must have a quorum.
@@ -219,15 +221,15 @@ pub(super) const fn danger(text: String) -> Headline {
 mod tests {
     use super::*;
     use crate::model::{
-        overview::seen::tests::{cluster, silence},
+        overview::topology::tests::{cluster, silence},
         seats::tests::status,
     };
 
     #[test]
     fn a_whole_cluster_says_what_it_can_lose() {
-        let said = headline(&status(Role::Leader, 5));
+        let summary = headline(&status(Role::Leader, 5));
         assert_eq!(
-            said,
+            summary,
             calm("Healthy: 5 of 5 voters up, 2 may fail.".to_owned())
         );
     }
@@ -251,9 +253,9 @@ mod tests {
 
     #[test]
     fn a_node_without_leader_says_that_writes_wait() {
-        let said = headline(&status(Role::Candidate, 3));
-        assert_eq!(said.tone, Tone::Danger);
-        assert!(said.text.contains("has no leader"), "{}", said.text);
+        let summary = headline(&status(Role::Candidate, 3));
+        assert_eq!(summary.tone, Tone::Danger);
+        assert!(summary.text.contains("has no leader"), "{}", summary.text);
     }
 
     #[test]
@@ -266,8 +268,8 @@ mod tests {
             calm("node0 is connected to leader node1.".to_owned())
         );
         status.leader_contact_age_ms = Some(3_100);
-        let said = warn("node0 has had no contact with leader node1 for 3.1 s.".to_owned());
-        assert_eq!(headline(&status), said);
+        let summary = warn("node0 has had no contact with leader node1 for 3.1 s.".to_owned());
+        assert_eq!(headline(&status), summary);
     }
 
     #[test]
@@ -282,25 +284,25 @@ mod tests {
     fn the_cluster_says_what_it_can_lose_from_any_member() {
         let status = status(Role::Leader, 5);
         let mut cluster = cluster(&status);
-        let said = |status: &NodeStatus, cluster: &ClusterStatus| of_cluster(status, cluster);
+        let summary = |status: &NodeStatus, cluster: &ClusterStatus| of_cluster(status, cluster);
         assert_eq!(
-            said(&status, &cluster),
+            summary(&status, &cluster),
             calm("Healthy: 5 of 5 voters up, 2 may fail.".to_owned())
         );
         let mut status = status;
         silence(&mut status, &mut cluster, "node1");
         assert_eq!(
-            said(&status, &cluster),
+            summary(&status, &cluster),
             warn("node1 is down. 4 of 5 voters up, 1 more may fail.".to_owned())
         );
         silence(&mut status, &mut cluster, "node2");
         assert_eq!(
-            said(&status, &cluster),
+            summary(&status, &cluster),
             warn("node1, node2 are down. One more failure stops all writes.".to_owned())
         );
         silence(&mut status, &mut cluster, "node3");
         assert_eq!(
-            said(&status, &cluster),
+            summary(&status, &cluster),
             danger("No quorum: 2 of 5 voters reachable from node0. Writes are refused.".to_owned())
         );
     }
@@ -322,16 +324,20 @@ mod tests {
         cluster.members[0].address.voter = false;
         let learner = cluster.members[0].address.node.clone();
         silence(&mut status, &mut cluster, &learner);
-        let said = of_cluster(&status, &cluster).text;
+        let summary = of_cluster(&status, &cluster).text;
         assert!(
-            said.ends_with(&format!("Learner {learner} is unreachable.")),
-            "{said}"
+            summary.ends_with(&format!("Learner {learner} is unreachable.")),
+            "{summary}"
         );
         status.leader = None;
         status.role = Role::Candidate;
-        let said = of_cluster(&status, &cluster);
-        assert_eq!(said.tone, Tone::Warn);
-        assert!(said.text.starts_with("No leader: 2 of 2"), "{}", said.text);
+        let summary = of_cluster(&status, &cluster);
+        assert_eq!(summary.tone, Tone::Warn);
+        assert!(
+            summary.text.starts_with("No leader: 2 of 2"),
+            "{}",
+            summary.text
+        );
     }
 
     #[test]

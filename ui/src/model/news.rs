@@ -22,7 +22,8 @@ impl KeyEvent {
     }
 }
 
-/// One event. Each change arrives once and in revision order, across reconnects, or a [`LiveEvent::Gap`] reports the loss.
+/// One event. Each change arrives once and in revision order, across reconnects, or a [`LiveEvent::Gap`]
+/// reports the loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LiveEvent {
     Key(KeyEvent, KeyChange),

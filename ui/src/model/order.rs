@@ -22,14 +22,14 @@ mod tests {
         let mut seed = 7_u64;
         for length in 0..40 {
             let mut items: Vec<(u64, usize)> = Vec::new();
-            for place in 0..length {
+            for index in 0..length {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                items.push((seed >> 60, place));
+                items.push((seed >> 60, index));
             }
-            let mut wanted = items.clone();
-            wanted.sort_by_key(|item| item.0);
+            let mut expected = items.clone();
+            expected.sort_by_key(|item| item.0);
             sort(&mut items, |a, b| a.0.cmp(&b.0));
-            assert_eq!(items, wanted);
+            assert_eq!(items, expected);
         }
     }
 }

@@ -56,10 +56,10 @@ mod tests {
     use conclave_shared::api::cluster::DiskStatus;
 
     use super::*;
-    use crate::model::{overview::seen::tests::cluster, seats::tests::status};
+    use crate::model::{overview::topology::tests::cluster, seats::tests::status};
 
     /// Says what a cluster led by `node0` means whose first nodes have these disks.
-    fn said(disks: &[DiskState]) -> Option<DiskWarning> {
+    fn warning_for(disks: &[DiskState]) -> Option<DiskWarning> {
         let disk = |state| DiskStatus {
             state,
             free_bytes: 0,
@@ -83,21 +83,21 @@ mod tests {
     fn a_leader_or_a_majority_without_room_stops_writes() {
         use DiskState::{Full, Low, Ok};
         let refused = |text: &str| Some(DiskWarning::Refused(text.to_owned()));
-        assert_eq!(said(&[Ok, Ok, Ok]), None);
+        assert_eq!(warning_for(&[Ok, Ok, Ok]), None);
         assert_eq!(
-            said(&[Full, Full, Full]),
+            warning_for(&[Full, Full, Full]),
             refused("Writes are refused: the disks of 3 of 3 nodes are full. Reads work.")
         );
         assert_eq!(
-            said(&[Low, Ok, Ok]),
+            warning_for(&[Low, Ok, Ok]),
             refused("Writes are refused: the disk of node0 is full. Reads work.")
         );
         assert!(matches!(
-            said(&[Ok, Full, Full]),
+            warning_for(&[Ok, Full, Full]),
             Some(DiskWarning::Refused(_))
         ));
         assert_eq!(
-            said(&[Ok, Low, Full]),
+            warning_for(&[Ok, Low, Full]),
             Some(DiskWarning::Scarce("Disk full on node1, node2.".to_owned()))
         );
     }

@@ -76,7 +76,7 @@ pub struct MemberRow {
     /// Last log index known to be on the member's disk.
     pub match_index: Option<u64>,
     /// Time since the last contact.
-    pub heard_ms: Option<u64>,
+    pub last_contact_ms: Option<u64>,
 }
 
 /// Returns the state of the node that reported this status.
@@ -116,17 +116,21 @@ fn row(status: &NodeStatus, member: &MemberAddress) -> MemberRow {
         .followers
         .iter()
         .find(|follower| follower.node == member.node);
-    let (seat, match_index, heard_ms) = if serving {
+    let (seat, match_index, last_contact_ms) = if serving {
         (own_seat(status), Some(status.last_log_index), None)
     } else if status.role == Role::Leader {
-        let heard = progress.and_then(|follower| follower.last_ack_ms);
-        let here = heard.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);
-        let seat = match (here, member.voter) {
+        let last_ack = progress.and_then(|follower| follower.last_ack_ms);
+        let is_reachable = last_ack.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);
+        let seat = match (is_reachable, member.voter) {
             (false, _) => NodeRole::Unreachable,
             (true, true) => NodeRole::Follower,
             (true, false) => NodeRole::Learner,
         };
-        (seat, progress.map(|follower| follower.match_index), heard)
+        (
+            seat,
+            progress.map(|follower| follower.match_index),
+            last_ack,
+        )
     } else if leader {
         (NodeRole::Leader, None, status.leader_contact_age_ms)
     } else {
@@ -137,7 +141,7 @@ fn row(status: &NodeStatus, member: &MemberAddress) -> MemberRow {
         seat,
         serving,
         match_index,
-        heard_ms,
+        last_contact_ms,
     }
 }
 
@@ -247,6 +251,6 @@ pub(crate) mod tests {
             seats(&status),
             [NodeRole::Follower, NodeRole::Leader, NodeRole::Unknown]
         );
-        assert_eq!(rows(&status)[1].heard_ms, Some(50));
+        assert_eq!(rows(&status)[1].last_contact_ms, Some(50));
     }
 }

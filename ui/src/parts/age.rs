@@ -10,7 +10,7 @@ use crate::{
 
 /// How long ago a moment of the node's clock was, ticking: `14 s ago`. Nothing for no moment.
 pub(crate) fn age_of(moment_ms: impl Fn() -> Option<u64> + Clone + 'static) -> El {
-    let live = Live::here();
+    let live = Live::from_context();
     let moment = moment_ms.clone();
     el("time")
         .class("age")

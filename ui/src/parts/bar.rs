@@ -66,14 +66,14 @@ impl OutageInfo {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the bar provides it")
     }
 }
 
 /// Shows the bar; to be called once, by the shell, before the screens.
 pub(crate) fn bar() -> View {
-    let live = Live::here();
+    let live = Live::from_context();
     let (fresh, ill) = (RwSignal::new(None), RwSignal::new(None));
     let probes = RwSignal::new(Vec::new());
     let found = Memo::new(move |_| {
@@ -88,7 +88,7 @@ pub(crate) fn bar() -> View {
     });
     let course = BarState {
         live,
-        route: Route::here(),
+        route: Route::from_context(),
         fresh,
         ill,
         probes,
@@ -148,8 +148,8 @@ impl BarState {
             let recovered = followed.look(HealthSample {
                 at_ms: monotonic_ms(),
                 is_ill: trouble.is_some(),
-                is_heard: connection == StreamStatus::Live,
-                said_ms: status.now_ms,
+                is_connected: connection == StreamStatus::Live,
+                reported_ms: status.now_ms,
                 applied: status.applied_index,
                 goal: self.goal(&status),
             });
@@ -162,14 +162,14 @@ impl BarState {
 
     /// Shows the recovery notice for a few seconds.
     fn tell(self, text: String) {
-        let said = self.caught_up;
-        said.set(text.clone());
+        let message = self.caught_up;
+        message.set(text.clone());
         // Detached, because the calling effect reruns on the next heartbeat and would cancel the task.
         spawn_apart(async move {
             pause(NOTICE_MS).await;
             // Do not clear a later notice.
-            if said.get_untracked() == text {
-                said.set(String::new());
+            if message.get_untracked() == text {
+                message.set(String::new());
             }
         });
     }
@@ -267,15 +267,15 @@ impl BarState {
     }
 
     async fn ask(self, member: MemberAddress, number: u64) {
-        let is_wanted = move || {
+        let is_needed = move || {
             self.trouble.get_untracked().is_some() && self.trouble_number.get_untracked() == number
         };
-        while is_wanted() {
+        while is_needed() {
             let request = FetchRequest::get("/api/status")
                 .at(&member.http)
                 .timeout(PROBE_MS);
             let status = request.json::<NodeStatus>().await.ok();
-            if !is_wanted() {
+            if !is_needed() {
                 return;
             }
             let probe = StatusProbe {
@@ -293,13 +293,13 @@ impl BarState {
     }
 
     fn recovery_notice(self) -> View {
-        let said = self.caught_up;
+        let message = self.caught_up;
         el("p")
             .class("bar quiet-bar")
             .testid("caught-up")
             .attr("role", "status")
-            .shown_if(move || self.trouble.get().is_none() && said.with(|text| !text.is_empty()))
-            .text_of(move || said.get())
+            .shown_if(move || self.trouble.get().is_none() && message.with(|text| !text.is_empty()))
+            .text_of(move || message.get())
             .into()
     }
 }
@@ -361,7 +361,7 @@ fn newer(live: Live) -> View {
 
 /// Announces leader changes and problems to screen readers.
 fn announcer(course: BarState) -> View {
-    let said = RwSignal::new(String::new());
+    let message = RwSignal::new(String::new());
     let last = RefCell::new(None::<String>);
     let live = course.live;
     effect(move || {
@@ -374,7 +374,7 @@ fn announcer(course: BarState) -> View {
         if let Some(was) = was
             && let Some(text) = leads(&was, &leader, term)
         {
-            said.set(text);
+            message.set(text);
         }
     });
     effect(move || {
@@ -384,12 +384,12 @@ fn announcer(course: BarState) -> View {
         let node = live
             .status
             .with_untracked(|status| status.as_ref().map(|status| status.node.clone()));
-        said.set(announced(trouble, &node.unwrap_or_default()));
+        message.set(announced(trouble, &node.unwrap_or_default()));
     });
     el("p")
         .class("off-screen")
         .testid("announcer")
         .attr("role", "status")
-        .text_of(move || said.get())
+        .text_of(move || message.get())
         .into()
 }

@@ -16,10 +16,10 @@ use crate::{
 
 /// The claims that are lost, each until it is closed.
 pub(crate) fn lost_claims() -> View {
-    let claims = Claims::here();
+    let claims = Claims::from_context();
     let lost = move || {
         let mut all = claims.all.get();
-        all.retain(|hold| matches!(hold.standing, HoldState::Lost(_)));
+        all.retain(|hold| matches!(hold.state, HoldState::Lost(_)));
         all
     };
     el("div")
@@ -44,14 +44,14 @@ fn one(claims: Claims, hold: RwSignal<TabClaim>) -> El {
     });
     let lock = name.clone();
     let words = move || {
-        hold.with(|hold| match &hold.standing {
+        hold.with(|hold| match &hold.state {
             HoldState::Lost(lost) => words::lost(&hold.name, lost),
             _ => Default::default(),
         })
     };
     let ago = move || {
         let now = claims.now.get();
-        hold.with(|hold| match &hold.standing {
+        hold.with(|hold| match &hold.state {
             HoldState::Lost(lost) => age(now.saturating_sub(lost.at)),
             _ => String::new(),
         })

@@ -5,11 +5,11 @@ use leptos::prelude::{Get, RwSignal, Set};
 use crate::dom::{El, after, button, copy};
 
 /// How long the button shows the result, milliseconds.
-const SAID_MS: u32 = 2_000;
+const FEEDBACK_MS: u32 = 2_000;
 
 /// A button that copies what `text` is when it is pressed, and says that it has.
 pub(crate) fn copy_button(text: impl Fn() -> String + 'static) -> El {
-    let said = RwSignal::new("Copy".to_owned());
+    let caption = RwSignal::new("Copy".to_owned());
     button("")
         .class("quiet-button")
         .testid("copy")
@@ -20,8 +20,8 @@ pub(crate) fn copy_button(text: impl Fn() -> String + 'static) -> El {
             } else {
                 "Not copied"
             };
-            said.set(word.to_owned());
-            after(SAID_MS, move || said.set("Copy".to_owned()));
+            caption.set(word.to_owned());
+            after(FEEDBACK_MS, move || caption.set("Copy".to_owned()));
         })
-        .text_of(move || said.get())
+        .text_of(move || caption.get())
 }

@@ -40,12 +40,12 @@ where
         })
         .child(el("div").class("dialog-body").child(content));
     effect(move || {
-        let is_wanted = leptos::prelude::With::with(&open, Option::is_some);
-        if is_wanted && !element.open() {
+        let should_open = leptos::prelude::With::with(&open, Option::is_some);
+        if should_open && !element.open() {
             // A dialog can be shown once it is in the document, which it is after this turn.
             let element = element.clone();
             crate::dom::after(0, move || drop(element.show_modal()));
-        } else if !is_wanted && element.open() {
+        } else if !should_open && element.open() {
             element.close();
         }
     });

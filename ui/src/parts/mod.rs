@@ -33,7 +33,7 @@ pub(crate) fn title(text: &str) -> El {
 
 /// A button that writes: off, with the reason as its description, while nothing can be written.
 pub(crate) fn writing_button(text: &str) -> El {
-    let live = crate::api::Live::here();
+    let live = crate::api::Live::from_context();
     crate::dom::button(text)
         .flag_of("disabled", move || {
             leptos::prelude::With::with(&live.writes_off, Option::is_some)

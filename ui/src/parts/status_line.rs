@@ -17,7 +17,7 @@ use conclave_shared::NodeStatus;
 
 /// Returns the line's content; the shell positions it.
 pub(crate) fn status_line() -> View {
-    let live = Live::here();
+    let live = Live::from_context();
     View::from(vec![
         el("dl")
             .class("facts")

@@ -72,9 +72,9 @@ impl PaletteItem {
     /// Runs the command. Call it after the palette has closed, so that the page can take the focus.
     pub(super) fn run(self, layers: Overlays) {
         match self.act {
-            PaletteAction::Go(address) => Route::here().go(address),
+            PaletteAction::Go(address) => Route::from_context().go(address),
             PaletteAction::AskKey => (),
-            PaletteAction::Theme(word) => Theme::here().choose(word),
+            PaletteAction::Theme(word) => Theme::from_context().choose(word),
             PaletteAction::CopyLink => {
                 let link = window().location().href().unwrap_or_default();
                 toast(if copy(&link) {
@@ -83,7 +83,7 @@ impl PaletteItem {
                     "Link not copied: the browser denied clipboard access."
                 });
             }
-            PaletteAction::Probe => spawn(write_probe(Route::here())),
+            PaletteAction::Probe => spawn(write_probe(Route::from_context())),
             PaletteAction::Press(button) => button.click(),
             PaletteAction::Shortcuts => layers.open_shortcuts(),
             PaletteAction::TurnKeys => layers.turn_keys(),
@@ -114,7 +114,7 @@ pub(super) fn find(query: &str, live: Live, layers: Overlays) -> Vec<PaletteItem
     let all = all(live, layers);
     let words: Vec<String> = all.iter().map(|command| command.word.clone()).collect();
     let ranked = rank(query, &words).into_iter();
-    let mut found: Vec<PaletteItem> = ranked.map(|place| all[place].clone()).collect();
+    let mut found: Vec<PaletteItem> = ranked.map(|index| all[index].clone()).collect();
     found.extend(open_key(query.trim()));
     found
 }
@@ -203,8 +203,8 @@ fn actions() -> Vec<PaletteItem> {
         let named = button.get_attribute("data-palette");
         let word = named.filter(|word| !word.is_empty());
         let word = word.or_else(|| button.text_content())?;
-        let is_seen = button.offset_width() > 0 && !word.is_empty();
-        is_seen.then(|| PaletteItem::new(word, "chevron-right", PaletteAction::Press(button)))
+        let is_visible = button.offset_width() > 0 && !word.is_empty();
+        is_visible.then(|| PaletteItem::new(word, "chevron-right", PaletteAction::Press(button)))
     };
     (0..buttons.length()).filter_map(action).collect()
 }

@@ -34,7 +34,7 @@ pub(super) const fn letter(screen: Screen) -> &'static str {
 
 /// Listens to the keyboard from now on.
 pub(super) fn listen_to_keys(layers: Overlays) {
-    let route = Route::here();
+    let route = Route::from_context();
     let pending = Cell::new(f64::NEG_INFINITY);
     let press = move |event: web_sys::Event| {
         let Some(event) = event.dyn_ref::<KeyboardEvent>() else {

@@ -27,7 +27,7 @@ use theme::Theme;
 /// Shows the frame with the current screen. `status` is the status line's content, `bar` holds the page-wide
 /// warnings.
 pub(crate) fn frame(status: View, bar: View) -> View {
-    let route = Route::here();
+    let route = Route::from_context();
     Theme::start();
     let layers = Overlays::new();
     keyboard::listen_to_keys(layers);
@@ -64,7 +64,7 @@ pub(crate) fn frame(status: View, bar: View) -> View {
 /// Names the tab after the screen, and gives the focus to its title whenever another one is opened.
 fn follow_screen(route: Route) {
     let last = Cell::new(None::<Screen>);
-    let holds = Claims::here().holds();
+    let holds = Claims::from_context().holds();
     effect(move || {
         let screen = route.screen();
         let key = if holds.get() { "\u{26bf} " } else { "" };

@@ -21,7 +21,7 @@ pub(super) fn palette(layers: Overlays) -> View {
     dialog("Commands", layers.palette, move |text| {
         Palette {
             layers,
-            live: Live::here(),
+            live: Live::from_context(),
             query: RwSignal::new(text),
             chosen: RwSignal::new(0),
             owner: owner.clone(),
@@ -107,19 +107,19 @@ impl Palette {
             .attr("id", "palette-list")
             .attr("role", "listbox")
             .attr("aria-label", "Commands")
-            .children(lines.map(|(place, command)| self.line(place as u64, command)))
+            .children(lines.map(|(index, command)| self.line(index as u64, command)))
             .into()
     }
 
-    fn line(self: &Rc<Self>, place: u64, command: PaletteItem) -> El {
+    fn line(self: &Rc<Self>, index: u64, command: PaletteItem) -> El {
         let (chosen, this) = (self.chosen, Rc::clone(self));
         let line = el("li")
             .class("palette-line")
             .testid("command")
-            .attr("id", &format!("palette-{place}"))
+            .attr("id", &format!("palette-{index}"))
             .attr("role", "option")
             .attr_of("aria-selected", move || {
-                Some((chosen.get() == place).to_string())
+                Some((chosen.get() == index).to_string())
             })
             .child(icon(command.icon))
             .child(el("span").class("cut").text(&command.word));
@@ -143,8 +143,8 @@ impl Palette {
             "PageUp" => now.saturating_sub(8),
             "Enter" => {
                 event.prevent_default();
-                let place = usize::try_from(now).unwrap_or(usize::MAX);
-                if let Some(command) = found.into_iter().nth(place) {
+                let index = usize::try_from(now).unwrap_or(usize::MAX);
+                if let Some(command) = found.into_iter().nth(index) {
                     self.run(command);
                 }
                 return;
@@ -175,8 +175,8 @@ impl Palette {
 }
 
 /// Scrolls the list as little as it takes to show a line.
-fn bring_into_view(place: u64) {
-    let line = document().get_element_by_id(&format!("palette-{place}"));
+fn bring_into_view(index: u64) {
+    let line = document().get_element_by_id(&format!("palette-{index}"));
     let list = document().get_element_by_id("palette-list");
     if let (Some(line), Some(list)) = (line, list) {
         let (line_box, list_box) = (

@@ -18,7 +18,7 @@ const IN_BAR: usize = 4;
 
 /// Shows the rail.
 pub(super) fn rail(layers: Overlays) -> View {
-    let route = Route::here();
+    let route = Route::from_context();
     let open = RwSignal::new(false);
     let (bar, rest) = Screen::ALL.split_at(IN_BAR);
     let sheet = el("div")
@@ -86,7 +86,7 @@ fn more(route: Route, open: RwSignal<bool>) -> El {
 }
 
 fn tools(layers: Overlays) -> El {
-    let theme = Theme::here();
+    let theme = Theme::from_context();
     let choice = item(el("button").attr("type", "button"), "")
         .testid("theme")
         .attr_of("data-theme-choice", move || Some(theme.word()))

@@ -29,7 +29,7 @@ impl Theme {
     /// # Panics
     ///
     /// Outside the page, which is a bug.
-    pub(crate) fn here() -> Self {
+    pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the theme")
     }
 

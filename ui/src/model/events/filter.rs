@@ -51,10 +51,10 @@ impl RowFilter {
         if matches!(row.news, LiveEvent::Gap { .. }) {
             return true;
         }
-        let is_wanted = self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == row.kind());
+        let is_selected = self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == row.kind());
         // Events without a name, such as membership changes, match any prefix.
         let begins = row.name().is_none_or(|name| name.starts_with(&self.prefix));
-        is_wanted && begins && (self.by.is_empty() || self.is_by(row))
+        is_selected && begins && (self.by.is_empty() || self.is_by(row))
     }
 
     fn is_by(&self, row: &EventRow) -> bool {

@@ -18,14 +18,14 @@ pub struct RowRing {
 }
 
 impl RowRing {
-    /// Appends an event. `heard_ms` is the tab's monotonic time of receipt, `now_ms` the cluster's wall clock.
-    pub fn push(&mut self, news: &LiveEvent, now_ms: u64, heard_ms: f64) {
-        let row = self.row(news, now_ms, heard_ms);
+    /// Appends an event. `received_ms` is the tab's monotonic time of receipt, `now_ms` the cluster's wall clock.
+    pub fn push(&mut self, news: &LiveEvent, now_ms: u64, received_ms: f64) {
+        let row = self.row(news, now_ms, received_ms);
         self.rows.push_back(Rc::new(row));
         self.shrink();
     }
 
-    fn row(&mut self, news: &LiveEvent, now_ms: u64, heard_ms: f64) -> EventRow {
+    fn row(&mut self, news: &LiveEvent, now_ms: u64, received_ms: f64) -> EventRow {
         let happened = match news {
             LiveEvent::Key(_, change) => change.wall_time_ms,
             LiveEvent::Lock(change) => change.wall_time_ms.unwrap_or(0),
@@ -37,7 +37,7 @@ impl RowRing {
             id: self.next,
             news: news.clone(),
             time_ms: if happened == 0 { now_ms } else { happened },
-            heard_ms,
+            received_ms,
         }
     }
 
@@ -50,18 +50,25 @@ impl RowRing {
 
     /// Backfills the events after revision `after`, up to `until`. They replace the buffered rows in that range, so
     /// no event appears twice.
-    pub fn fill(&mut self, after: u64, until: u64, told: &[LiveEvent], now_ms: u64, heard_ms: f64) {
+    pub fn fill(
+        &mut self,
+        after: u64,
+        until: u64,
+        replayed: &[LiveEvent],
+        now_ms: u64,
+        received_ms: f64,
+    ) {
         let in_span = |row: &EventRow| {
             let revision = row.news.revision();
             revision.is_some_and(|revision| after < revision && revision <= until)
         };
         let is_later =
             |row: &Rc<EventRow>| row.news.revision().is_some_and(|revision| revision > until);
-        let place = self.rows.iter().position(is_later);
-        let mut rest = self.rows.split_off(place.unwrap_or(self.rows.len()));
+        let index = self.rows.iter().position(is_later);
+        let mut rest = self.rows.split_off(index.unwrap_or(self.rows.len()));
         self.rows.retain(|row| !in_span(row));
-        for news in told {
-            let row = self.row(news, now_ms, heard_ms);
+        for news in replayed {
+            let row = self.row(news, now_ms, received_ms);
             self.rows.push_back(Rc::new(row));
         }
         self.rows.append(&mut rest);
@@ -72,8 +79,8 @@ impl RowRing {
     #[must_use]
     pub fn select(&self, filter: &RowFilter, after: u64, until: u64) -> Vec<Rc<EventRow>> {
         let rows = self.rows.iter();
-        let wanted = rows.filter(|row| row.id > after && row.id <= until && filter.matches(row));
-        wanted.cloned().collect()
+        let matching = rows.filter(|row| row.id > after && row.id <= until && filter.matches(row));
+        matching.cloned().collect()
     }
 
     /// Returns how many rows of a filter are newer than `after`.
@@ -115,9 +122,9 @@ impl RowRing {
 
     /// Counts matching rows received after `moment_ms` on the tab's clock.
     #[must_use]
-    pub fn heard_since(&self, filter: &RowFilter, moment_ms: f64) -> usize {
+    pub fn received_since(&self, filter: &RowFilter, moment_ms: f64) -> usize {
         let newest = self.rows.iter().rev();
-        let recent = newest.take_while(|row| row.heard_ms > moment_ms);
+        let recent = newest.take_while(|row| row.received_ms > moment_ms);
         recent.filter(|row| filter.matches(row)).count()
     }
 
@@ -160,8 +167,8 @@ mod tests {
         for id in [1, 2, 5, 9, 10] {
             ring.push(&put(id, "k", "n").news, 0, 0.0);
         }
-        let told: Vec<LiveEvent> = (3..=9).map(|id| put(id, "k", "n").news).collect();
-        ring.fill(102, 109, &told, 0, 0.0);
+        let replayed: Vec<LiveEvent> = (3..=9).map(|id| put(id, "k", "n").news).collect();
+        ring.fill(102, 109, &replayed, 0, 0.0);
         assert_eq!(revisions(&ring), (101..=110).collect::<Vec<_>>());
     }
 

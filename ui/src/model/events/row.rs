@@ -15,7 +15,7 @@ pub struct EventRow {
     /// Time of the event, or else of its receipt: the cluster's wall clock, milliseconds since 1970.
     pub time_ms: u64,
     /// Time of receipt on the tab's monotonic clock, milliseconds.
-    pub heard_ms: f64,
+    pub received_ms: f64,
 }
 
 impl EventRow {
@@ -212,7 +212,7 @@ pub(super) mod tests {
             id,
             news: LiveEvent::Key(KeyEvent::Put, change),
             time_ms: 1_000 * id,
-            heard_ms: 0.0,
+            received_ms: 0.0,
         }
     }
 

@@ -79,11 +79,11 @@ mod tests {
 
     #[test]
     fn what_was_missed_is_read_when_the_page_wants_all_again() {
-        let mut heard = FeedCoverage::default();
-        assert_eq!(heard.want(&some("a/", &[]), 100), None);
+        let mut coverage = FeedCoverage::default();
+        assert_eq!(coverage.want(&some("a/", &[]), 100), None);
         // Less is heard than before: nothing is missing of it.
-        assert_eq!(heard.want(&some("a/b", &["put"]), 150), None);
-        let missed = heard.want(&some("", &[]), 200);
+        assert_eq!(coverage.want(&some("a/b", &["put"]), 150), None);
+        let missed = coverage.want(&some("", &[]), 200);
         assert_eq!(
             missed,
             Some(MissedSpan {
@@ -91,9 +91,9 @@ mod tests {
                 left_out: None
             })
         );
-        assert_eq!(heard.want(&some("b", &[]), 300), None);
-        assert_eq!(heard.want(&some("b", &[]), 310), None);
-        let other = heard.want(&some("c", &[]), 320);
+        assert_eq!(coverage.want(&some("b", &[]), 300), None);
+        assert_eq!(coverage.want(&some("b", &[]), 310), None);
+        let other = coverage.want(&some("c", &[]), 320);
         assert_eq!(
             other,
             Some(MissedSpan {
@@ -105,9 +105,9 @@ mod tests {
 
     #[test]
     fn of_a_long_span_the_newest_part_is_read() {
-        let mut heard = FeedCoverage::default();
-        heard.want(&some("", &["lock"]), 100);
-        let missed = heard.want(&some("", &[]), 100_000);
+        let mut coverage = FeedCoverage::default();
+        coverage.want(&some("", &["lock"]), 100);
+        let missed = coverage.want(&some("", &[]), 100_000);
         assert_eq!(
             missed,
             Some(MissedSpan {
@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn nothing_is_missing_when_nothing_happened() {
-        let mut heard = FeedCoverage::default();
-        heard.want(&some("", &["lock"]), 100);
-        assert_eq!(heard.want(&some("", &[]), 100), None);
+        let mut coverage = FeedCoverage::default();
+        coverage.want(&some("", &["lock"]), 100);
+        assert_eq!(coverage.want(&some("", &[]), 100), None);
     }
 }

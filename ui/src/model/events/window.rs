@@ -42,13 +42,13 @@ impl List {
 
     /// Returns where a row begins, pixels from the top.
     #[must_use]
-    pub fn top(&self, place: usize) -> f64 {
-        let more = if self.open.is_some_and(|open| open < place) {
+    pub fn top(&self, index: usize) -> f64 {
+        let more = if self.open.is_some_and(|open| open < index) {
             self.more
         } else {
             0.0
         };
-        place as f64 * self.row + more
+        index as f64 * self.row + more
     }
 
     /// Returns the part that a view of `height` pixels shows when it begins `from` pixels below the
@@ -61,13 +61,13 @@ impl List {
         } else {
             from
         };
-        let seen = ((height / self.row).ceil() as usize + 1).min(MOST - 2 * AROUND);
-        let last_first = self.rows.saturating_sub(seen);
+        let visible = ((height / self.row).ceil() as usize + 1).min(MOST - 2 * AROUND);
+        let last_first = self.rows.saturating_sub(visible);
         let first = ((from.max(0.0) / self.row) as usize).min(last_first);
         let begin = first.saturating_sub(AROUND);
         RowRange {
             first: begin,
-            end: (first + seen + AROUND).min(self.rows),
+            end: (first + visible + AROUND).min(self.rows),
             top: self.top(begin),
         }
     }

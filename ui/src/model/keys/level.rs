@@ -160,7 +160,7 @@ impl Level {
         if self
             .meanwhile
             .as_ref()
-            .is_some_and(|(asked, _)| *asked == number)
+            .is_some_and(|(pending, _)| *pending == number)
         {
             self.meanwhile = None;
             self.failure = Some(why);
@@ -181,10 +181,10 @@ impl Level {
 
     /// Stores the page requested by [`Level::begin`]. Responses to superseded requests are ignored.
     pub fn put_page(&mut self, number: u64, page: KeyPage) {
-        let (Some((asked, _)), Some(start)) = (&self.meanwhile, self.next.clone()) else {
+        let (Some((pending, _)), Some(start)) = (&self.meanwhile, self.next.clone()) else {
             return;
         };
-        if *asked != number {
+        if *pending != number {
             return;
         }
         let (_, meanwhile) = self.meanwhile.take().unwrap_or_default();
@@ -209,11 +209,11 @@ impl Level {
         {
             self.edge.clone_from(&next);
         }
-        let here = |change: &&KeyUpdate| {
+        let is_in_page = |change: &&KeyUpdate| {
             let (name, _) = self.entry_name(&change.key);
             name >= start.as_str() && next.as_deref().is_none_or(|next| name < next)
         };
-        let meanwhile: Vec<KeyUpdate> = meanwhile.iter().filter(here).cloned().collect();
+        let meanwhile: Vec<KeyUpdate> = meanwhile.iter().filter(is_in_page).cloned().collect();
         self.apply_entries(&meanwhile);
         self.sum_up();
         self.next = next;
@@ -253,14 +253,16 @@ impl Level {
 
     /// Sets a folder's exact count, as it was at a revision.
     pub fn set_folder_count(&mut self, folder: &str, keys: u64, revision: u64) {
-        let Ok(place) = self.find(folder) else { return };
+        let Ok(position) = self.find(folder) else {
+            return;
+        };
         if keys == 0 {
-            self.entries.remove(place);
+            self.entries.remove(position);
         } else if let EntryKind::Folder {
             count,
             is_capped,
             at,
-        } = &mut self.entries[place].what
+        } = &mut self.entries[position].what
         {
             (*count, *is_capped, *at) = (keys, false, revision);
         }

@@ -2,7 +2,7 @@
 //!
 //! [`level`] holds one folder's entries, [`tree`] the open folders and their rows ([`row`]). [`window`] selects the
 //! rows to render, and [`name`] formats key names. None of them does I/O: the screen fetches what
-//! [`tree::Tree::wanted`] returns.
+//! [`tree::Tree::next_requests`] returns.
 
 pub mod erase;
 pub mod level;

@@ -12,7 +12,7 @@ pub struct KeyRow {
     /// Folders above it.
     pub depth: usize,
     /// Position within its folder, from 1.
-    pub place: usize,
+    pub position: usize,
     /// Entries of its folder, when they are known.
     pub of: Option<usize>,
     pub kind: RowKind,

@@ -102,15 +102,15 @@ impl FakeKeys {
 /// Reads everything that is wanted at once.
 fn read_all(tree: &mut Tree, node: &FakeKeys) {
     loop {
-        let wanted = tree.wanted();
-        for one in &wanted {
+        let requested = tree.next_requests();
+        for one in &requested {
             let page = node.page(&one.level, tree.delimiter(), &one.start);
             tree.put_page(&one.level, one.number, page);
         }
         while let Some(folder) = tree.doubt() {
             tree.put_count(&folder, node.count(&folder), node.revision);
         }
-        if wanted.is_empty() {
+        if requested.is_empty() {
             return;
         }
     }
@@ -160,12 +160,16 @@ fn open_folders_show_their_keys_below_them() {
         ]
     );
     for (at, row) in tree.rows(0..tree.len()).iter().enumerate() {
-        assert_eq!((row.at, tree.place(&row.id())), (at, Some(at)), "{row:?}");
+        assert_eq!(
+            (row.at, tree.position(&row.id())),
+            (at, Some(at)),
+            "{row:?}"
+        );
         assert_eq!(tree.rows(at..at + 1).first(), Some(row));
     }
     let two = &tree.rows(4..5)[0];
     assert_eq!(tree.parent(two).as_deref(), Some("fb/c/"));
-    assert_eq!((two.place, two.of), (1, Some(2)));
+    assert_eq!((two.position, two.of), (1, Some(2)));
 }
 
 #[test]
@@ -178,12 +182,12 @@ fn a_flat_list_has_whole_names_and_no_folders() {
 fn a_list_that_is_not_whole_says_how_much_there_is() {
     let node = node(&["k0", "k1", "k2", "k3", "k4", "k5", "k6"]);
     let mut tree = Tree::new("k", "/", &[], 0);
-    let wanted = tree.wanted();
+    let requested = tree.next_requests();
     assert!(
-        wanted[0].is_first && tree.wanted().is_empty(),
+        requested[0].is_first && tree.next_requests().is_empty(),
         "each page once"
     );
-    tree.put_page("k", wanted[0].number, node.page("k", "/", ""));
+    tree.put_page("k", requested[0].number, node.page("k", "/", ""));
     assert_eq!(written(&tree), ["k0", "k1", "k2", "..."]);
     assert_eq!((tree.len(), tree.size()), (4, 7));
     let more = tree.rows(3..4)[0].clone();
@@ -191,7 +195,7 @@ fn a_list_that_is_not_whole_says_how_much_there_is() {
         panic!("{more:?}")
     };
     assert_eq!((loaded, of, more.of), (3, Some(7), Some(7)));
-    assert_eq!(tree.place("mk"), Some(3));
+    assert_eq!(tree.position("mk"), Some(3));
 }
 
 #[test]
@@ -200,19 +204,19 @@ fn a_list_of_nothing_has_no_rows() {
     assert!(tree.is_empty());
     assert_eq!((tree.size(), tree.rows(0..1)), (0, Vec::new()));
     for id in ["m", "ma/", "ka", "fa/", ""] {
-        assert_eq!(tree.place(id), None, "{id}");
+        assert_eq!(tree.position(id), None, "{id}");
     }
 }
 
 #[test]
 fn a_page_that_fails_is_wanted_again_when_asked_to() {
     let mut tree = Tree::new("", "/", &[], 0);
-    let number = tree.wanted()[0].number;
+    let number = tree.next_requests()[0].number;
     tree.fail("", number, "No answer.".to_owned());
-    assert_eq!(tree.wanted(), []);
+    assert_eq!(tree.next_requests(), []);
     assert_eq!(tree.top().and_then(|top| top.failure()), Some("No answer."));
     tree.retry();
-    assert_eq!(tree.wanted().len(), 1);
+    assert_eq!(tree.next_requests().len(), 1);
 }
 
 #[test]
@@ -225,7 +229,7 @@ fn revealing_opens_what_is_above_and_nothing_else() {
         written(&tree),
         ["a/ 2", "  b/ 1", "    c", "  x/ 1", "z/ 1"]
     );
-    assert!(tree.place("ka/b/c").is_some());
+    assert!(tree.position("ka/b/c").is_some());
     tree.toggle("a/");
     tree.toggle("a/");
     read_all(&mut tree, &node);
@@ -251,12 +255,12 @@ fn a_change_shows_on_the_row_that_is_there() {
 fn an_answer_to_an_older_question_is_not_taken() {
     let mut node = node(&["a", "b"]);
     let mut tree = Tree::new("", "/", &[], 0);
-    let old = tree.wanted().remove(0);
+    let old = tree.next_requests().remove(0);
     let old_page = node.page("", "/", "");
     tree.refresh();
     let change = node.delete("a");
     tree.apply(&change.into_iter().collect::<Vec<_>>());
-    let new = tree.wanted().remove(0);
+    let new = tree.next_requests().remove(0);
     tree.put_page("", old.number, old_page);
     assert_eq!(written(&tree), ["..."]);
     tree.put_page("", new.number, node.page("", "/", ""));
@@ -291,7 +295,7 @@ struct TreeScenario {
     tree: Tree,
     /// Changes that the tree has not heard yet.
     news: VecDeque<KeyUpdate>,
-    asked: Vec<PageRequest>,
+    pending: Vec<PageRequest>,
     answers: Vec<(PageRequest, KeyPage)>,
     counts: Vec<(String, u64, u64)>,
 }
@@ -312,15 +316,15 @@ impl TreeScenario {
                     self.news.extend(self.node.delete(key));
                 }
             }
-            6 => self.hear(),
+            6 => self.observe(),
             7 => {
                 // The node applies a change before it tells of it: a page is never older than events.
-                let wanted = self.tree.wanted();
-                self.asked.extend(wanted);
+                let requested = self.tree.next_requests();
+                self.pending.extend(requested);
             }
-            8 if !self.asked.is_empty() => {
-                let at = self.chance.below(self.asked.len());
-                let one = self.asked.remove(at);
+            8 if !self.pending.is_empty() => {
+                let at = self.chance.below(self.pending.len());
+                let one = self.pending.remove(at);
                 let page = self.node.page(&one.level, "/", &one.start);
                 self.answers.push((one, page));
             }
@@ -352,10 +356,10 @@ impl TreeScenario {
         }
     }
 
-    fn hear(&mut self) {
+    fn observe(&mut self) {
         let some = 1 + self.chance.below(self.news.len() + 1);
-        let heard: Vec<KeyUpdate> = self.news.drain(..some.min(self.news.len())).collect();
-        self.tree.apply(&heard);
+        let received: Vec<KeyUpdate> = self.news.drain(..some.min(self.news.len())).collect();
+        self.tree.apply(&received);
     }
 }
 
@@ -367,7 +371,7 @@ fn in_the_end_the_rows_are_those_of_a_new_tree() {
             node: FakeKeys::default(),
             tree: Tree::new("", "/", &[], 0),
             news: VecDeque::new(),
-            asked: Vec::new(),
+            pending: Vec::new(),
             answers: Vec::new(),
             counts: Vec::new(),
         };
@@ -378,14 +382,14 @@ fn in_the_end_the_rows_are_those_of_a_new_tree() {
             node,
             mut tree,
             news,
-            asked,
+            pending,
             answers,
             ..
         } = story;
         for (one, page) in answers {
             tree.put_page(&one.level, one.number, page);
         }
-        for one in asked {
+        for one in pending {
             let page = node.page(&one.level, "/", &one.start);
             tree.put_page(&one.level, one.number, page);
         }

@@ -115,8 +115,8 @@ impl Tree {
     }
 
     /// Returns the pages to be fetched now, each once.
-    pub fn wanted(&mut self) -> Vec<PageRequest> {
-        let mut wanted = Vec::new();
+    pub fn next_requests(&mut self) -> Vec<PageRequest> {
+        let mut requests = Vec::new();
         let mut shown = vec![self.root.clone()];
         while let Some(level) = shown.pop() {
             shown.extend(
@@ -132,7 +132,7 @@ impl Tree {
             if let Some(start) = one.begin(self.requests + 1) {
                 self.requests += 1;
                 let number = self.requests;
-                wanted.push(PageRequest {
+                requests.push(PageRequest {
                     level,
                     start,
                     number,
@@ -140,7 +140,7 @@ impl Tree {
                 });
             }
         }
-        wanted
+        requests
     }
 
     /// Takes a page.
@@ -179,17 +179,17 @@ impl Tree {
     pub fn apply(&mut self, changes: &[KeyUpdate]) -> Vec<String> {
         let mut touched = Vec::new();
         for (prefix, level) in &mut self.levels {
-            let here: Vec<KeyUpdate> = changes
+            let in_level: Vec<KeyUpdate> = changes
                 .iter()
                 .filter(|change| change.key.starts_with(prefix.as_str()))
                 .cloned()
                 .collect();
-            if here.is_empty() {
+            if in_level.is_empty() {
                 continue;
             }
-            let LevelChanges { names, doubts } = level.apply(&here);
+            let LevelChanges { names, doubts } = level.apply(&in_level);
             touched.extend(names);
-            let last = here.last().map_or(0, |change| change.revision);
+            let last = in_level.last().map_or(0, |change| change.revision);
             self.doubts
                 .extend(doubts.into_iter().map(|folder| (folder, last)));
         }
@@ -281,7 +281,7 @@ impl Tree {
 
     /// Returns the index of the row with this [`KeyRow::id`], if it is listed.
     #[must_use]
-    pub fn place(&self, id: &str) -> Option<usize> {
+    pub fn position(&self, id: &str) -> Option<usize> {
         let mut letters = id.chars();
         let kind = letters.next()?;
         let (name, is_more) = (letters.as_str(), kind == 'm');
@@ -291,16 +291,16 @@ impl Tree {
                 let len = self.len_of(&level);
                 return (!self.levels.get(&level)?.is_whole()).then(|| base + len - 1);
             }
-            let here = self.levels.get(&level)?;
+            let current = self.levels.get(&level)?;
             if !name.starts_with(&level) {
                 return None;
             }
-            let (entry, is_folder) = here.entry_name(name);
-            let at = here.find(entry).ok()?;
+            let (entry, is_folder) = current.entry_name(name);
+            let at = current.find(entry).ok()?;
             let above: usize = self
                 .open_below(&level)
                 .iter()
-                .take_while(|(place, _)| *place < at)
+                .take_while(|(position, _)| *position < at)
                 .map(|(_, folder)| self.len_of(folder))
                 .sum();
             base += at + above;
@@ -320,8 +320,8 @@ impl Tree {
         let mut level = self.root.clone();
         let mut parent = None;
         for _ in 0..row.depth {
-            let here = self.levels.get(&level)?;
-            let folder = here.entry_name(&row.name).0.to_owned();
+            let current = self.levels.get(&level)?;
+            let folder = current.entry_name(&row.name).0.to_owned();
             parent = Some(format!("f{folder}"));
             level = folder;
         }
@@ -370,17 +370,17 @@ impl Tree {
         let some = |upto: usize, base: usize, done: usize, rows: &mut Vec<KeyRow>| {
             let from = range.start.saturating_sub(base).min(upto - done) + done;
             let to = range.end.saturating_sub(base).min(upto - done) + done;
-            for place in from..to {
-                let at = base + place - done;
+            for position in from..to {
+                let at = base + position - done;
                 rows.push(KeyRow {
                     of,
-                    ..self.row(level, place, at, depth)
+                    ..self.row(level, position, at, depth)
                 });
             }
         };
-        for (place, folder) in self.open_below(prefix) {
-            some(place + 1, base, done, rows);
-            (base, done) = (base + place + 1 - done, place + 1);
+        for (position, folder) in self.open_below(prefix) {
+            some(position + 1, base, done, rows);
+            (base, done) = (base + position + 1 - done, position + 1);
             let len = self.len_of(&folder);
             if base < range.end && base + len > range.start {
                 self.write(&folder, depth + 1, base, range, rows);
@@ -395,8 +395,8 @@ impl Tree {
         }
     }
 
-    fn row(&self, level: &Level, place: usize, at: usize, depth: usize) -> KeyRow {
-        let TreeEntry { name, what } = &level.entries()[place];
+    fn row(&self, level: &Level, position: usize, at: usize, depth: usize) -> KeyRow {
+        let TreeEntry { name, what } = &level.entries()[position];
         let from = if depth == 0 {
             label_from(&self.root, &self.delimiter)
         } else {
@@ -407,7 +407,7 @@ impl Tree {
             name: name.clone(),
             label: split(name.get(from..).unwrap_or(name), &self.delimiter),
             depth,
-            place: place + 1,
+            position: position + 1,
             of: None,
             kind: match *what {
                 EntryKind::Key { revision, bytes } => RowKind::Key { revision, bytes },
@@ -433,7 +433,7 @@ impl Tree {
             name: prefix.to_owned(),
             label: (String::new(), String::new()),
             depth,
-            place: level.entries().len() + 1,
+            position: level.entries().len() + 1,
             of: level.size(),
             kind: RowKind::More {
                 loaded: level.loaded(),

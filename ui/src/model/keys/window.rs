@@ -88,7 +88,7 @@ fn whole(number: f64) -> usize {
 mod tests {
     use super::*;
 
-    const fn sight(top: f64, height: f64) -> Viewport {
+    const fn viewport(top: f64, height: f64) -> Viewport {
         Viewport {
             top,
             height,
@@ -101,13 +101,13 @@ mod tests {
         for height in [0.0, 100.0, 640.0, 1_440.0, 10_000.0] {
             for top in [0.0, 31.0, 5_000.0, 3_199_000.0, 9_000_000.0] {
                 for count in [0, 1, 20, 100_000] {
-                    let sight = sight(top, height);
-                    let made = sight.rows(count);
+                    let viewport = viewport(top, height);
+                    let made = viewport.rows(count);
                     assert!(made.len() <= MOST && made.end <= count, "{made:?}");
-                    let end = sight.px(count).min(top + height.min(2_000.0));
-                    if top < end && top + height <= sight.px(count) {
-                        assert!(sight.px(made.start) <= top, "{made:?}");
-                        assert!(sight.px(made.end) >= end, "{made:?}");
+                    let end = viewport.px(count).min(top + height.min(2_000.0));
+                    if top < end && top + height <= viewport.px(count) {
+                        assert!(viewport.px(made.start) <= top, "{made:?}");
+                        assert!(viewport.px(made.end) >= end, "{made:?}");
                     }
                 }
             }
@@ -116,28 +116,28 @@ mod tests {
 
     #[test]
     fn a_list_that_shrank_shows_its_end() {
-        assert_eq!(sight(100_000.0, 320.0).rows(20).end, 20);
+        assert_eq!(viewport(100_000.0, 320.0).rows(20).end, 20);
     }
 
     #[test]
     fn keys_lead_to_rows_of_the_list() {
-        let sight = sight(0.0, 320.0);
-        assert_eq!(sight.step("j", None, 5), Some(0));
-        assert_eq!(sight.step("ArrowDown", Some(4), 5), Some(4));
-        assert_eq!(sight.step("k", Some(0), 5), Some(0));
-        assert_eq!(sight.step("PageDown", Some(3), 100), Some(12));
-        assert_eq!(sight.step("PageUp", Some(3), 100), Some(0));
-        assert_eq!(sight.step("End", Some(3), 100), Some(99));
-        assert_eq!(sight.step("Home", Some(3), 100), Some(0));
-        assert_eq!(sight.step("End", None, 0), None);
-        assert_eq!(sight.step("x", Some(3), 100), None);
+        let viewport = viewport(0.0, 320.0);
+        assert_eq!(viewport.step("j", None, 5), Some(0));
+        assert_eq!(viewport.step("ArrowDown", Some(4), 5), Some(4));
+        assert_eq!(viewport.step("k", Some(0), 5), Some(0));
+        assert_eq!(viewport.step("PageDown", Some(3), 100), Some(12));
+        assert_eq!(viewport.step("PageUp", Some(3), 100), Some(0));
+        assert_eq!(viewport.step("End", Some(3), 100), Some(99));
+        assert_eq!(viewport.step("Home", Some(3), 100), Some(0));
+        assert_eq!(viewport.step("End", None, 0), None);
+        assert_eq!(viewport.step("x", Some(3), 100), None);
     }
 
     #[test]
     fn a_row_comes_into_sight_by_the_shortest_way() {
-        let sight = sight(64.0, 320.0);
+        let viewport = viewport(64.0, 320.0);
         for (row, top) in [(0, 0.0), (5, 64.0), (12, 96.0)] {
-            assert!((sight.show(row) - top).abs() < 0.1, "{row}");
+            assert!((viewport.show(row) - top).abs() < 0.1, "{row}");
         }
     }
 }

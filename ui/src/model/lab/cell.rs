@@ -121,16 +121,16 @@ impl LabRead {
 
     /// Describes how the read was served.
     #[must_use]
-    pub fn path(&self, asked: &str, level: ReadLevel) -> String {
+    pub fn path(&self, node_id: &str, level: ReadLevel) -> String {
         let leader = self.leader.as_deref().unwrap_or("the leader");
         match level {
-            _ if self.forwarded && self.served_by != asked => {
+            _ if self.forwarded && self.served_by != node_id => {
                 format!("forwarded to {}", self.served_by)
             }
             _ if self.forwarded => format!("forwarded to {leader}"),
             ReadLevel::Stale => "its own state".to_owned(),
             ReadLevel::Default => "under its lease".to_owned(),
-            ReadLevel::Consistent if leader == asked => "after a quorum round".to_owned(),
+            ReadLevel::Consistent if leader == node_id => "after a quorum round".to_owned(),
             ReadLevel::Consistent => format!("its own state, after asking {leader}"),
         }
     }
@@ -179,8 +179,8 @@ pub fn chip(value: &[u8]) -> (String, u32) {
     // The low bits follow those of the last byte: a counter's neighbours have other hues.
     let hue = hash % HUES;
     let hash = hash ^ (hash >> 15);
-    let letter = |place: u32| {
-        let digit = hash / 26_u32.pow(place) % 26;
+    let letter = |position: u32| {
+        let digit = hash / 26_u32.pow(position) % 26;
         char::from(b'A' + u8::try_from(digit).unwrap_or(0))
     };
     ((0..3).map(letter).collect(), hue)

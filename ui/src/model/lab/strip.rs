@@ -7,16 +7,16 @@ use crate::model::order::sort;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Strip {
     /// Microseconds from the write's answer to the first stale answer that showed the value.
-    pub seen: Vec<u64>,
+    pub delays: Vec<u64>,
     /// Writes that it did not show in time.
     pub missed: usize,
 }
 
 impl Strip {
     /// Notes one write.
-    pub fn note(&mut self, seen_us: Option<u64>) {
-        match seen_us {
-            Some(us) => self.seen.push(us),
+    pub fn note(&mut self, visible_us: Option<u64>) {
+        match visible_us {
+            Some(us) => self.delays.push(us),
             None => self.missed += 1,
         }
     }
@@ -24,11 +24,11 @@ impl Strip {
     /// Summarizes the run.
     #[must_use]
     pub fn sentence(&self) -> String {
-        let all = self.seen.len() + self.missed;
+        let all = self.delays.len() + self.missed;
         if all == 0 {
             return "nothing yet".to_owned();
         }
-        let mut sorted = self.seen.clone();
+        let mut sorted = self.delays.clone();
         sort(&mut sorted, Ord::cmp);
         let Some(slowest) = sorted.last() else {
             return format!("0 of {all} seen");
@@ -47,7 +47,7 @@ impl Strip {
 /// fit below.
 #[must_use]
 pub fn scale<'a>(strips: impl IntoIterator<Item = &'a Strip>) -> u64 {
-    let slowest = strips.into_iter().flat_map(|strip| &strip.seen).max();
+    let slowest = strips.into_iter().flat_map(|strip| &strip.delays).max();
     let slowest = slowest.copied().unwrap_or(0).max(1_000);
     let mut edge = 10_000;
     while edge < slowest {
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn the_scale_is_a_round_number_above_all() {
         let strip = |us| Strip {
-            seen: vec![us],
+            delays: vec![us],
             missed: 0,
         };
         assert_eq!(scale(&[]), 10_000);

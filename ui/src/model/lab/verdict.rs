@@ -52,10 +52,8 @@ pub fn verdict(lines: &[MemberReads]) -> Option<String> {
         let named = lines.iter().filter(|line| of(line));
         named.map(|line| line.node.as_str()).collect::<Vec<_>>()
     };
-    let (cut_off, gone) = (
-        names(MemberReads::is_cut_off),
-        names(MemberReads::is_out_of_reach),
-    );
+    let cut_off = names(MemberReads::is_cut_off);
+    let gone = names(MemberReads::is_out_of_reach);
     let Some(newest) = newest(all()) else {
         return Some(if gone.len() == lines.len() {
             "No node is reachable from this browser, so the results prove nothing about the \
@@ -69,11 +67,8 @@ pub fn verdict(lines: &[MemberReads]) -> Option<String> {
         let stale = line.cells[STALE].read();
         stale.is_some_and(|read| read.revision < newest.revision)
     };
-    let old: Vec<&str> = lines
-        .iter()
-        .filter(is_old)
-        .map(|line| line.node.as_str())
-        .collect();
+    let outdated = lines.iter().filter(is_old);
+    let old: Vec<&str> = outdated.map(|line| line.node.as_str()).collect();
     let mut sentence = if !cut_off.is_empty() && cut_off.len() + gone.len() == lines.len() {
         format!(
             "No node can reach a majority: {} {} stale reads from what {} last applied and \
@@ -185,9 +180,9 @@ mod tests {
     #[test]
     fn a_whole_cluster_gives_the_newest_everywhere() {
         let lines = ["n1", "n2"].map(|node| line(node, [value(7), value(7), value(7)]));
-        let said = verdict(&lines).unwrap();
+        let summary = verdict(&lines).unwrap();
         assert_eq!(
-            said,
+            summary,
             "All 2 nodes that responded return the newest value at every level."
         );
     }
@@ -211,12 +206,12 @@ mod tests {
             line("n1", [value(7), value(7), value(7)]),
             line("n2", [value(6), refused(), refused()]),
         ];
-        let said = verdict(&lines).unwrap();
+        let summary = verdict(&lines).unwrap();
         assert!(
-            said.starts_with("n2 is cut off: stale reads still return an old value"),
-            "{said}"
+            summary.starts_with("n2 is cut off: stale reads still return an old value"),
+            "{summary}"
         );
-        assert!(said.contains("The majority keeps working"), "{said}");
+        assert!(summary.contains("The majority keeps working"), "{summary}");
     }
 
     #[test]
@@ -225,12 +220,15 @@ mod tests {
             line("n1", [value(7), refused(), refused()]),
             line("n2", [out_of_reach(), out_of_reach(), out_of_reach()]),
         ];
-        let said = verdict(&lines).unwrap();
+        let summary = verdict(&lines).unwrap();
         assert!(
-            said.starts_with("No node can reach a majority: n1 answers"),
-            "{said}"
+            summary.starts_with("No node can reach a majority: n1 answers"),
+            "{summary}"
         );
-        assert!(said.ends_with("This browser cannot reach n2."), "{said}");
+        assert!(
+            summary.ends_with("This browser cannot reach n2."),
+            "{summary}"
+        );
     }
 
     #[test]

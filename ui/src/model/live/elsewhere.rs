@@ -57,17 +57,17 @@ mod tests {
             status,
         };
         let own = status(Role::Leader, 3);
-        let said = |trouble, status| headline(trouble, &own, &[probe(status)]);
+        let message = |trouble, status| headline(trouble, &own, &[probe(status)]);
         assert_eq!(
-            said(Trouble::Lost, Some(Arc::new(other))),
+            message(Trouble::Lost, Some(Arc::new(other))),
             Some(warn(
                 "node0 is unreachable. node1 is the leader, the cluster works.".to_owned()
             ))
         );
         assert_eq!(
-            said(Trouble::CutOff, None),
+            message(Trouble::CutOff, None),
             Some(danger("node0 is cut off.".to_owned()))
         );
-        assert_eq!(said(Trouble::NoQuorum, None), None);
+        assert_eq!(message(Trouble::NoQuorum, None), None);
     }
 }

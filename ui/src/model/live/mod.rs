@@ -1,9 +1,9 @@
 //! Pure logic of the event stream, connection health and write retries.
 
 pub mod elsewhere;
-pub mod fate;
 pub mod recovery;
 pub mod resume;
 pub mod sse;
 pub mod status;
+pub mod tracker;
 pub mod trouble;

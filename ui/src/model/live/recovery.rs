@@ -13,9 +13,9 @@ pub struct HealthSample {
     /// The page shows a problem.
     pub is_ill: bool,
     /// The event stream is live.
-    pub is_heard: bool,
+    pub is_connected: bool,
     /// Time of the last heartbeat on the node's clock, milliseconds since 1970.
-    pub said_ms: u64,
+    pub reported_ms: u64,
     /// Index of the last entry the node has applied.
     pub applied: u64,
     /// The leader's commit index, as last reported to the node.
@@ -43,7 +43,7 @@ enum RecoveryPhase {
         from: Downtime,
         healed_ms: f64,
         heartbeats: u32,
-        said_ms: u64,
+        reported_ms: u64,
     },
 }
 
@@ -67,22 +67,22 @@ impl Recovery {
 impl RecoveryPhase {
     fn after(self, look: HealthSample) -> (Self, Option<CatchUp>) {
         if look.is_ill {
-            let illness = match self {
-                Self::Ill(illness) | Self::Healing { from: illness, .. } => illness,
+            let downtime = match self {
+                Self::Ill(downtime) | Self::Healing { from: downtime, .. } => downtime,
                 Self::Well => Downtime {
                     since_ms: look.at_ms,
                     applied: look.applied,
                 },
             };
-            return (Self::Ill(illness), None);
+            return (Self::Ill(downtime), None);
         }
-        if !look.is_heard {
+        if !look.is_connected {
             return (self, None);
         }
         match self {
             Self::Well => (Self::Well, None),
             // Too short for the user to have noticed.
-            Self::Ill(illness) if look.at_ms - illness.since_ms < NEWS_FROM_MS => {
+            Self::Ill(downtime) if look.at_ms - downtime.since_ms < NEWS_FROM_MS => {
                 (Self::Well, None)
             }
             Self::Ill(from) => {
@@ -90,7 +90,7 @@ impl RecoveryPhase {
                     from,
                     healed_ms: look.at_ms,
                     heartbeats: 1,
-                    said_ms: look.said_ms,
+                    reported_ms: look.reported_ms,
                 };
                 (healing, None)
             }
@@ -98,9 +98,9 @@ impl RecoveryPhase {
                 from,
                 healed_ms,
                 heartbeats,
-                said_ms,
+                reported_ms,
             } => {
-                let heartbeats = heartbeats + u32::from(said_ms != look.said_ms);
+                let heartbeats = heartbeats + u32::from(reported_ms != look.reported_ms);
                 if heartbeats >= HEARTBEATS && look.goal.is_some_and(|goal| look.applied >= goal) {
                     let recovered = CatchUp {
                         entries: look.applied.saturating_sub(from.applied),
@@ -112,7 +112,7 @@ impl RecoveryPhase {
                     from,
                     healed_ms,
                     heartbeats,
-                    said_ms: look.said_ms,
+                    reported_ms: look.reported_ms,
                 };
                 (healing, None)
             }
@@ -129,8 +129,8 @@ mod tests {
         HealthSample {
             at_ms: f64::from(second) * 1_000.0,
             is_ill: false,
-            is_heard: true,
-            said_ms: 1_700_000_000_000 + u64::from(second) * 1_000,
+            is_connected: true,
+            reported_ms: 1_700_000_000_000 + u64::from(second) * 1_000,
             applied,
             goal,
         }
@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    fn told(looks: &[HealthSample]) -> Vec<CatchUp> {
+    fn catch_ups(looks: &[HealthSample]) -> Vec<CatchUp> {
         let mut recovery = Recovery::default();
         looks
             .iter()
@@ -166,7 +166,7 @@ mod tests {
             entries: 40,
             took_ms: 2_000.0,
         };
-        assert_eq!(told(&looks), [recovered]);
+        assert_eq!(catch_ups(&looks), [recovered]);
     }
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
             well(6, 50, None),
             well(7, 50, Some(50)),
         ];
-        assert_eq!(told(&looks)[0].entries, 40);
+        assert_eq!(catch_ups(&looks)[0].entries, 40);
     }
 
     #[test]
@@ -194,7 +194,7 @@ mod tests {
             entries: 2,
             took_ms: 1_000.0,
         };
-        assert_eq!(told(&looks), [recovered]);
+        assert_eq!(catch_ups(&looks), [recovered]);
     }
 
     #[test]
@@ -202,26 +202,26 @@ mod tests {
         let mut short = ill(2, 10);
         short.at_ms = 5_500.0;
         assert_eq!(
-            told(&[short, well(6, 50, Some(50)), well(7, 50, Some(50))]),
+            catch_ups(&[short, well(6, 50, Some(50)), well(7, 50, Some(50))]),
             []
         );
     }
 
     #[test]
     fn a_node_that_is_not_heard_has_not_recovered() {
-        let unheard = HealthSample {
-            is_heard: false,
+        let disconnected = HealthSample {
+            is_connected: false,
             ..well(6, 50, Some(50))
         };
-        assert_eq!(told(&[ill(2, 10), unheard, unheard]), []);
+        assert_eq!(catch_ups(&[ill(2, 10), disconnected, disconnected]), []);
     }
 
     #[test]
     fn the_same_word_twice_is_one() {
         let first = well(6, 50, Some(50));
-        assert_eq!(told(&[ill(2, 10), first, first]), []);
+        assert_eq!(catch_ups(&[ill(2, 10), first, first]), []);
         assert_eq!(
-            told(&[ill(2, 10), first, first, well(7, 50, Some(50))]).len(),
+            catch_ups(&[ill(2, 10), first, first, well(7, 50, Some(50))]).len(),
             1
         );
     }

@@ -23,7 +23,7 @@ const STEADY_MS: f64 = 2_000.0;
 /// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every second.
 pub const SILENT_MS: f64 = 5_000.0;
 /// A break that heals within this is not shown, milliseconds.
-pub const UNSEEN_MS: f64 = 1_000.0;
+pub const GRACE_MS: f64 = 1_000.0;
 /// Silence after which the node counts as offline, milliseconds.
 pub const OFFLINE_MS: f64 = 30_000.0;
 /// How long a hidden tab still listens, milliseconds.
@@ -81,7 +81,7 @@ pub struct Resume {
     /// Number of the current connection. Input from older connections is ignored.
     number: u64,
     /// Revision up to which all events were delivered; none before the first contact.
-    told: Option<u64>,
+    cursor: Option<u64>,
     /// The connection has no resume point and starts at the current revision.
     is_from_present: bool,
     /// Where the first such connection began.
@@ -93,7 +93,7 @@ pub struct Resume {
     interest: Interest,
     cluster_id: String,
     attempts: u32,
-    heard_ms: f64,
+    last_contact_ms: f64,
     /// When the present trouble began; none while all is well.
     trouble_ms: Option<f64>,
     hidden_ms: Option<f64>,
@@ -110,7 +110,7 @@ impl Resume {
         let mut resume = Self {
             stage: Stage::Waiting(now_ms),
             number: 0,
-            told: None,
+            cursor: None,
             is_from_present: true,
             greeted: None,
             lost_after: None,
@@ -118,7 +118,7 @@ impl Resume {
             interest: Interest::default(),
             cluster_id: String::new(),
             attempts: 0,
-            heard_ms: now_ms,
+            last_contact_ms: now_ms,
             trouble_ms: Some(now_ms),
             hidden_ms: None,
             is_online: true,
@@ -143,8 +143,8 @@ impl Resume {
 
     /// Time of the last contact with the node.
     #[must_use]
-    pub const fn heard_ms(&self) -> f64 {
-        self.heard_ms
+    pub const fn last_contact_ms(&self) -> f64 {
+        self.last_contact_ms
     }
 
     /// Status of the node's last refusal to open a stream; none since one was opened.
@@ -155,18 +155,18 @@ impl Resume {
 
     /// Revision up to which all subscribed events were delivered; none before the first connection.
     #[must_use]
-    pub const fn told(&self) -> Option<u64> {
-        self.told
+    pub const fn cursor(&self) -> Option<u64> {
+        self.cursor
     }
 
     /// Sets the resume point to the revision of the page's initial data, unless the stream has advanced. A hidden tab
     /// may connect much later.
     pub fn begin_at(&mut self, now_ms: f64, revision: u64) {
-        let is_later = |place| revision < place;
-        if self.told.is_none() {
-            self.told = Some(revision);
-        } else if self.told == self.greeted && self.greeted.is_some_and(is_later) {
-            self.told = Some(revision);
+        let is_later = |resume_point| revision < resume_point;
+        if self.cursor.is_none() {
+            self.cursor = Some(revision);
+        } else if self.cursor == self.greeted && self.greeted.is_some_and(is_later) {
+            self.cursor = Some(revision);
             self.open(now_ms);
         }
     }
@@ -184,9 +184,9 @@ impl Resume {
             Stage::Opening { since } if now_ms - since >= SILENT_MS => {
                 self.fail(now_ms, chance, Hangup::Broken);
             }
-            Stage::Open { .. } if now_ms - self.heard_ms >= SILENT_MS => {
+            Stage::Open { .. } if now_ms - self.last_contact_ms >= SILENT_MS => {
                 // Backdate the outage so that it is shown at once.
-                self.trouble_ms = Some(self.heard_ms);
+                self.trouble_ms = Some(self.last_contact_ms);
                 self.fail(now_ms, chance, Hangup::Broken);
             }
             _ => {}
@@ -200,15 +200,15 @@ impl Resume {
         if number != self.number {
             return brought;
         }
-        match (end, self.told) {
-            (Hangup::Gone(Some(oldest)), Some(told)) if oldest > told + 1 => {
-                self.skip(told, oldest, &mut brought);
+        match (end, self.cursor) {
+            (Hangup::Gone(Some(oldest)), Some(cursor)) if oldest > cursor + 1 => {
+                self.skip(cursor, oldest, &mut brought);
                 self.open(now_ms);
             }
-            (Hangup::Gone(_), told) => {
+            (Hangup::Gone(_), cursor) => {
                 // No usable oldest revision: restart from the current one.
-                self.lost_after = self.lost_after.or(told);
-                self.told = None;
+                self.lost_after = self.lost_after.or(cursor);
+                self.cursor = None;
                 self.fail(now_ms, chance, end);
             }
             _ => self.fail(now_ms, chance, end),
@@ -240,7 +240,7 @@ impl Resume {
     pub fn network(&mut self, now_ms: f64, is_online: bool) {
         self.is_online = is_online;
         if is_online {
-            self.hurry(now_ms, UNSEEN_MS);
+            self.hurry(now_ms, GRACE_MS);
         }
         self.show(now_ms);
     }
@@ -272,7 +272,7 @@ impl Resume {
             {
                 break;
             }
-            self.heard_ms = now_ms;
+            self.last_contact_ms = now_ms;
             self.read(now_ms, &message, &mut brought);
         }
         self.show(now_ms);
@@ -289,11 +289,15 @@ impl Resume {
             "leader" => brought.news.extend(parse(data).map(LiveEvent::Leader)),
             "lagged" | "reset" => {
                 if let Some(Lagged { revision, oldest }) = parse(data) {
-                    let told = self.told.unwrap_or_default();
+                    let cursor = self.cursor.unwrap_or_default();
                     // A reset's revision refers to a state snapshot, which the page loads separately.
-                    let is_told = message.event == "lagged";
-                    let told = if is_told { told.max(revision) } else { told };
-                    self.skip(told, oldest, brought);
+                    let is_lagged = message.event == "lagged";
+                    let cursor = if is_lagged {
+                        cursor.max(revision)
+                    } else {
+                        cursor
+                    };
+                    self.skip(cursor, oldest, brought);
                     self.open(now_ms);
                 }
             }
@@ -306,8 +310,8 @@ impl Resume {
         }
     }
 
-    /// `place` is where the stream begins.
-    fn hello(&mut self, now_ms: f64, data: &str, place: Option<u64>, brought: &mut Inbox) {
+    /// `resume_point` is where the stream begins.
+    fn hello(&mut self, now_ms: f64, data: &str, resume_point: Option<u64>, brought: &mut Inbox) {
         let Some(Progress { revision }) = parse(data) else {
             return;
         };
@@ -315,13 +319,13 @@ impl Resume {
         self.trouble_ms = None;
         self.refused = None;
         if self.is_from_present {
-            let place = place.unwrap_or(revision);
-            if self.told.is_some_and(|told| told < place) {
+            let resume_point = resume_point.unwrap_or(revision);
+            if self.cursor.is_some_and(|cursor| cursor < resume_point) {
                 // The page's data is older than the start of this stream: resume from the page's revision.
                 return self.open(now_ms);
             }
-            self.told = Some(place);
-            self.greeted.get_or_insert(place);
+            self.cursor = Some(resume_point);
+            self.greeted.get_or_insert(resume_point);
             if let Some(after) = self.lost_after.take() {
                 let oldest = revision + 1;
                 brought.news.push(LiveEvent::Gap { after, oldest });
@@ -336,7 +340,7 @@ impl Resume {
         };
         let cluster_id = &heartbeat.status.cluster_id;
         if !self.cluster_id.is_empty() && self.cluster_id != *cluster_id {
-            self.told = None;
+            self.cursor = None;
             self.lost_after = Some(0);
             self.open(now_ms);
         }
@@ -350,17 +354,17 @@ impl Resume {
     }
 
     fn complete(&mut self, revision: u64, brought: &mut Inbox) {
-        let is_new = self.told.is_none_or(|told| revision > told);
+        let is_new = self.cursor.is_none_or(|cursor| revision > cursor);
         if is_new {
             brought.news.append(&mut self.held);
-            self.told = Some(revision);
+            self.cursor = Some(revision);
         }
         self.held.clear();
     }
 
     /// Skips to `oldest` and reports the gap.
     fn skip(&mut self, after: u64, oldest: u64, brought: &mut Inbox) {
-        self.told = Some(after.max(oldest.saturating_sub(1)));
+        self.cursor = Some(after.max(oldest.saturating_sub(1)));
         brought.news.push(LiveEvent::Gap { after, oldest });
     }
 
@@ -373,10 +377,10 @@ impl Resume {
             Hangup::Refused(status) => Some(status),
             Hangup::Broken | Hangup::Gone(_) => None,
         };
-        let place = (self.attempts as usize).min(BACKOFF_MS.len() - 1);
+        let resume_point = (self.attempts as usize).min(BACKOFF_MS.len() - 1);
         self.attempts += 1;
         // Jitter keeps tabs from reconnecting all at once.
-        let pause = BACKOFF_MS[place] * (0.75 + 0.25 * chance);
+        let pause = BACKOFF_MS[resume_point] * (0.75 + 0.25 * chance);
         self.close();
         self.stage = Stage::Waiting(now_ms + pause);
     }
@@ -392,12 +396,12 @@ impl Resume {
 
     /// Reconnects at once if the stream is closed or has been silent for `silent_ms`.
     fn hurry(&mut self, now_ms: f64, silent_ms: f64) {
-        let is_heard = match self.stage {
-            Stage::Open { .. } => now_ms - self.heard_ms < silent_ms,
+        let is_connected = match self.stage {
+            Stage::Open { .. } => now_ms - self.last_contact_ms < silent_ms,
             Stage::Opening { since } => now_ms - since < silent_ms,
             Stage::Waiting(_) | Stage::Paused => false,
         };
-        if !is_heard && self.hidden_ms.is_none() {
+        if !is_connected && self.hidden_ms.is_none() {
             self.trouble_ms.get_or_insert(now_ms);
             self.open(now_ms);
         }
@@ -407,7 +411,7 @@ impl Resume {
         self.held.clear();
         self.number += 1;
         self.stage = Stage::Opening { since: now_ms };
-        self.is_from_present = self.told.is_none();
+        self.is_from_present = self.cursor.is_none();
         self.action = Some(Action::Open {
             number: self.number,
             target: self.target(),
@@ -422,8 +426,8 @@ impl Resume {
 
     fn target(&self) -> String {
         let mut target = String::from("/api/events?values=false&heartbeat=1s");
-        if let Some(told) = self.told {
-            target.push_str(&format!("&since={told}"));
+        if let Some(cursor) = self.cursor {
+            target.push_str(&format!("&since={cursor}"));
         }
         for prefix in &self.interest.prefixes {
             target.push_str("&prefix=");
@@ -451,7 +455,7 @@ impl Resume {
                 let is_old = now_ms - since >= OFFLINE_MS;
                 if is_old || !self.is_online {
                     StreamStatus::Offline
-                } else if now_ms - since >= UNSEEN_MS {
+                } else if now_ms - since >= GRACE_MS {
                     StreamStatus::Reconnecting(attempts)
                 } else {
                     self.shown
@@ -483,6 +487,9 @@ fn parse<T: DeserializeOwned>(data: &str) -> Option<T> {
     serde_json::from_slice(data.as_bytes()).ok()
 }
 
+#[cfg(test)]
+#[path = "resume_random_tests.rs"]
+mod random_tests;
 #[cfg(test)]
 #[path = "resume_start_tests.rs"]
 mod start_tests;

@@ -3,8 +3,8 @@
 use super::tests::{hello, keys, opened, put};
 use super::*;
 
-fn greeting() -> Message {
-    Message {
+fn greeting() -> SseMessage {
+    SseMessage {
         id: Some("103".to_owned()),
         ..hello(103)
     }

@@ -132,19 +132,19 @@ mod tests {
         for first in 0..STREAM.len() {
             for second in first..STREAM.len() {
                 let mut parser = SseParser::default();
-                let mut seen = Vec::new();
+                let mut parsed = Vec::new();
                 for piece in [&STREAM[..first], &STREAM[first..second], &STREAM[second..]] {
-                    seen.extend(parser.push(piece).unwrap());
+                    parsed.extend(parser.push(piece).unwrap());
                 }
-                assert_eq!(seen, events(), "cut at {first} and {second}");
+                assert_eq!(parsed, events(), "cut at {first} and {second}");
             }
         }
         let mut parser = SseParser::default();
         let bytes = STREAM.iter();
-        let seen: Vec<SseMessage> = bytes
+        let parsed: Vec<SseMessage> = bytes
             .flat_map(|&byte| parser.push(&[byte]).unwrap())
             .collect();
-        assert_eq!(seen, events());
+        assert_eq!(parsed, events());
     }
 
     #[test]

@@ -55,27 +55,27 @@ pub fn is_cut_off(status: &NodeStatus) -> bool {
 
 /// Applies a leader event to the status; none if the event is outdated or changes nothing.
 #[must_use]
-pub fn as_told(status: &NodeStatus, change: &LeaderChange) -> Option<NodeStatus> {
+pub fn with_leader_change(status: &NodeStatus, change: &LeaderChange) -> Option<NodeStatus> {
     if change.term < status.term || (change.term, &change.leader) == (status.term, &status.leader) {
         return None;
     }
-    let mut told = status.clone();
-    told.term = change.term;
-    told.leader.clone_from(&change.leader);
+    let mut updated = status.clone();
+    updated.term = change.term;
+    updated.leader.clone_from(&change.leader);
     let leads = change.leader.as_deref() == Some(status.node.as_str());
     if leads {
-        told.role = Role::Leader;
+        updated.role = Role::Leader;
         // A majority has just voted for it.
-        told.quorum_ack_age_ms.get_or_insert(0);
-    } else if told.role == Role::Leader {
-        told.role = Role::Follower;
-        told.quorum_ack_age_ms = None;
-        told.followers.clear();
+        updated.quorum_ack_age_ms.get_or_insert(0);
+    } else if updated.role == Role::Leader {
+        updated.role = Role::Follower;
+        updated.quorum_ack_age_ms = None;
+        updated.followers.clear();
     }
     if change.leader.is_some() {
-        told.leader_contact_age_ms = (!leads).then_some(0);
+        updated.leader_contact_age_ms = (!leads).then_some(0);
     }
-    Some(told)
+    Some(updated)
 }
 
 #[cfg(test)]
@@ -124,13 +124,16 @@ mod tests {
             leader: leader.map(str::to_owned),
             term,
         };
-        let told = as_told(&follower(), &change(Some("node0"), 9)).unwrap();
-        assert_eq!(own_seat(&told), NodeRole::Leader);
-        let told = as_told(&told, &change(Some("node2"), 10)).unwrap();
-        assert_eq!(own_seat(&told), NodeRole::Follower);
-        assert!(!is_cut_off(&told));
-        let told = as_told(&told, &change(None, 11)).unwrap();
-        assert!(is_cut_off(&told));
-        assert_eq!(as_told(&told, &change(Some("node1"), 10)), None);
+        let updated = with_leader_change(&follower(), &change(Some("node0"), 9)).unwrap();
+        assert_eq!(own_seat(&updated), NodeRole::Leader);
+        let updated = with_leader_change(&updated, &change(Some("node2"), 10)).unwrap();
+        assert_eq!(own_seat(&updated), NodeRole::Follower);
+        assert!(!is_cut_off(&updated));
+        let updated = with_leader_change(&updated, &change(None, 11)).unwrap();
+        assert!(is_cut_off(&updated));
+        assert_eq!(
+            with_leader_change(&updated, &change(Some("node1"), 10)),
+            None
+        );
     }
 }

@@ -114,8 +114,8 @@ pub fn trouble(
         status.is_some_and(|status| own_seat(status) == NodeRole::Leader)
     };
     // Until all members are probed, assume that the others have a quorum.
-    let are_asked = probes.len() + 1 >= status.members.len();
-    if !are_asked || probes.iter().any(has_majority) {
+    let are_probed = probes.len() + 1 >= status.members.len();
+    if !are_probed || probes.iter().any(has_majority) {
         Some(Trouble::CutOff)
     } else {
         Some(Trouble::NoQuorum)
@@ -151,9 +151,9 @@ pub fn sentence(
         }
         Trouble::NoQuorum => {
             let voters = status.members.iter().filter(|member| member.voter).count();
-            let here = 1 + answering_voters(status, probes);
+            let reachable = 1 + answering_voters(status, probes);
             format!(
-                "No majority: your browser reaches {here} of {voters} voters, but none can commit. \
+                "No majority: your browser reaches {reachable} of {voters} voters, but none can commit. \
                  Showing data from {node}, {old} (index {applied})."
             )
         }
@@ -243,15 +243,18 @@ mod tests {
         status
     }
 
-    fn said(status: &NodeStatus, ill_ms: u64, probes: &[StatusProbe]) -> Option<Trouble> {
+    fn diagnosis(status: &NodeStatus, ill_ms: u64, probes: &[StatusProbe]) -> Option<Trouble> {
         trouble(status, StreamStatus::Live, true, None, ill_ms, probes)
     }
 
     #[test]
     fn an_election_is_no_trouble_yet() {
-        assert_eq!(said(&cut_off(), ELECTION_MS - 1, &[]), None);
-        assert_eq!(said(&cut_off(), ELECTION_MS, &[]), Some(Trouble::CutOff));
-        assert_eq!(said(&status(Role::Leader, 3), 60_000, &[]), None);
+        assert_eq!(diagnosis(&cut_off(), ELECTION_MS - 1, &[]), None);
+        assert_eq!(
+            diagnosis(&cut_off(), ELECTION_MS, &[]),
+            Some(Trouble::CutOff)
+        );
+        assert_eq!(diagnosis(&status(Role::Leader, 3), 60_000, &[]), None);
     }
 
     #[test]
@@ -259,14 +262,14 @@ mod tests {
         let leader = probe("node1", Some(named("node1", Role::Leader)));
         let silent = probe("node2", None);
         let alone = probe("node2", Some(named("node2", Role::Candidate)));
-        let of = |probes: &[StatusProbe]| said(&cut_off(), 5_000, probes);
+        let of = |probes: &[StatusProbe]| diagnosis(&cut_off(), 5_000, probes);
         assert_eq!(of(&[leader, silent.clone()]), Some(Trouble::CutOff));
         let none = [probe("node1", None), alone];
         assert_eq!(of(&none), Some(Trouble::NoQuorum));
-        let said = sentence(Trouble::NoQuorum, &cut_off(), Some(14_000), &none);
+        let message = sentence(Trouble::NoQuorum, &cut_off(), Some(14_000), &none);
         assert!(
-            said.starts_with("No majority: your browser reaches 2 of 3 voters"),
-            "{said}"
+            message.starts_with("No majority: your browser reaches 2 of 3 voters"),
+            "{message}"
         );
         assert_eq!(silent.word(), "no response");
     }
@@ -278,8 +281,8 @@ mod tests {
         let old = probe("node1", Some(old));
         assert_eq!(old.word(), "leader of term 8, unconfirmed");
         let both = [old.clone(), probe("node2", None)];
-        assert_eq!(said(&cut_off(), 5_000, &both), Some(Trouble::NoQuorum));
-        assert_eq!(said(&cut_off(), 5_000, &[old]), Some(Trouble::CutOff));
+        assert_eq!(diagnosis(&cut_off(), 5_000, &both), Some(Trouble::NoQuorum));
+        assert_eq!(diagnosis(&cut_off(), 5_000, &[old]), Some(Trouble::CutOff));
     }
 
     #[test]
@@ -311,30 +314,33 @@ mod tests {
 
     #[test]
     fn the_bar_says_how_old_the_copy_is() {
-        let said = sentence(Trouble::CutOff, &cut_off(), Some(14_200), &[]);
+        let message = sentence(Trouble::CutOff, &cut_off(), Some(14_200), &[]);
         assert_eq!(
-            said,
+            message,
             "node0 is cut off from the quorum. The data shown is 14 s old (index 41). Writing is disabled."
         );
-        let said = sentence(Trouble::CutOff, &cut_off(), None, &[]);
-        assert!(said.contains("of unknown age (index 41)."), "{said}");
+        let message = sentence(Trouble::CutOff, &cut_off(), None, &[]);
+        assert!(message.contains("of unknown age (index 41)."), "{message}");
     }
 
     #[test]
     fn what_was_missed_is_counted() {
-        let said = |entries, took_ms| caught_up("n2", CatchUp { entries, took_ms });
+        let message = |entries, took_ms| caught_up("n2", CatchUp { entries, took_ms });
         assert_eq!(
-            said(1_204, 800.0),
+            diagnosis(1_204, 800.0),
             "n2 is back and caught up 1,204 entries in 0.8 s."
         );
-        assert_eq!(said(1, 10.0), "n2 is back and caught up 1 entry in <0.1 s.");
-        assert_eq!(said(0, 10.0), "n2 is back and up to date.");
+        assert_eq!(
+            diagnosis(1, 10.0),
+            "n2 is back and caught up 1 entry in <0.1 s."
+        );
+        assert_eq!(diagnosis(0, 10.0), "n2 is back and up to date.");
     }
 
     #[test]
     fn only_another_leader_is_announced() {
         assert_eq!(leads("n1", "n1", 9), None);
-        let said = leads("n1", "n3", 8);
-        assert_eq!(said.as_deref(), Some("n3 is leader, term 8 (was n1)."));
+        let message = leads("n1", "n3", 8);
+        assert_eq!(message.as_deref(), Some("n3 is leader, term 8 (was n1)."));
     }
 }

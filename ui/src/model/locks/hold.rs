@@ -28,7 +28,7 @@ pub struct TabClaim {
     pub id: String,
     /// The session id, once the node has assigned one.
     pub session: Option<String>,
-    pub standing: HoldState,
+    pub state: HoldState,
     /// When it was asked for.
     pub since: f64,
     /// The message to show after the release.
@@ -36,7 +36,7 @@ pub struct TabClaim {
     /// Why the last request's outcome is unknown. It may have created a session whose id the tab never received.
     unclear: Option<String>,
     /// When the in-flight request was sent.
-    asked: Option<f64>,
+    requested_at: Option<f64>,
     /// When to ask next.
     due: f64,
 }
@@ -47,7 +47,7 @@ pub enum HoldState {
     /// The first request is in flight.
     Asking,
     /// In the queue; 1 is next.
-    Waiting { place: u64 },
+    Waiting { position: u64 },
     Held {
         token: u64,
         /// The earliest time at which the lock can expire.
@@ -100,7 +100,7 @@ pub enum ClaimReply {
     },
     Queued {
         session: String,
-        place: u64,
+        position: u64,
     },
     /// The claim is gone; the token is the lock's now.
     Lost {
@@ -130,11 +130,11 @@ impl TabClaim {
             ttl_ms,
             id,
             session: None,
-            standing: HoldState::Asking,
+            state: HoldState::Asking,
             since: now,
             parting: String::new(),
             unclear: None,
-            asked: None,
+            requested_at: None,
             due: now,
         }
     }
@@ -142,31 +142,31 @@ impl TabClaim {
     /// Returns whether the tab may act as the holder at this moment.
     #[must_use]
     pub fn holds(&self, now: f64) -> bool {
-        matches!(self.standing, HoldState::Held { until, .. } if now < until)
+        matches!(self.state, HoldState::Held { until, .. } if now < until)
     }
 
     /// Returns whether the claim is acquiring, queued or held.
     #[must_use]
     pub const fn is_open(&self) -> bool {
-        !matches!(self.standing, HoldState::Lost(_) | HoldState::Over(_))
+        !matches!(self.state, HoldState::Lost(_) | HoldState::Over(_))
     }
 
     /// Lets time pass. Returns a request that is due.
     pub fn tick(&mut self, now: f64) -> Option<ClaimCall> {
-        if let HoldState::Held { token, until, .. } = self.standing
+        if let HoldState::Held { token, until, .. } = self.state
             && now >= until
         {
             self.lose(Some(token), None, until, "expired");
         }
-        if !self.is_open() || self.asked.is_some() || now < self.due {
+        if !self.is_open() || self.requested_at.is_some() || now < self.due {
             return None;
         }
         if self.session.is_none() && now - self.since > CLAIM_MS {
             let text = "No response. If the lock was granted, it expires after its TTL.";
-            self.standing = HoldState::Over(text.to_owned());
+            self.state = HoldState::Over(text.to_owned());
             return None;
         }
-        self.asked = Some(now);
+        self.requested_at = Some(now);
         Some(ClaimCall {
             number: self.number,
             name: self.name.clone(),
@@ -179,15 +179,15 @@ impl TabClaim {
     }
 
     /// Handles the response to the in-flight request. Returns a session to release if the claim has ended meanwhile.
-    pub fn answered(&mut self, said: ClaimReply, now: f64) -> Option<String> {
-        let asked = self.asked.take()?;
-        self.unclear = match &said {
+    pub fn answered(&mut self, reply: ClaimReply, now: f64) -> Option<String> {
+        let requested_at = self.requested_at.take()?;
+        self.unclear = match &reply {
             ClaimReply::Nothing(why) => Some(why.clone()),
             _ => None,
         };
         if !self.is_open() {
             let known = self.session.take();
-            let unwanted = match said {
+            let unwanted = match reply {
                 ClaimReply::Granted { session, .. } | ClaimReply::Queued { session, .. } => {
                     Some(session)
                 }
@@ -200,46 +200,46 @@ impl TabClaim {
             return unwanted;
         }
         let third = third(self.ttl_ms);
-        self.due = asked + third;
-        match said {
+        self.due = requested_at + third;
+        match reply {
             ClaimReply::Granted {
                 session,
                 token,
                 ttl_ms,
             } => {
                 self.session = Some(session);
-                let until = asked + millis(ttl_ms.min(self.ttl_ms));
+                let until = requested_at + millis(ttl_ms.min(self.ttl_ms));
                 if until <= now {
                     // The grant may have expired already, so renew the session at once.
                     self.due = now;
                     return None;
                 }
-                let since = match self.standing {
+                let since = match self.state {
                     HoldState::Held { since, .. } => since,
                     _ => now,
                 };
-                self.standing = HoldState::Held {
+                self.state = HoldState::Held {
                     token,
                     until,
                     since,
                     is_unsure: false,
                 };
             }
-            ClaimReply::Queued { session, place } => {
+            ClaimReply::Queued { session, position } => {
                 self.session = Some(session);
-                self.standing = HoldState::Waiting { place };
+                self.state = HoldState::Waiting { position };
             }
             ClaimReply::Lost { newer } => self.lose(self.token(), newer, now, "expired"),
             ClaimReply::Nothing(_) => {
                 self.due = now + (third / 2.0).clamp(AGAIN_MS.0, AGAIN_MS.1);
-                if let HoldState::Held { is_unsure, .. } = &mut self.standing {
+                if let HoldState::Held { is_unsure, .. } = &mut self.state {
                     *is_unsure = true;
                 }
             }
             ClaimReply::Refused(why) => match self.token() {
                 // This refusal does not mean that the lock is lost: it stays held until its TTL expires.
                 Some(_) => self.due = now + third,
-                None => self.standing = HoldState::Over(why),
+                None => self.state = HoldState::Over(why),
             },
         }
         None
@@ -253,14 +253,16 @@ impl TabClaim {
     }
 
     /// Handles a lock event.
-    pub fn heard(&mut self, change: &LockChange, now: f64) {
+    pub fn on_change(&mut self, change: &LockChange, now: f64) {
         if change.lock != self.name {
             return;
         }
         let is_own = self.session.as_deref() == Some(change.session.as_str());
-        match (&mut self.standing, change.change.as_str()) {
+        match (&mut self.state, change.change.as_str()) {
             (HoldState::Waiting { .. }, "granted") if is_own => self.due = now,
-            (HoldState::Waiting { place }, "granted") => *place = place.saturating_sub(1).max(1),
+            (HoldState::Waiting { position }, "granted") => {
+                *position = position.saturating_sub(1).max(1)
+            }
             // Another waiter left; only the node has the new queue position.
             (HoldState::Waiting { .. }, "left") if !is_own => self.due = now,
             (HoldState::Waiting { .. }, "left" | "expired") if is_own => {
@@ -292,8 +294,8 @@ impl TabClaim {
     /// is in flight, [`Self::answered`] returns the session instead, so that the two requests cannot race.
     pub fn leave(&mut self, words: &str) -> Option<String> {
         words.clone_into(&mut self.parting);
-        self.standing = HoldState::Over("Releasing…".to_owned());
-        if self.asked.is_some() {
+        self.state = HoldState::Over("Releasing…".to_owned());
+        if self.requested_at.is_some() {
             return None;
         }
         let session = self.session.take();
@@ -311,7 +313,7 @@ impl TabClaim {
 
     /// Records the result of the release; `problem` explains why it is not confirmed.
     pub fn given_back(&mut self, problem: Option<&str>) {
-        if let HoldState::Over(words) = &mut self.standing
+        if let HoldState::Over(words) = &mut self.state
             && !self.parting.is_empty()
         {
             *words = match problem {
@@ -327,7 +329,7 @@ impl TabClaim {
 
     /// Like [`Self::leave`], for a page that is closing and cannot wait for a response.
     pub fn leave_at_once(&mut self, words: &str) -> Option<String> {
-        self.asked = None;
+        self.requested_at = None;
         let session = self.leave(words);
         self.given_back(None);
         session
@@ -336,7 +338,7 @@ impl TabClaim {
     /// Returns the token while it holds.
     #[must_use]
     pub const fn token(&self) -> Option<u64> {
-        match self.standing {
+        match self.state {
             HoldState::Held { token, .. } => Some(token),
             _ => None,
         }
@@ -349,7 +351,7 @@ impl TabClaim {
             reason = "milliseconds since the tab was opened"
         )]
         let at = at.max(0.0) as u64;
-        self.standing = HoldState::Lost(LostClaim {
+        self.state = HoldState::Lost(LostClaim {
             token,
             newer,
             at,
@@ -431,7 +433,7 @@ mod tests {
             if hold.tick(now).is_some() {
                 hold.answered(ClaimReply::Nothing("cut off".into()), now + 1.0);
                 assert!(matches!(
-                    hold.standing,
+                    hold.state,
                     HoldState::Held {
                         is_unsure: true,
                         ..
@@ -441,12 +443,12 @@ mod tests {
             now += 50.0;
         }
         assert_eq!(hold.tick(9_000.0), None);
-        let HoldState::Lost(lost) = &hold.standing else {
+        let HoldState::Lost(lost) = &hold.state else {
             panic!("{hold:?}");
         };
         assert_eq!((lost.token, lost.newer, lost.at), (Some(41), None, 9_000));
-        hold.heard(&news("granted", "8", Some(42)), 9_100.0);
-        let HoldState::Lost(lost) = &hold.standing else {
+        hold.on_change(&news("granted", "8", Some(42)), 9_100.0);
+        let HoldState::Lost(lost) = &hold.state else {
             panic!("{hold:?}");
         };
         assert_eq!(lost.newer, Some(42));
@@ -480,12 +482,12 @@ mod tests {
         assert!(hold.tick(0.0).is_some());
         let queued = ClaimReply::Queued {
             session: "7".into(),
-            place: 3,
+            position: 3,
         };
         hold.answered(queued, 10.0);
-        hold.heard(&news("granted", "5", Some(40)), 20.0);
-        assert_eq!(hold.standing, HoldState::Waiting { place: 2 });
-        hold.heard(&news("granted", "7", Some(41)), 30.0);
+        hold.on_change(&news("granted", "5", Some(40)), 20.0);
+        assert_eq!(hold.state, HoldState::Waiting { position: 2 });
+        hold.on_change(&news("granted", "7", Some(41)), 30.0);
         assert!(!hold.holds(30.0), "the news do not say until when");
         assert!(hold.tick(30.0).is_some());
         hold.answered(granted(41), 40.0);
@@ -501,7 +503,7 @@ mod tests {
             hold.answered(ClaimReply::Nothing("no leader".into()), now);
             now += 1_000.0;
         }
-        assert!(matches!(hold.standing, HoldState::Over(_)) && now > CLAIM_MS);
+        assert!(matches!(hold.state, HoldState::Over(_)) && now > CLAIM_MS);
     }
 
     #[test]
@@ -514,14 +516,14 @@ mod tests {
         assert!(!hold.holds(3_001.0) && !hold.is_open());
         let mut hold = held(41);
         assert_eq!(hold.leave("Released."), Some("7".to_owned()));
-        assert_ne!(hold.standing, HoldState::Over("Released.".to_owned()));
+        assert_ne!(hold.state, HoldState::Over("Released.".to_owned()));
         hold.given_back(None);
-        assert_eq!(hold.standing, HoldState::Over("Released.".to_owned()));
+        assert_eq!(hold.state, HoldState::Over("Released.".to_owned()));
         let mut hold = held(41);
         hold.leave("Released.");
         hold.given_back(Some("There is no leader."));
         assert!(
-            matches!(&hold.standing, HoldState::Over(words) if words.contains("not confirmed")),
+            matches!(&hold.state, HoldState::Over(words) if words.contains("not confirmed")),
             "{hold:?}"
         );
     }
@@ -551,12 +553,12 @@ mod tests {
             news("granted", "8", Some(42)),
         ] {
             let mut hold = held(41);
-            hold.heard(&change, 100.0);
+            hold.on_change(&change, 100.0);
             assert!(!hold.holds(100.0), "{change:?}");
         }
         let mut hold = held(41);
-        hold.heard(&news("granted", "7", Some(41)), 100.0);
-        hold.heard(&news("queued", "8", None), 100.0);
+        hold.on_change(&news("granted", "7", Some(41)), 100.0);
+        hold.on_change(&news("queued", "8", None), 100.0);
         assert!(hold.holds(100.0));
     }
 
@@ -564,16 +566,16 @@ mod tests {
     fn a_long_claim_is_asked_about_often_and_at_once_when_news_are_missing() {
         let mut hold = TabClaim::new(1, "jobs".into(), "me".into(), 3_600_000, "id".into(), 0.0);
         assert!(hold.tick(0.0).is_some());
-        let said = || ClaimReply::Granted {
+        let reply = || ClaimReply::Granted {
             session: "7".into(),
             token: 7,
             ttl_ms: 3_600_000,
         };
-        assert_eq!(hold.answered(said(), 1.0), None);
+        assert_eq!(hold.answered(reply(), 1.0), None);
         assert!(hold.tick(9_000.0).is_none());
         hold.missed(9_000.0);
         assert!(hold.tick(9_000.0).is_some());
-        assert_eq!(hold.answered(said(), 9_001.0), None);
+        assert_eq!(hold.answered(reply(), 9_001.0), None);
         assert!(hold.tick(19_001.0).is_some());
     }
 }

@@ -5,17 +5,17 @@ use crate::model::{address::escape, text::grouped};
 
 /// Formats a queue position: `next in the queue`, `3rd in the queue`.
 #[must_use]
-pub fn place(place: u64) -> String {
-    let ending = match (place % 10, place % 100) {
+pub fn position(position: u64) -> String {
+    let ending = match (position % 10, position % 100) {
         (_, 11..=13) => "th",
         (1, _) => "st",
         (2, _) => "nd",
         (3, _) => "rd",
         _ => "th",
     };
-    match place {
+    match position {
         1 => "next in the queue".to_owned(),
-        _ => format!("{}{ending} in the queue", grouped(place)),
+        _ => format!("{}{ending} in the queue", grouped(position)),
     }
 }
 
@@ -51,7 +51,10 @@ mod tests {
 
     #[test]
     fn places_have_english_endings() {
-        let words: Vec<String> = [1, 2, 3, 4, 11, 22, 113].into_iter().map(place).collect();
+        let words: Vec<String> = [1, 2, 3, 4, 11, 22, 113]
+            .into_iter()
+            .map(position)
+            .collect();
         let right = [
             "next in the queue",
             "2nd in the queue",

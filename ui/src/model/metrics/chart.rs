@@ -47,19 +47,19 @@ pub fn gaps(points: &[Option<f64>]) -> Vec<(usize, usize)> {
 /// `least`, so that at most `most` of them reach `max`.
 #[must_use]
 pub fn tick(max: f64, most: u32, least: f64) -> f64 {
-    let wanted = max / f64::from(most.max(1));
-    if !wanted.is_finite() || wanted <= 0.0 {
+    let raw_step = max / f64::from(most.max(1));
+    if !raw_step.is_finite() || raw_step <= 0.0 {
         return least;
     }
     let mut power = 1.0;
-    while power > wanted {
+    while power > raw_step {
         power /= 10.0;
     }
-    while power * 10.0 <= wanted {
+    while power * 10.0 <= raw_step {
         power *= 10.0;
     }
     // What is just above a step only by rounding is that step.
-    let fits = |times: f64| power * times >= wanted * (1.0 - 1e-9);
+    let fits = |times: f64| power * times >= raw_step * (1.0 - 1e-9);
     let times = [1.0, 2.0, 5.0].into_iter().find(|times| fits(*times));
     (power * times.unwrap_or(10.0)).max(least)
 }

@@ -20,9 +20,9 @@ impl Unit {
     #[must_use]
     pub fn text(self, value: f64) -> String {
         match self {
-            Self::PerSecond => format!("{} /s", decimal(value, places(value).min(1))),
+            Self::PerSecond => format!("{} /s", decimal(value, decimals(value).min(1))),
             Self::Millis if value >= 10_000.0 => format!("{} s", decimal(value / 1_000.0, 1)),
-            Self::Millis => format!("{} ms", decimal(value, places(value))),
+            Self::Millis => format!("{} ms", decimal(value, decimals(value))),
             Self::Count => decimal(value, 0),
             Self::Bytes => size(whole(value)),
         }
@@ -48,22 +48,22 @@ impl Unit {
     /// Writes the value at a tick, with as many decimals as the distance of ticks needs.
     #[must_use]
     pub fn tick_text(self, value: f64, tick: f64) -> String {
-        let places = match tick {
+        let decimals = match tick {
             tick if tick >= 1.0 => 0,
             tick if tick >= 0.1 => 1,
             _ => 2,
         };
         match self {
-            Self::PerSecond | Self::Count => decimal(value, places),
+            Self::PerSecond | Self::Count => decimal(value, decimals),
             Self::Millis if tick >= 1_000.0 => format!("{} s", decimal(value / 1_000.0, 0)),
-            Self::Millis => format!("{} ms", decimal(value, places)),
+            Self::Millis => format!("{} ms", decimal(value, decimals)),
             Self::Bytes => size(whole(value)),
         }
     }
 }
 
 /// Decimals that make about three digits.
-fn places(value: f64) -> u32 {
+fn decimals(value: f64) -> u32 {
     match value {
         value if value >= 100.0 => 0,
         value if value >= 10.0 => 1,
@@ -72,14 +72,14 @@ fn places(value: f64) -> u32 {
 }
 
 /// Writes a number that is not negative with so many decimals, without zeros at its end.
-fn decimal(value: f64, places: u32) -> String {
-    let scale = 10_u64.pow(places);
+fn decimal(value: f64, decimals: u32) -> String {
+    let scale = 10_u64.pow(decimals);
     #[expect(clippy::cast_precision_loss, reason = "at most 100")]
     let scaled = whole(value * scale as f64);
     let mut text = grouped(scaled / scale);
     let rest = scaled % scale;
     if rest > 0 {
-        let digits = format!("{:0>width$}", rest, width = places as usize);
+        let digits = format!("{:0>width$}", rest, width = decimals as usize);
         text.push('.');
         text.push_str(digits.trim_end_matches('0'));
     }

@@ -146,17 +146,23 @@ mod tests {
 
     #[test]
     fn a_quorum_is_said_with_what_can_fail() {
-        let said = |voters, healthy, can_lose| {
+        let message = |voters, healthy, can_lose| {
             quorum(&QuorumStatus {
                 voters,
                 healthy,
                 can_lose,
             })
         };
-        assert_eq!(said(3, 3, 1), "3 of 3 voters up, 1 may fail");
-        assert_eq!(said(2, 2, 0), "2 of 2 voters up, any failure stops writes");
-        assert_eq!(said(2, 1, 0), "1 of 2 voters up: no quorum");
-        assert_eq!(said(1, 1, 0), "1 of 1 voter up, any failure stops writes");
+        assert_eq!(message(3, 3, 1), "3 of 3 voters up, 1 may fail");
+        assert_eq!(
+            message(2, 2, 0),
+            "2 of 2 voters up, any failure stops writes"
+        );
+        assert_eq!(message(2, 1, 0), "1 of 2 voters up: no quorum");
+        assert_eq!(
+            message(1, 1, 0),
+            "1 of 1 voter up, any failure stops writes"
+        );
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl LogBar {
     pub fn of(status: &NodeStatus, newest: u64) -> Self {
         let newest = newest.max(status.last_log_index);
         let from = (newest + 1).saturating_sub(SHOWN);
-        let place = |index: u64| (index + 1).saturating_sub(from).min(SHOWN);
+        let offset = |index: u64| (index + 1).saturating_sub(from).min(SHOWN);
         let committed = status.commit_index.min(status.last_log_index);
         let ends = [
             (LogPart::Applied, status.applied_index),
@@ -58,13 +58,13 @@ impl LogBar {
         let mut begin = 0;
         let mut parts = Vec::new();
         for (part, index) in ends {
-            let end = place(index);
+            let end = offset(index);
             if end > begin {
                 parts.push((part, begin, end));
                 begin = end;
             }
         }
-        let snapshot = Some(place(status.snapshot_index)).filter(|place| *place > 0);
+        let snapshot = Some(offset(status.snapshot_index)).filter(|offset| *offset > 0);
         Self {
             from,
             parts,

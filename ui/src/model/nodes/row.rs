@@ -57,11 +57,11 @@ pub struct NodeRow {
     /// What it is as far as either observer knows.
     pub seat: NodeRole,
     /// As the serving node sees it.
-    pub here: Evidence,
+    pub serving_view: Evidence,
     /// As this browser sees it.
     pub browser: Evidence,
     /// Time since the leader's last contact with the member.
-    pub heard: String,
+    pub leader_contact: String,
     pub term: String,
     pub last_log: String,
     pub commit: String,
@@ -99,33 +99,34 @@ pub fn rows(sources: Sources<'_>) -> Vec<NodeRow> {
 fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
     let Sources { status, story, .. } = sources;
     let name = &member.node;
-    let seen = seen_by_serving(sources, member);
+    let view = serving_node_view(sources, member);
     let probe = sources.probes.get(name);
-    let here = here(sources, member, seen);
+    let serving_view = serving_view(sources, member, view);
     let is_old = sources.now_ms.saturating_sub(status.now_ms) > OLD_MS;
     let is_lost = match *name == status.node {
         true => is_old,
         false => {
-            here.seat == NodeRole::Unreachable && probe.is_some_and(|probe| probe.misses >= MISSES)
+            serving_view.seat == NodeRole::Unreachable
+                && probe.is_some_and(|probe| probe.misses >= MISSES)
         }
     };
     let browser = browser(sources, probe, is_lost);
-    let seat = match (here.seat, browser.seat) {
+    let seat = match (serving_view.seat, browser.seat) {
         (
             NodeRole::Unreachable | NodeRole::Unknown,
-            seen @ (NodeRole::Unreachable | NodeRole::Unknown),
+            view @ (NodeRole::Unreachable | NodeRole::Unknown),
         ) => {
-            if here.seat == NodeRole::Unreachable || is_old {
+            if serving_view.seat == NodeRole::Unreachable || is_old {
                 NodeRole::Unreachable
             } else {
-                seen
+                view
             }
         }
-        (NodeRole::Unreachable | NodeRole::Unknown, seen) => seen,
-        (_, seen) if is_old && probe.is_some() => seen,
-        (seen, _) => seen,
+        (NodeRole::Unreachable | NodeRole::Unknown, view) => view,
+        (_, view) if is_old && probe.is_some() => view,
+        (view, _) => view,
     };
-    let own = newer(seen.and_then(|seen| seen.status.as_ref()), story.last(name));
+    let own = newer(view.and_then(|view| view.status.as_ref()), story.last(name));
     let figure = |of: fn(&NodeStatus) -> u64| {
         own.as_ref()
             .map_or_else(|| NOTHING.to_owned(), |(own, _)| grouped(of(own)))
@@ -138,7 +139,7 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
         .as_ref()
         .map(|(_, at)| sources.now_ms.saturating_sub(*at))
         .filter(|age| *age > OLD_MS);
-    let mut notes = notes(sources, member, seen, probe);
+    let mut notes = notes(sources, member, view, probe);
     notes.extend(own_age.map(|ms| format!("This status is {} old.", age(ms))));
     NodeRow {
         notes,
@@ -147,7 +148,7 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
         raft: member.raft.clone(),
         voter: member.voter,
         serving: *name == status.node,
-        heard: heard(sources, member),
+        leader_contact: leader_contact(sources, member),
         term: figure(|own| own.term),
         last_log: figure(|own| own.last_log_index),
         commit: figure(|own| own.commit_index),
@@ -161,14 +162,14 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
         is_old: own_age.is_some(),
         name: name.clone(),
         seat,
-        here,
+        serving_view,
         browser,
     }
 }
 
-fn seen_by_serving<'a>(sources: Sources<'a>, member: &MemberAddress) -> Option<&'a MemberStatus> {
+fn serving_node_view<'a>(sources: Sources<'a>, member: &MemberAddress) -> Option<&'a MemberStatus> {
     let mut members = sources.cluster?.members.iter();
-    members.find(|seen| seen.address.node == member.node && seen.address.id == member.id)
+    members.find(|view| view.address.node == member.node && view.address.id == member.id)
 }
 
 /// Returns a member's latest recorded status, or else the one that the serving node relayed.
@@ -187,8 +188,8 @@ fn newer(
 fn seat_of(sources: Sources<'_>, own: &NodeStatus) -> NodeRole {
     let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
     let passed_on = passed_on.filter_map(|member| member.status.as_ref());
-    let asked = sources.probes.values().filter_map(Probe::status);
-    let mut others = passed_on.chain(asked.map(|status| &**status));
+    let probed = sources.probes.values().filter_map(Probe::status);
+    let mut others = passed_on.chain(probed.map(|status| &**status));
     let outvoted = others.any(|other| other.role == Role::Leader && other.term > own.term);
     match own_seat(own) {
         NodeRole::Leader if outvoted => NodeRole::Unconfirmed,
@@ -203,11 +204,15 @@ fn word(seat: NodeRole, own: &NodeStatus) -> String {
     }
 }
 
-fn here(sources: Sources<'_>, member: &MemberAddress, seen: Option<&MemberStatus>) -> Evidence {
-    let said = sources.now_ms.saturating_sub(sources.status.now_ms);
-    let old = || match said {
+fn serving_view(
+    sources: Sources<'_>,
+    member: &MemberAddress,
+    view: Option<&MemberStatus>,
+) -> Evidence {
+    let status_age = sources.now_ms.saturating_sub(sources.status.now_ms);
+    let old = || match status_age {
         0..=OLD_MS => String::new(),
-        _ => format!("{} ago", age(said)),
+        _ => format!("{} ago", age(status_age)),
     };
     if member.node == sources.status.node {
         let seat = seat_of(sources, sources.status);
@@ -215,22 +220,22 @@ fn here(sources: Sources<'_>, member: &MemberAddress, seen: Option<&MemberStatus
         let more = old();
         return Evidence { seat, word, more };
     }
-    let Some(seen) = seen else {
+    let Some(view) = view else {
         return unknown("No contact yet", old());
     };
-    if let Some(own) = &seen.status {
+    if let Some(own) = &view.status {
         let seat = seat_of(sources, own);
         let mut word = word(seat, own);
-        if seen.state == MemberState::Behind {
+        if view.state == MemberState::Behind {
             word.push_str(", behind");
         }
         let more = old();
         return Evidence { seat, word, more };
     }
-    let silence = seen.last_heard_ms.map_or_else(String::new, |ms| {
-        format!("for {}", age(ms.saturating_add(said)))
+    let silence = view.last_heard_ms.map_or_else(String::new, |ms| {
+        format!("for {}", age(ms.saturating_add(status_age)))
     });
-    let word = match seen.state {
+    let word = match view.state {
         MemberState::Dead => "Unreachable from the leader",
         MemberState::Ok | MemberState::Behind | MemberState::Unreachable => {
             NodeRole::Unreachable.word()
@@ -280,12 +285,12 @@ fn unknown(word: &str, more: String) -> Evidence {
 }
 
 /// Returns the time since the leader's last contact with a member, as reported by the leader.
-fn heard(sources: Sources<'_>, member: &MemberAddress) -> String {
+fn leader_contact(sources: Sources<'_>, member: &MemberAddress) -> String {
     let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
-    let passed_on = passed_on.filter_map(|seen| seen.status.as_ref());
-    let asked = sources.probes.values().filter_map(Probe::status);
-    let told = passed_on.chain(asked.map(|status| &**status));
-    let leader = told
+    let passed_on = passed_on.filter_map(|view| view.status.as_ref());
+    let probed = sources.probes.values().filter_map(Probe::status);
+    let statuses = passed_on.chain(probed.map(|status| &**status));
+    let leader = statuses
         .filter(|status| status.role == Role::Leader)
         .max_by_key(|status| (status.term, status.now_ms));
     let Some(leader) = leader else {
@@ -314,11 +319,11 @@ fn behind(story: &ClusterHistory, applied: u64, now_ms: u64) -> String {
 fn notes(
     sources: Sources<'_>,
     member: &MemberAddress,
-    seen: Option<&MemberStatus>,
+    view: Option<&MemberStatus>,
     probe: Option<&Probe>,
 ) -> Vec<String> {
     let mut notes = Vec::new();
-    notes.extend(difference(sources, member, seen, probe));
+    notes.extend(difference(sources, member, view, probe));
     let older = |other: &&MemberAddress| other.node == member.node && other.id < member.id;
     if let Some(older) = sources.status.members.iter().find(older) {
         notes.push(format!("About to replace id {}.", older.id));
@@ -338,22 +343,22 @@ fn notes(
 fn difference(
     sources: Sources<'_>,
     member: &MemberAddress,
-    seen: Option<&MemberStatus>,
+    view: Option<&MemberStatus>,
     probe: Option<&Probe>,
 ) -> Option<String> {
     let (serving, name) = (&sources.status.node, &member.node);
     let probe = probe?;
     if serving == name {
-        let said = sources.now_ms.saturating_sub(sources.status.now_ms);
+        let status_age = sources.now_ms.saturating_sub(sources.status.now_ms);
         return matches!(probe.word, ProbeResult::Silent(_)).then(|| {
             format!(
                 "Your browser cannot reach {name}, which serves this page. The data shown is {} old.",
-                age(said)
+                age(status_age)
             )
         });
     }
-    let seen = seen?;
-    match (&probe.word, &seen.status) {
+    let view = view?;
+    match (&probe.word, &view.status) {
         (ProbeResult::Answered(_), None) => {
             Some(format!("{serving} cannot reach {name}; your browser can."))
         }
@@ -448,15 +453,15 @@ mod tests {
                 }
                 (name.to_owned(), probe)
             };
-            let mut seen = Self {
+            let mut view = Self {
                 probes: ["node0", "node1", "node2"].map(probe).into(),
                 story: ClusterHistory::default(),
                 status,
                 cluster,
                 now_ms: 1_200,
             };
-            seen.story.see(&seen.status, Some(&seen.cluster));
-            seen
+            view.story.see(&view.status, Some(&view.cluster));
+            view
         }
 
         fn kill(&mut self, name: &str) {
@@ -493,9 +498,9 @@ mod tests {
             [NodeRole::Leader, NodeRole::Follower, NodeRole::Follower]
         );
         assert!(rows.iter().all(|row| row.notes.is_empty()), "{rows:?}");
-        assert_eq!(rows[1].here.word, "Follower");
+        assert_eq!(rows[1].serving_view.word, "Follower");
         assert_eq!(rows[1].browser.more, "1.2 ms, 0.2 s ago");
-        assert_eq!(rows[1].heard, "<0.1 s ago");
+        assert_eq!(rows[1].leader_contact, "<0.1 s ago");
         assert_eq!(rows[1].behind, "0 behind");
         assert_eq!(
             (rows[1].applied.as_str(), rows[1].term.as_str()),
@@ -505,38 +510,38 @@ mod tests {
 
     #[test]
     fn a_member_that_only_the_browser_hears_is_what_it_says_of_itself() {
-        let mut seen = RowFixture::whole();
-        seen.kill("node2");
-        let row = seen.rows().remove(2);
+        let mut view = RowFixture::whole();
+        view.kill("node2");
+        let row = view.rows().remove(2);
         assert_eq!(row.seat, NodeRole::Follower);
-        assert_eq!(row.here.seat, NodeRole::Unreachable);
-        assert_eq!(row.here.more, "for 38 s");
+        assert_eq!(row.serving_view.seat, NodeRole::Unreachable);
+        assert_eq!(row.serving_view.more, "for 38 s");
         assert_eq!(row.notes, ["node0 cannot reach node2; your browser can."]);
     }
 
     #[test]
     fn a_member_that_only_the_node_hears_says_which_address_fails() {
-        let mut seen = RowFixture::whole();
-        seen.silence("node1");
-        let row = seen.rows().remove(1);
+        let mut view = RowFixture::whole();
+        view.silence("node1");
+        let row = view.rows().remove(1);
         assert_eq!(row.seat, NodeRole::Follower);
         assert_eq!(row.browser.seat, NodeRole::Unknown, "nobody else misses it");
         assert_eq!(
             row.notes,
             ["node0 reaches node1; your browser cannot reach it at localhost:11001."]
         );
-        seen.probes.get_mut("node1").unwrap().misses = 1;
-        assert!(seen.rows()[1].notes.is_empty(), "one late answer");
+        view.probes.get_mut("node1").unwrap().misses = 1;
+        assert!(view.rows()[1].notes.is_empty(), "one late answer");
     }
 
     #[test]
     fn a_dead_member_keeps_its_last_figures_with_their_age() {
-        let mut seen = RowFixture::whole();
-        seen.kill("node2");
-        seen.silence("node2");
-        seen.now_ms = 40_000;
-        seen.status.now_ms = 39_500;
-        let rows = seen.rows();
+        let mut view = RowFixture::whole();
+        view.kill("node2");
+        view.silence("node2");
+        view.now_ms = 40_000;
+        view.status.now_ms = 39_500;
+        let rows = view.rows();
         assert_eq!(rows.len(), 3);
         assert_eq!(rows[2].seat, NodeRole::Unreachable);
         assert_eq!(rows[2].browser.seat, NodeRole::Unreachable);
@@ -547,10 +552,10 @@ mod tests {
 
     #[test]
     fn a_page_that_lost_its_node_says_so_on_its_row_and_believes_the_others() {
-        let mut seen = RowFixture::whole();
-        seen.silence("node0");
-        seen.now_ms = 15_000;
-        let rows = seen.rows();
+        let mut view = RowFixture::whole();
+        view.silence("node0");
+        view.now_ms = 15_000;
+        let rows = view.rows();
         assert_eq!(rows[0].seat, NodeRole::Unreachable);
         assert_eq!(
             rows[0].notes,
@@ -559,38 +564,38 @@ mod tests {
                 "This status is 14 s old."
             ]
         );
-        assert_eq!(rows[1].here.more, "14 s ago");
+        assert_eq!(rows[1].serving_view.more, "14 s ago");
         assert_eq!(rows[1].seat, NodeRole::Follower);
     }
 
     #[test]
     fn of_two_leaders_the_older_one_is_unconfirmed() {
-        let mut seen = RowFixture::whole();
+        let mut view = RowFixture::whole();
         let mut probe = answered("node1", Role::Leader, 0);
         if let ProbeResult::Answered(own) = &mut probe.word {
             let mut newer = (**own).clone();
             newer.term = 9;
             *own = Arc::new(newer);
         }
-        seen.probes.insert("node1".to_owned(), probe);
-        let rows = seen.rows();
+        view.probes.insert("node1".to_owned(), probe);
+        let rows = view.rows();
         assert_eq!(rows[0].seat, NodeRole::Unconfirmed);
         assert_eq!(rows[1].browser.seat, NodeRole::Leader);
     }
 
     #[test]
     fn two_ids_of_one_name_are_one_row() {
-        let mut seen = RowFixture::whole();
-        let mut new = seen.status.members[0].clone();
+        let mut view = RowFixture::whole();
+        let mut new = view.status.members[0].clone();
         (new.id, new.voter) = (9, false);
-        seen.status.members.push(new);
-        let row = seen.rows().remove(2);
+        view.status.members.push(new);
+        let row = view.rows().remove(2);
         assert_eq!((row.name.as_str(), row.id), ("node2", 9));
         assert_eq!(row.notes, ["About to replace id 3."]);
 
-        seen.status.members.retain(|member| member.id != 3);
-        seen.story.see(&seen.status, None);
-        let rows = seen.rows();
+        view.status.members.retain(|member| member.id != 3);
+        view.story.see(&view.status, None);
+        let rows = view.rows();
         assert_eq!(rows.len(), 3);
         assert_eq!(
             rows[2].notes,
@@ -600,9 +605,9 @@ mod tests {
 
     #[test]
     fn before_the_first_answers_every_member_has_its_row() {
-        let seen = RowFixture::whole();
+        let view = RowFixture::whole();
         let rows = rows(Sources {
-            status: &seen.status,
+            status: &view.status,
             cluster: None,
             probes: &BTreeMap::new(),
             story: &ClusterHistory::default(),

@@ -93,7 +93,7 @@ impl ClusterHistory {
     }
 
     /// Records a membership change.
-    pub fn hear(&mut self, change: &MemberChange) {
+    pub fn observe(&mut self, change: &MemberChange) {
         for one in &change.changes {
             let text = match one.change.as_str() {
                 "added" => {
@@ -239,11 +239,11 @@ mod tests {
     #[test]
     fn a_new_id_under_a_known_name_replaces_the_old_one() {
         let mut story = ClusterHistory::default();
-        let mut seen = status(Role::Leader, 3);
-        story.see(&seen, None);
+        let mut reported = status(Role::Leader, 3);
+        story.see(&reported, None);
         assert_eq!(story.replaced("node2"), None);
-        seen.members[0].id = 9;
-        story.see(&seen, None);
+        reported.members[0].id = 9;
+        story.see(&reported, None);
         assert_eq!(story.replaced("node2"), Some(3));
         assert_eq!(
             texts(&story, "node2"),
@@ -254,21 +254,21 @@ mod tests {
     #[test]
     fn the_news_and_the_membership_tell_a_replacement_once() {
         let mut story = ClusterHistory::default();
-        let mut seen = status(Role::Leader, 3);
-        story.see(&seen, None);
+        let mut reported = status(Role::Leader, 3);
+        story.see(&reported, None);
         let one = |id, change: &str| MemberUpdate {
             node: "node2".to_owned(),
             id,
             change: change.to_owned(),
         };
-        story.hear(&MemberChange {
+        story.observe(&MemberChange {
             revision: 50,
             wall_time_ms: 5,
             members: Vec::new(),
             changes: vec![one(9, "added"), one(3, "removed")],
         });
-        seen.members[0].id = 9;
-        story.see(&seen, None);
+        reported.members[0].id = 9;
+        story.see(&reported, None);
         assert_eq!(
             texts(&story, "node2"),
             [
@@ -303,10 +303,10 @@ mod tests {
     #[test]
     fn only_the_members_of_the_beginning_may_be_asked() {
         let mut story = ClusterHistory::default();
-        let mut seen = status(Role::Leader, 3);
-        story.see(&seen, None);
-        seen.members[0].http = "localhost:1".to_owned();
-        story.see(&seen, None);
+        let mut reported = status(Role::Leader, 3);
+        story.see(&reported, None);
+        reported.members[0].http = "localhost:1".to_owned();
+        story.see(&reported, None);
         assert!(story.may_ask("localhost:11001"));
         assert!(!story.may_ask("localhost:1"));
     }

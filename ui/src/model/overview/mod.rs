@@ -2,7 +2,7 @@
 
 pub mod recent;
 pub mod ribbon;
-pub mod seen;
 pub mod spark;
 pub mod table;
+pub mod topology;
 pub mod words;

@@ -1,6 +1,6 @@
 //! The log ribbon: which of the last entries each member has, in columns of one index each.
 
-use super::seen::LogSpan;
+use super::topology::LogSpan;
 
 /// Indexes that the ribbon shows.
 pub const COLUMNS: u64 = 256;

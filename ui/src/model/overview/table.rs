@@ -173,15 +173,15 @@ fn seat(at: usize, count: usize, radius: f64) -> SeatLayout {
 
 /// Moves the labels of one side apart until none overlaps the next.
 fn spread(seats: &mut [SeatLayout], side: Anchor) {
-    let mut places: Vec<usize> = (0..seats.len())
+    let mut indices: Vec<usize> = (0..seats.len())
         .filter(|at| seats[*at].anchor == side)
         .collect();
-    sort(&mut places, |a, b| {
+    sort(&mut indices, |a, b| {
         seats[*a].label.1.total_cmp(&seats[*b].label.1)
     });
     // Each pass halves what is left of an overlap between neighbours.
     for _ in 0..64 {
-        for pair in places.windows(2) {
+        for pair in indices.windows(2) {
             let overlap = seats[pair[0]].label.1 + LABEL.1 - seats[pair[1]].label.1;
             if overlap > 0.0 {
                 seats[pair[0]].label.1 -= overlap / 2.0;

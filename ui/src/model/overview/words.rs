@@ -1,6 +1,6 @@
 //! Texts of the Overview screen.
 
-use super::seen::{NodeView, Span, Topology};
+use super::topology::{NodeView, Span, Topology};
 use crate::model::{
     seats::NodeRole,
     text::{age, grouped},
@@ -13,11 +13,11 @@ pub const VERY_OLD_MS: u64 = 30_000;
 
 /// Returns the value of `data-age`; none while the last contact is recent.
 #[must_use]
-pub const fn freshness(heard: Option<u64>, now: u64) -> Option<&'static str> {
-    let Some(heard) = heard else {
+pub const fn freshness(last_contact: Option<u64>, now: u64) -> Option<&'static str> {
+    let Some(last_contact) = last_contact else {
         return Some("very-old");
     };
-    match now.saturating_sub(heard) {
+    match now.saturating_sub(last_contact) {
         0..=OLD_MS => None,
         age if age <= VERY_OLD_MS => Some("old"),
         _ => Some("very-old"),
@@ -26,11 +26,11 @@ pub const fn freshness(heard: Option<u64>, now: u64) -> Option<&'static str> {
 
 /// Says what a member is, and for how long it has been silent: `Unreachable 38 s`.
 #[must_use]
-pub fn role(place: &NodeView, now: u64) -> String {
-    let word = place.seat.word();
-    match (place.seat, place.heard) {
-        (NodeRole::Unreachable, Some(heard)) => {
-            format!("{word} {}", age(now.saturating_sub(heard)))
+pub fn role(node_view: &NodeView, now: u64) -> String {
+    let word = node_view.seat.word();
+    match (node_view.seat, node_view.last_contact) {
+        (NodeRole::Unreachable, Some(last_contact)) => {
+            format!("{word} {}", age(now.saturating_sub(last_contact)))
         }
         _ => word.to_owned(),
     }
@@ -38,12 +38,12 @@ pub fn role(place: &NodeView, now: u64) -> String {
 
 /// Describes how far a member is behind: `3 behind, 0.4 s`. Empty for the leader.
 #[must_use]
-pub fn lag(place: &NodeView) -> String {
-    match (place.seat, place.lag) {
+pub fn lag(node_view: &NodeView) -> String {
+    match (node_view.seat, node_view.lag) {
         (NodeRole::Leader, _) => String::new(),
         (_, None) => "Lag unknown".to_owned(),
         (_, Some(0)) => "Up to date".to_owned(),
-        (seat, Some(lag)) => match place.behind {
+        (seat, Some(lag)) => match node_view.behind {
             // Omit the time if the role label already shows one, or if it is a lower bound under a second.
             Some(behind)
                 if seat != NodeRole::Unreachable && !(behind.at_least && behind.ms < 1_000) =>
@@ -58,9 +58,9 @@ pub fn lag(place: &NodeView) -> String {
 /// Returns the share of the lag's arc that is filled, 0 to 100: a third for 10 entries, all from 1,000 on.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a logarithm of it")]
-pub fn arc(place: &NodeView) -> f64 {
-    match place.lag {
-        Some(lag) if place.seat != NodeRole::Leader => {
+pub fn arc(node_view: &NodeView) -> f64 {
+    match node_view.lag {
+        Some(lag) if node_view.seat != NodeRole::Leader => {
             ((lag as f64 + 1.0).log10() / 3.0 * 100.0).min(100.0)
         }
         _ => 0.0,
@@ -103,9 +103,9 @@ fn whole(number: f64) -> u64 {
 
 /// Describes how far the log is committed.
 #[must_use]
-pub fn commit(seen: &Topology) -> String {
-    let commit = grouped(seen.commit);
-    match seen.tenure {
+pub fn commit(topology: &Topology) -> String {
+    let commit = grouped(topology.commit);
+    match topology.tenure {
         Some(_) => format!("{commit} committed"),
         // What a majority elsewhere commits is not known here.
         None => format!("Commit {commit} or later"),
@@ -114,17 +114,17 @@ pub fn commit(seen: &Topology) -> String {
 
 /// Describes the leader's tenure, or how long there has been no leader.
 #[must_use]
-pub fn tenure(seen: &Topology, now: u64) -> String {
-    if let Some(tenure) = &seen.tenure {
+pub fn tenure(topology: &Topology, now: u64) -> String {
+    if let Some(tenure) = &topology.tenure {
         let time = age(now.saturating_sub(tenure.since));
         let over = if tenure.at_least { "over " } else { "" };
         return format!("{} leader for {over}{time}", tenure.leader);
     }
-    let Some(since) = seen.leaderless else {
+    let Some(since) = topology.leaderless else {
         return String::new();
     };
     let time = age(now.saturating_sub(since));
-    if seen.has_majority() {
+    if topology.has_majority() {
         format!("Electing, {time}")
     } else {
         format!("No majority, {time}")
@@ -143,14 +143,14 @@ pub fn clipped(name: &str) -> String {
 
 /// Describes the picture in words: the headline, then a line per member.
 #[must_use]
-pub fn picture(headline: &str, seen: &Topology, now: u64) -> String {
-    let mut text = format!("Cluster diagram. {headline} Term {}.", seen.term);
-    for place in &seen.places {
-        text.push_str(&format!("\n{}: {}", place.node, role(place, now)));
-        if let Some(log) = place.log {
+pub fn picture(headline: &str, topology: &Topology, now: u64) -> String {
+    let mut text = format!("Cluster diagram. {headline} Term {}.", topology.term);
+    for node_view in &topology.nodes {
+        text.push_str(&format!("\n{}: {}", node_view.node, role(node_view, now)));
+        if let Some(log) = node_view.log {
             text.push_str(&format!(", applied {}", grouped(log.applied)));
         }
-        let lag = lag(place);
+        let lag = lag(node_view);
         if !lag.is_empty() {
             text.push_str(&format!(", {}", lag.to_lowercase()));
         }
@@ -164,13 +164,13 @@ mod tests {
     use conclave_shared::api::cluster::Role;
 
     use super::*;
-    use crate::model::{overview::seen::tests::cluster, seats::tests::status};
+    use crate::model::{overview::topology::tests::cluster, seats::tests::status};
 
-    fn seen(role: Role) -> Topology {
+    fn topology(role: Role) -> Topology {
         let status = status(role, 3);
-        let mut seen = Topology::default();
-        seen.hear(&status, &cluster(&status), 10_000);
-        seen
+        let mut topology = Topology::default();
+        topology.observe(&status, &cluster(&status), 10_000);
+        topology
     }
 
     #[test]
@@ -184,24 +184,24 @@ mod tests {
 
     #[test]
     fn a_lag_has_a_number_and_a_time() {
-        let mut place = seen(Role::Leader).places.swap_remove(1);
-        assert_eq!(lag(&place), "Up to date");
-        place.lag = Some(1_204);
-        place.behind = Some(Span {
+        let mut node_view = topology(Role::Leader).nodes.swap_remove(1);
+        assert_eq!(lag(&node_view), "Up to date");
+        node_view.lag = Some(1_204);
+        node_view.behind = Some(Span {
             ms: 430,
             at_least: false,
         });
-        assert_eq!(lag(&place), "1,204 behind, 0.4 s");
-        place.lag = None;
-        assert_eq!(lag(&place), "Lag unknown");
+        assert_eq!(lag(&node_view), "1,204 behind, 0.4 s");
+        node_view.lag = None;
+        assert_eq!(lag(&node_view), "Lag unknown");
     }
 
     #[test]
     fn the_arc_grows_by_the_logarithm() {
-        let mut place = seen(Role::Leader).places.swap_remove(1);
+        let mut node_view = topology(Role::Leader).nodes.swap_remove(1);
         let mut arc_of = |lag| {
-            place.lag = Some(lag);
-            arc(&place)
+            node_view.lag = Some(lag);
+            arc(&node_view)
         };
         assert!(arc_of(0).abs() < 0.001);
         assert!((arc_of(9) - 100.0 / 3.0).abs() < 0.001);
@@ -211,30 +211,30 @@ mod tests {
 
     #[test]
     fn a_reign_is_as_long_as_is_known() {
-        let mut seen = seen(Role::Leader);
-        assert_eq!(tenure(&seen, 22_000), "node0 leader for over 12 s");
-        seen.learn(&[], Some(1_000));
-        assert_eq!(tenure(&seen, 22_000), "node0 leader for over 21 s");
+        let mut topology = topology(Role::Leader);
+        assert_eq!(tenure(&topology, 22_000), "node0 leader for over 12 s");
+        topology.learn(&[], Some(1_000));
+        assert_eq!(tenure(&topology, 22_000), "node0 leader for over 21 s");
     }
 
     #[test]
     fn an_election_is_told_from_a_lost_majority() {
-        let mut seen = seen(Role::Candidate);
-        assert_eq!(tenure(&seen, 11_200), "Electing, 1.2 s");
-        for place in &mut seen.places[1..] {
-            place.seat = NodeRole::Unreachable;
+        let mut topology = topology(Role::Candidate);
+        assert_eq!(tenure(&topology, 11_200), "Electing, 1.2 s");
+        for node_view in &mut topology.nodes[1..] {
+            node_view.seat = NodeRole::Unreachable;
         }
-        assert_eq!(tenure(&seen, 11_200), "No majority, 1.2 s");
+        assert_eq!(tenure(&topology, 11_200), "No majority, 1.2 s");
     }
 
     #[test]
     fn the_picture_has_a_line_per_member() {
-        let said = picture("Healthy.", &seen(Role::Leader), 10_000);
-        assert_eq!(said.lines().count(), 4);
-        assert!(said.contains("node0: Leader, applied 41."), "{said}");
+        let message = picture("Healthy.", &topology(Role::Leader), 10_000);
+        assert_eq!(message.lines().count(), 4);
+        assert!(message.contains("node0: Leader, applied 41."), "{message}");
         assert!(
-            said.contains("node2: Follower, applied 41, up to date."),
-            "{said}"
+            message.contains("node2: Follower, applied 41, up to date."),
+            "{message}"
         );
     }
 

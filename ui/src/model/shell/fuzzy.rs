@@ -35,10 +35,10 @@ pub fn score(query: &str, text: &str) -> Option<u32> {
 #[must_use]
 pub fn rank(query: &str, texts: &[String]) -> Vec<usize> {
     let scored = texts.iter().enumerate();
-    let scored = scored.filter_map(|(place, text)| Some((place, score(query, text)?)));
+    let scored = scored.filter_map(|(position, text)| Some((position, score(query, text)?)));
     let mut scored: Vec<_> = scored.collect();
     sort(&mut scored, |(_, one), (_, other)| other.cmp(one));
-    scored.into_iter().map(|(place, _)| place).collect()
+    scored.into_iter().map(|(position, _)| position).collect()
 }
 
 /// Matches each letter directly after the previous one, else at a word start from which the rest still matches, else
@@ -48,22 +48,22 @@ fn score_from(query: &[char], text: &[char], start: usize) -> Option<u32> {
     let mut at = start;
     for (nth, letter) in query.iter().enumerate() {
         let rest = query.get(nth + 1..).unwrap_or_default();
-        let mut found = (at..text.len()).filter(|place| text[*place] == *letter);
+        let mut found = (at..text.len()).filter(|position| text[*position] == *letter);
         let first = found.next()?;
-        let fits = |place: &usize| {
-            let behind = text.get(place + 1..).unwrap_or_default();
-            begins(text, *place) && contains(rest, behind)
+        let fits = |position: &usize| {
+            let behind = text.get(position + 1..).unwrap_or_default();
+            begins(text, *position) && contains(rest, behind)
         };
         let is_run = nth > 0 && first == at;
-        let place = if is_run || fits(&first) {
+        let position = if is_run || fits(&first) {
             first
         } else {
             found.find(fits).unwrap_or(first)
         };
         score += FOUND;
-        score += if begins(text, place) { BEGIN } else { 0 };
+        score += if begins(text, position) { BEGIN } else { 0 };
         score += if is_run { RUN } else { 0 };
-        at = place + 1;
+        at = position + 1;
     }
     Some(score)
 }
@@ -73,8 +73,8 @@ fn contains(query: &[char], text: &[char]) -> bool {
     query.iter().all(|letter| rest.any(|other| other == letter))
 }
 
-fn begins(text: &[char], place: usize) -> bool {
-    place == 0 || !text[place - 1].is_alphanumeric()
+fn begins(text: &[char], position: usize) -> bool {
+    position == 0 || !text[position - 1].is_alphanumeric()
 }
 
 #[cfg(test)]
@@ -95,7 +95,7 @@ mod tests {
         .to_vec();
         rank(query, &texts)
             .first()
-            .map(|place| texts[*place].clone())
+            .map(|position| texts[*position].clone())
     }
 
     #[test]

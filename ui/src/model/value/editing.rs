@@ -16,7 +16,7 @@ use crate::model::news::KeyEvent;
 pub enum KeyState {
     Loading,
     /// As it was opened: what edits are based on.
-    Here(Arc<KeyRecord>),
+    Present(Arc<KeyRecord>),
     /// It did not exist at this revision.
     Absent(u64),
     /// It could not be read; a sentence.
@@ -115,7 +115,7 @@ impl EditState {
     #[must_use]
     pub const fn opened(&self) -> Option<&Arc<KeyRecord>> {
         match &self.found {
-            KeyState::Here(record) => Some(record),
+            KeyState::Present(record) => Some(record),
             _ => None,
         }
     }
@@ -126,7 +126,7 @@ impl EditState {
         match (&self.draft, &self.found) {
             (Some(Draft::Text(text)), _) => Some(text),
             (Some(Draft::File { .. }), _) => None,
-            (None, KeyState::Here(record)) => record.text(),
+            (None, KeyState::Present(record)) => record.text(),
             (None, KeyState::Absent(_)) => Some(""),
             (None, _) => None,
         }
@@ -149,7 +149,7 @@ impl EditState {
 
     /// Returns the revision on which a save is conditional: 0 for a key that must not exist.
     #[must_use]
-    pub fn seen(&self) -> u64 {
+    pub fn known_revision(&self) -> u64 {
         self.opened().map_or(0, |record| record.revision)
     }
 
@@ -165,7 +165,7 @@ impl EditState {
 
     fn found_revision(&self) -> u64 {
         match &self.found {
-            KeyState::Here(record) => record.revision,
+            KeyState::Present(record) => record.revision,
             KeyState::Absent(revision) => *revision,
             KeyState::Loading | KeyState::Failed(_) => 0,
         }
@@ -173,7 +173,7 @@ impl EditState {
 
     /// Handles an event for the key and returns whether to reload it. With a draft, the user is notified instead. A
     /// deletion needs no reload.
-    pub fn heard(&mut self, change: RemoteEdit) -> bool {
+    pub fn on_change(&mut self, change: RemoteEdit) -> bool {
         if change.revision <= self.newest() {
             return false;
         }
@@ -226,7 +226,7 @@ impl EditState {
             self.deleted = None;
         }
         if self.draft.is_none() || is_first {
-            self.found = read.map_or_else(KeyState::Absent, KeyState::Here);
+            self.found = read.map_or_else(KeyState::Absent, KeyState::Present);
             let newer = |change: &RemoteEdit| change.revision > revision;
             if is_first && !self.change.as_ref().is_some_and(newer) {
                 self.change = None;
@@ -234,15 +234,15 @@ impl EditState {
             return;
         }
         let is_same = match (&read, &self.found) {
-            (Ok(read), KeyState::Here(opened)) => read.revision == opened.revision,
+            (Ok(read), KeyState::Present(opened)) => read.revision == opened.revision,
             (Err(_), KeyState::Absent(_)) => true,
             _ => false,
         };
-        let is_told = self
+        let is_reported = self
             .change
             .as_ref()
             .is_some_and(|change| change.revision >= revision);
-        if !is_same && !is_told && revision > self.seen() {
+        if !is_same && !is_reported && revision > self.known_revision() {
             let event = if read.is_ok() {
                 KeyEvent::Put
             } else {
@@ -268,7 +268,7 @@ impl EditState {
     /// Updates the draft from the editor's text.
     pub fn typed(&mut self, text: &str) {
         let opened = match &self.found {
-            KeyState::Here(record) => record.text(),
+            KeyState::Present(record) => record.text(),
             KeyState::Absent(_) => Some(""),
             KeyState::Loading | KeyState::Failed(_) => None,
         };
@@ -309,7 +309,7 @@ impl EditState {
     /// Records that `draft` was saved as `record`.
     pub fn saved(&mut self, record: Arc<KeyRecord>, draft: Option<&Draft>) {
         let revision = record.revision;
-        self.found = KeyState::Here(record);
+        self.found = KeyState::Present(record);
         self.saving = SaveState::Idle;
         self.compared = None;
         self.dropped = None;
@@ -407,7 +407,7 @@ impl EditState {
 
     fn rebase(&mut self, compared: &DraftMerge) {
         self.found = match &compared.theirs {
-            Some(record) => KeyState::Here(Arc::clone(record)),
+            Some(record) => KeyState::Present(Arc::clone(record)),
             None => KeyState::Absent(compared.revision),
         };
     }
@@ -443,7 +443,7 @@ mod tests {
     #[test]
     fn an_untouched_value_follows_the_cluster() {
         let mut editing = opened("a", 5);
-        assert!(editing.heard(change(6)));
+        assert!(editing.on_change(change(6)));
         editing.arrived(Ok(record("b", 6)));
         assert_eq!(editing.text(), Some("b"));
         assert_eq!(
@@ -451,18 +451,18 @@ mod tests {
             Some(change(6)),
             "the reader is told who it was"
         );
-        assert!(!editing.heard(change(6)), "once");
+        assert!(!editing.on_change(change(6)), "once");
     }
 
     #[test]
     fn a_change_that_is_heard_before_the_first_read_ends_is_read() {
         let mut editing = EditState::default();
-        assert!(!editing.heard(change(6)));
+        assert!(!editing.on_change(change(6)));
         assert!(editing.arrived_first(Ok(record("a", 5))));
         assert!(!editing.arrived_first(Ok(record("b", 6))));
         assert_eq!(editing.text(), Some("b"));
         let mut editing = EditState::default();
-        assert!(!editing.heard(change(6)));
+        assert!(!editing.on_change(change(6)));
         assert!(!editing.arrived_first(Ok(record("b", 6))));
     }
 
@@ -470,7 +470,7 @@ mod tests {
     fn what_changed_under_a_draft_is_read_once_the_draft_is_gone() {
         let mut editing = opened("a", 5);
         editing.typed("mine");
-        assert!(!editing.heard(change(7)) && !editing.is_behind());
+        assert!(!editing.on_change(change(7)) && !editing.is_behind());
         editing.discard();
         assert!(editing.is_behind());
         editing.arrived(Ok(record("theirs", 7)));
@@ -485,10 +485,10 @@ mod tests {
             event: KeyEvent::Delete,
             ..change(6)
         };
-        assert!(!editing.heard(deleted.clone()));
+        assert!(!editing.on_change(deleted.clone()));
         assert_eq!(editing.found, KeyState::Absent(6));
         assert_eq!(editing.change, Some(deleted));
-        assert!(editing.heard(change(7)), "it was created again");
+        assert!(editing.on_change(change(7)), "it was created again");
     }
 
     #[test]
@@ -500,7 +500,7 @@ mod tests {
         for (newest, is_back) in [(6, false), (7, true)] {
             let mut editing = opened("a", 5);
             editing.saving = SaveState::Sent;
-            assert!(!editing.heard(change(newest)));
+            assert!(!editing.on_change(change(newest)));
             assert_eq!(editing.gone(6, deleted(record("a", 5))), is_back);
         }
     }
@@ -509,11 +509,11 @@ mod tests {
     fn a_draft_stays_and_its_writer_is_told() {
         let mut editing = opened("a", 5);
         editing.typed("mine");
-        assert!(!editing.heard(change(6)));
+        assert!(!editing.on_change(change(6)));
         editing.arrived(Ok(record("b", 6)));
         assert_eq!(editing.text(), Some("mine"));
         assert_eq!(
-            editing.seen(),
+            editing.known_revision(),
             5,
             "a save must name what its writer has seen"
         );
@@ -550,11 +550,11 @@ mod tests {
         editing.saving = SaveState::Sent;
         editing.typed("bc");
         assert!(
-            !editing.heard(change(6)),
+            !editing.on_change(change(6)),
             "its own write, or another's: the answer will tell"
         );
         editing.saved(record("b", 6), sent.as_ref());
-        assert_eq!((editing.text(), editing.seen()), (Some("bc"), 6));
+        assert_eq!((editing.text(), editing.known_revision()), (Some("bc"), 6));
         assert_eq!(editing.change, None);
     }
 
@@ -566,7 +566,10 @@ mod tests {
         let text = editing.merged().unwrap();
         assert_eq!(text, "A\nb\nC\n");
         editing.edit(&text);
-        assert_eq!((editing.text(), editing.seen()), (Some("A\nb\nC\n"), 8));
+        assert_eq!(
+            (editing.text(), editing.known_revision()),
+            (Some("A\nb\nC\n"), 8)
+        );
     }
 
     #[test]
@@ -576,9 +579,15 @@ mod tests {
         editing.compare(Ok(record("theirs\n", 8)));
         assert_eq!(editing.merged(), None, "undecided");
         editing.take_theirs();
-        assert_eq!((editing.text(), editing.seen()), (Some("theirs\n"), 8));
+        assert_eq!(
+            (editing.text(), editing.known_revision()),
+            (Some("theirs\n"), 8)
+        );
         editing.fetch_back();
-        assert_eq!((editing.text(), editing.seen()), (Some("mine\n"), 8));
+        assert_eq!(
+            (editing.text(), editing.known_revision()),
+            (Some("mine\n"), 8)
+        );
     }
 
     #[test]
@@ -589,6 +598,9 @@ mod tests {
         let compared = editing.compared.clone().unwrap();
         assert_eq!((compared.theirs, compared.revision), (None, 9));
         editing.edit("mine\n");
-        assert_eq!((editing.text(), editing.seen()), (Some("mine\n"), 0));
+        assert_eq!(
+            (editing.text(), editing.known_revision()),
+            (Some("mine\n"), 0)
+        );
     }
 }

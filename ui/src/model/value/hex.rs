@@ -9,11 +9,11 @@ pub fn dump(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len().div_ceil(ROW) * 78);
     for (row, bytes) in bytes.chunks(ROW).enumerate() {
         out.push_str(&format!("{:08x} ", row * ROW));
-        for place in 0..ROW {
-            if place % 8 == 0 {
+        for position in 0..ROW {
+            if position % 8 == 0 {
                 out.push(' ');
             }
-            match bytes.get(place) {
+            match bytes.get(position) {
                 Some(byte) => out.push_str(&format!("{byte:02x} ")),
                 None => out.push_str("   "),
             }

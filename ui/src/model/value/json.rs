@@ -290,18 +290,18 @@ mod tests {
 
     #[test]
     fn a_fault_has_its_place() {
-        let place = |text| {
+        let position = |text| {
             let fault = check(text).unwrap_err();
             (fault.line, fault.column)
         };
-        assert_eq!(place("{\n  \"a\": 1,\n}"), (3, 1));
-        assert_eq!(place("{\"\u{1f511}\": x}"), (1, 7));
-        assert_eq!(place("[1 2]"), (1, 4));
-        assert_eq!(place("[1,"), (1, 4));
-        assert_eq!(place(""), (1, 1));
-        assert_eq!(place("{} {}"), (1, 4));
-        assert_eq!(place("\"a\nb\""), (1, 3));
-        assert_eq!(place("[\"open"), (1, 2));
+        assert_eq!(position("{\n  \"a\": 1,\n}"), (3, 1));
+        assert_eq!(position("{\"\u{1f511}\": x}"), (1, 7));
+        assert_eq!(position("[1 2]"), (1, 4));
+        assert_eq!(position("[1,"), (1, 4));
+        assert_eq!(position(""), (1, 1));
+        assert_eq!(position("{} {}"), (1, 4));
+        assert_eq!(position("\"a\nb\""), (1, 3));
+        assert_eq!(position("[\"open"), (1, 2));
     }
 
     #[test]

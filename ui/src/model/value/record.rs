@@ -86,8 +86,8 @@ impl KeyRecord {
             None => ValueKind::Binary(look(&bytes)),
             Some("") => ValueKind::Empty,
             Some(text) => {
-                let is_said = content_type.contains("json") && json::check(text).is_ok();
-                if is_said || json::is_document(text) {
+                let is_declared = content_type.contains("json") && json::check(text).is_ok();
+                if is_declared || json::is_document(text) {
                     ValueKind::Json
                 } else {
                     ValueKind::Text
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_value_is_what_its_bytes_say() {
-        let guess = |bytes: &[u8], said: &str| record(bytes, said).guess();
+        let guess = |bytes: &[u8], declared: &str| record(bytes, declared).guess();
         assert_eq!(guess(b"{\"a\": 1}", "text/plain"), ValueKind::Json);
         assert_eq!(guess(b"17", "application/json"), ValueKind::Json);
         assert_eq!(guess(b"17", "text/plain"), ValueKind::Text);

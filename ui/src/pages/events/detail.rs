@@ -27,12 +27,12 @@ pub(super) fn detail(row: &EventRow) -> El {
         change.previous_revision,
     );
     let waiting = el("p").class("waiting").text("Loading values…");
-    let (place, gone) = (body.element(), waiting.element());
+    let (container, gone) = (body.element(), waiting.element());
     spawn(async move {
         let before = value(&key, before).await;
         let after = value(&key, now).await;
         gone.remove();
-        shown(before, after).mount(&place);
+        shown(before, after).mount(&container);
     });
     body.child(waiting)
 }

@@ -17,7 +17,7 @@ const TYPED_MS: u32 = 300;
 
 /// Shows the filters.
 pub(super) fn bar(choice: Choice) -> El {
-    let route = Route::here();
+    let route = Route::from_context();
     let kinds = KINDS.map(|kind| {
         let is_on = move || {
             choice
@@ -66,7 +66,7 @@ pub(super) fn bar(choice: Choice) -> El {
 }
 
 fn field(choice: Choice, name: &'static str, label: &str, none: &str) -> El {
-    let route = Route::here();
+    let route = Route::from_context();
     let typed = std::rc::Rc::new(std::cell::Cell::new(0_u32));
     let listen = move |event: web_sys::Event| {
         let text = target_value(&event);

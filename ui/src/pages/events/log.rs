@@ -64,7 +64,7 @@ struct LogElements {
 pub(super) fn log(choice: Choice) -> El {
     let log = EventLog {
         choice,
-        feed: Feed::here(),
+        feed: Feed::from_context(),
         shown: RwSignal::new(Vec::new()),
         left_at: RwSignal::new(None),
         below: RwSignal::new(0),
@@ -238,7 +238,7 @@ impl EventLog {
             let top = last.top - list.row * gone(&last.rows, &rows);
             match list.open {
                 // Scroll a newly expanded row fully into view.
-                Some(place) if last.open != open => top.max(list.top(place + 1) - height),
+                Some(offset) if last.open != open => top.max(list.top(offset + 1) - height),
                 _ => top,
             }
             .max(0.0)
@@ -251,7 +251,7 @@ impl EventLog {
                 shown.push(OPENED + row.id);
             }
         }
-        frame.place(list.height(), part.top, top);
+        frame.set_layout(list.height(), part.top, top);
         change(self.below, below);
         change(self.rows, rows.len());
         if self.shown.with_untracked(|last| *last != shown) {
@@ -263,15 +263,15 @@ impl EventLog {
 
 impl LogElements {
     /// Gives the space its height, the rows their place, and moves the view; all in pixels.
-    fn place(&self, height: f64, rows: f64, top: f64) {
+    fn set_layout(&self, height: f64, rows: f64, top: f64) {
         // Fails only for read-only styles.
         drop(
             self.space
                 .style()
                 .set_property("height", &format!("{height}px")),
         );
-        let place = format!("translateY({rows}px)");
-        drop(self.rows.style().set_property("transform", &place));
+        let offset = format!("translateY({rows}px)");
+        drop(self.rows.style().set_property("transform", &offset));
         if (f64::from(self.view.scroll_top()) - top).abs() >= 1.0 {
             #[expect(clippy::cast_possible_truncation, reason = "pixels of a page")]
             self.view.set_scroll_top(top.round() as i32);
@@ -289,8 +289,8 @@ fn change(signal: RwSignal<usize>, now: usize) {
 #[expect(clippy::cast_precision_loss, reason = "thousands of rows")]
 fn gone(before: &[Rc<EventRow>], now: &[Rc<EventRow>]) -> f64 {
     let Some(first) = now.first() else { return 0.0 };
-    let place = before.iter().position(|row| row.id == first.id);
-    place.unwrap_or(0) as f64
+    let offset = before.iter().position(|row| row.id == first.id);
+    offset.unwrap_or(0) as f64
 }
 
 fn row_height() -> f64 {

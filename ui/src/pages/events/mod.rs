@@ -35,7 +35,7 @@ struct Choice {
 
 /// Shows the screen.
 pub(crate) fn page() -> View {
-    let (route, live) = (Route::here(), Live::here());
+    let (route, live) = (Route::from_context(), Live::from_context());
     let (prefix, types, by) = (
         route.query("prefix"),
         route.query("types"),
@@ -65,7 +65,7 @@ pub(crate) fn page() -> View {
 }
 
 fn tools(choice: Choice) -> El {
-    let feed = Feed::here();
+    let feed = Feed::from_context();
     let pause = move || {
         let now = match choice.paused.get_untracked() {
             Some(_) => None,
@@ -119,7 +119,7 @@ fn tools(choice: Choice) -> El {
 
 /// The line of numbers: how fast events come, and what of them is kept and shown.
 fn numbers(choice: Choice) -> El {
-    let (feed, live) = (Feed::here(), Live::here());
+    let (feed, live) = (Feed::from_context(), Live::from_context());
     let all = rate_of_all(live);
     let rate = move || {
         // Once a second is enough to read it.
@@ -127,7 +127,7 @@ fn numbers(choice: Choice) -> El {
         let since = monotonic_ms() - RATE_MS;
         let count = choice
             .filter
-            .with(|filter| feed.look(|ring| ring.heard_since(filter, since)));
+            .with(|filter| feed.look(|ring| ring.received_since(filter, since)));
         let matching = (count as u64 * 1_000).div_ceil(RATE_MS as u64);
         let all = all.get().max(matching);
         format!("Matching {}/s of {}/s", grouped(matching), grouped(all))

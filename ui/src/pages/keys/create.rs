@@ -40,7 +40,7 @@ struct CreateForm {
     /// Revision of the key that has this name; 0: there is none.
     exists: RwSignal<u64>,
     /// The progress or error message.
-    said: RwSignal<String>,
+    message: RwSignal<String>,
     is_busy: RwSignal<bool>,
 }
 
@@ -52,7 +52,7 @@ fn body(keys: Keys, name: String) -> View {
         ttl: RwSignal::new(String::new()),
         offered: RwSignal::new(Vec::new()),
         exists: RwSignal::new(0),
-        said: RwSignal::new(String::new()),
+        message: RwSignal::new(String::new()),
         is_busy: RwSignal::new(false),
     };
     form.look();
@@ -70,7 +70,7 @@ fn body(keys: Keys, name: String) -> View {
             el("p")
                 .attr("role", "status")
                 .testid("create-said")
-                .text_of(move || form.said.get()),
+                .text_of(move || form.message.get()),
         )
         .child(
             el("div")
@@ -121,7 +121,7 @@ impl CreateForm {
                     .attr("id", "key-name-said")
                     .class("hint")
                     .testid("key-name-said")
-                    .text_of(move || self.name_said())
+                    .text_of(move || self.name_hint())
                     .child(
                         button("Open it")
                             .class("link-button")
@@ -174,7 +174,7 @@ impl CreateForm {
     }
 
     fn create_button(self) -> El {
-        let live = Live::here();
+        let live = Live::from_context();
         button("Create key")
             .attr("type", "submit")
             .class("primary")
@@ -189,7 +189,7 @@ impl CreateForm {
     }
 
     /// Says what is known of the name.
-    fn name_said(self) -> String {
+    fn name_hint(self) -> String {
         match self.exists.get() {
             0 => self
                 .name
@@ -250,7 +250,7 @@ impl CreateForm {
             "" => None,
             text => match ttl_seconds(text) {
                 Ok(seconds) => Some(seconds),
-                Err(why) => return self.said.set(why),
+                Err(why) => return self.message.set(why),
             },
         };
         let value = self.value.get_untracked();
@@ -269,13 +269,13 @@ impl CreateForm {
             write = write.query("ttl", &format!("{seconds}s"));
         }
         self.is_busy.set(true);
-        self.said.set(String::new());
+        self.message.set(String::new());
         self.keys.run(|| {
             spawn(async move {
-                let said = self.said;
+                let message = self.message;
                 let phase = move |phase: WritePhase| {
                     if phase != WritePhase::Sent {
-                        said.try_set("Checking whether the key was created…".to_owned());
+                        message.try_set("Checking whether the key was created…".to_owned());
                     }
                 };
                 let result = write.send(phase).await;
@@ -285,7 +285,7 @@ impl CreateForm {
                         let revision = answer.number("conclave-revision").unwrap_or_default();
                         toast(format!("Created {name} at revision {}", grouped(revision)));
                         // The dialog may be another one by now.
-                        if self.said.try_get_untracked().is_some() {
+                        if self.message.try_get_untracked().is_some() {
                             let route = self.keys.route;
                             route.go(route.current().with("key", Some(&name)));
                             self.keys.creating.set(None);
@@ -295,7 +295,7 @@ impl CreateForm {
                         if why.status() == 412 {
                             self.look();
                         }
-                        if self.said.try_set(why.sentence()).is_some() {
+                        if self.message.try_set(why.sentence()).is_some() {
                             toast(format!("Creating {name}: {}", why.sentence()));
                         }
                     }

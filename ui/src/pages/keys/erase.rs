@@ -120,21 +120,21 @@ impl Erase {
         };
         spawn(plan.ask(prefix.to_owned()));
         let typed = RwSignal::new(String::new());
-        let wanted = prefix.to_owned();
+        let expected = prefix.to_owned();
         let is_confirmed = move || {
-            let is_typed = typed.with(|typed| *typed == wanted);
+            let is_typed = typed.with(|typed| *typed == expected);
             is_typed
                 && plan
                     .count
                     .with(|count| count.is_some_and(|count| count > 0))
         };
-        let (may, asked) = (is_confirmed.clone(), prefix.to_owned());
+        let (may, target) = (is_confirmed.clone(), prefix.to_owned());
         el("form")
             .attr("novalidate", "")
             .on("submit", move |event| {
                 event.prevent_default();
                 if untrack(&may) {
-                    self.begin(&asked, plan.count.get_untracked().unwrap_or_default());
+                    self.begin(&target, plan.count.get_untracked().unwrap_or_default());
                 }
             })
             .child(
@@ -170,7 +170,7 @@ impl Erase {
     }
 
     fn question_buttons(self, plan: DeletePlan, may: impl Fn() -> bool + 'static) -> El {
-        let live = Live::here();
+        let live = Live::from_context();
         el("div")
             .class("dialog-actions")
             .child(button("Cancel").on_click(move || self.keys.erasing.set(None)))

@@ -160,16 +160,16 @@ fn is_focused(id: &str) -> bool {
 fn sentence(keys: Keys) -> El {
     let route = keys.route;
     let root = move || scope(&route.address()).0;
-    let said =
+    let message =
         move |word: &'static str| move || if root().is_empty() { "" } else { word }.to_owned();
     el("p")
         .class("keys-scope")
         .testid("key-scope")
-        .text_of(said("Searching keys starting with "))
+        .text_of(message("Searching keys starting with "))
         .child(el("bdi").class("mono").text_of(root))
-        .text_of(said(": "))
+        .text_of(message(": "))
         .text_of(move || keys.look(loaded))
-        .text_of(said(". "))
+        .text_of(message(". "))
         .child(
             writing_button("Delete these keys")
                 .class("link-button keys-erase")
@@ -203,7 +203,7 @@ fn loaded(tree: &Tree) -> String {
 
 /// The empty state: what was searched, and the next step.
 pub(super) fn nothing(keys: Keys) -> View {
-    let (route, live) = (keys.route, Live::here());
+    let (route, live) = (keys.route, Live::from_context());
     let case = move || keys.look(|tree| tree.is_empty().then(|| tree.root().to_owned()));
     let make = move |name: String| {
         writing_button("Create a key")

@@ -154,18 +154,21 @@ fn paint(parts: &RowElements, row: &KeyRow, px: f64) {
             None => parts.row.remove_attribute(name),
         });
     };
-    let said = words(row);
-    write(&parts.head, &said.head);
-    write(&parts.tail, &said.tail);
-    write(&parts.note, &said.note);
-    write(&parts.revision, &said.revision);
-    set("class", Some(said.class));
-    set("data-testid", Some(said.class));
-    set(said.data, Some(&row.name));
-    set("title", Some(said.title).filter(|title| !title.is_empty()));
-    set("aria-expanded", said.expanded);
+    let row_text = words(row);
+    write(&parts.head, &row_text.head);
+    write(&parts.tail, &row_text.tail);
+    write(&parts.note, &row_text.note);
+    write(&parts.revision, &row_text.revision);
+    set("class", Some(row_text.class));
+    set("data-testid", Some(row_text.class));
+    set(row_text.data, Some(&row.name));
+    set(
+        "title",
+        Some(row_text.title).filter(|title| !title.is_empty()),
+    );
+    set("aria-expanded", row_text.expanded);
     set("aria-level", Some(&(row.depth + 1).to_string()));
-    set("aria-posinset", Some(&row.place.to_string()));
+    set("aria-posinset", Some(&row.position.to_string()));
     let of = row.of.map_or_else(|| "-1".to_owned(), |of| of.to_string());
     set("aria-setsize", Some(&of));
     set("aria-rowindex", Some(&(row.at + 1).to_string()));

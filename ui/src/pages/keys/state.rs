@@ -1,7 +1,7 @@
 //! The Keys screen's state: the tree, the active row and the scroll target. It fetches the tree's pages and applies
 //! events to it.
 
-mod sight;
+mod viewport;
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -46,7 +46,7 @@ enum ScrollTarget {
 struct Flash {
     name: String,
     number: u64,
-    heard_ms: f64,
+    received_ms: f64,
 }
 
 struct KeysInner {
@@ -58,16 +58,16 @@ struct KeysInner {
     flashed: u64,
     /// The row at the upper edge, and how much of it lies above, pixels.
     anchor: (String, f64),
-    sight: Viewport,
+    viewport: Viewport,
     list: Option<HtmlElement>,
     is_counting: bool,
 }
 
 impl KeysInner {
     /// Returns the active row's index, or its last index if the row is gone.
-    fn place(&self) -> usize {
-        let place = self.tree.place(&self.active.0);
-        place.unwrap_or(self.active.1.min(self.tree.len().saturating_sub(1)))
+    fn position(&self) -> usize {
+        let position = self.tree.position(&self.active.0);
+        position.unwrap_or(self.active.1.min(self.tree.len().saturating_sub(1)))
     }
 }
 
@@ -101,7 +101,7 @@ pub(super) fn scope(address: &Address) -> (String, String) {
 impl Keys {
     /// Begins to list what the address says.
     pub(super) fn start() -> Self {
-        let (route, live) = (Route::here(), Live::here());
+        let (route, live) = (Route::from_context(), Live::from_context());
         let address = route.current();
         let open = address.get("open").unwrap_or_default();
         let open: Vec<String> = open.lines().map(str::to_owned).collect();
@@ -113,7 +113,7 @@ impl Keys {
             flashes: Vec::new(),
             flashed: 0,
             anchor: (String::new(), 0.0),
-            sight: Viewport {
+            viewport: Viewport {
                 top: 0.0,
                 height: 800.0,
                 row: 32.0,
@@ -161,8 +161,8 @@ impl Keys {
     fn change(self, change: impl FnOnce(&mut KeysInner)) {
         let Some(inner) = self.inner() else { return };
         change(&mut inner.borrow_mut());
-        let wanted = inner.borrow_mut().tree.wanted();
-        for one in wanted {
+        let requests = inner.borrow_mut().tree.next_requests();
+        for one in requests {
             self.run(|| spawn(self.fetch(one)));
         }
         self.touch();
@@ -174,16 +174,16 @@ impl Keys {
         }
     }
 
-    async fn fetch(self, wanted: PageRequest) {
+    async fn fetch(self, request: PageRequest) {
         let Some(inner) = self.inner() else { return };
         let delimiter = inner.borrow().tree.delimiter().to_owned();
-        match api::keys::page(&wanted, &delimiter).await {
+        match api::keys::page(&request, &delimiter).await {
             Ok(page) => {
-                self.change(|inner| inner.tree.put_page(&wanted.level, wanted.number, page));
+                self.change(|inner| inner.tree.put_page(&request.level, request.number, page));
             }
             Err(why) => {
                 let why = why.sentence();
-                self.change(|inner| inner.tree.fail(&wanted.level, wanted.number, why));
+                self.change(|inner| inner.tree.fail(&request.level, request.number, why));
                 pause(RETRY_MS).await;
                 self.change(|inner| inner.tree.retry());
             }
@@ -232,7 +232,7 @@ impl Keys {
         let had_focus = self.has_focus();
         self.change(|inner| {
             let names = inner.tree.apply(&changes);
-            let heard_ms = monotonic_ms();
+            let received_ms = monotonic_ms();
             inner.flashed += 1;
             let number = inner.flashed;
             for name in names.into_iter().take(FLASHES) {
@@ -240,7 +240,7 @@ impl Keys {
                 inner.flashes.push(Flash {
                     name,
                     number,
-                    heard_ms,
+                    received_ms,
                 });
             }
             let surplus = inner.flashes.len().saturating_sub(FLASHES);
@@ -294,7 +294,7 @@ impl Keys {
         let is_less = {
             let flashes = &mut inner.borrow_mut().flashes;
             let before = flashes.len();
-            flashes.retain(|flash| now - flash.heard_ms < FLASH_MS);
+            flashes.retain(|flash| now - flash.received_ms < FLASH_MS);
             flashes.len() < before
         };
         if is_less {

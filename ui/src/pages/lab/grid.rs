@@ -93,7 +93,7 @@ fn cell(lab: Lab, node: &str, level: ReadLevel) -> El {
             (cell.unwrap_or_default(), behind)
         })
     };
-    let asked = node.to_owned();
+    let node_id = node.to_owned();
     el("td")
         .class("lab-cell")
         .testid("lab-cell")
@@ -107,7 +107,7 @@ fn cell(lab: Lab, node: &str, level: ReadLevel) -> El {
         .child(switch(shown, move |(cell, behind)| match &cell {
             Cell::Empty => View::none(),
             Cell::Asking => el("span").class("waiting").text("Reading…").into(),
-            Cell::Read(read) => answer(read, &behind, &asked, level),
+            Cell::Read(read) => answer(read, &behind, &node_id, level),
             Cell::Refused {
                 code,
                 reason,
@@ -133,7 +133,7 @@ fn failed(icon_name: &str, what: &str, why: &str) -> View {
     ])
 }
 
-fn answer(read: &LabRead, behind: &str, asked: &str, level: ReadLevel) -> View {
+fn answer(read: &LabRead, behind: &str, node_id: &str, level: ReadLevel) -> View {
     let value = match &read.value {
         Some(value) => View::from(vec![
             el("span")
@@ -156,7 +156,7 @@ fn answer(read: &LabRead, behind: &str, asked: &str, level: ReadLevel) -> View {
         Some(revision) => format!("revision {}", grouped(revision)),
         None => format!("at revision {}", grouped(read.state)),
     };
-    let way = read.path(asked, level);
+    let way = read.path(node_id, level);
     let mut took = vec![read.took(), way.clone()];
     took.extend(read.bound(level));
     View::from(vec![

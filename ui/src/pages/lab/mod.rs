@@ -34,7 +34,7 @@ struct Lab {
     /// When the last reading began.
     read_ms: RwSignal<Option<u64>>,
     /// The last action's result.
-    said: RwSignal<String>,
+    message: RwSignal<String>,
     is_busy: RwSignal<bool>,
     /// A run goes on while this is set.
     is_running: RwSignal<bool>,
@@ -43,13 +43,13 @@ struct Lab {
 impl Lab {
     fn start() -> Self {
         Self {
-            live: Live::here(),
-            observed: HistorySignal::here(),
-            key: Route::here().query("key"),
+            live: Live::from_context(),
+            observed: HistorySignal::from_context(),
+            key: Route::from_context().query("key"),
             lines: RwSignal::new(Vec::new()),
             round: RwSignal::new(0),
             read_ms: RwSignal::new(None),
-            said: RwSignal::new(String::new()),
+            message: RwSignal::new(String::new()),
             is_busy: RwSignal::new(false),
             is_running: RwSignal::new(false),
         }
@@ -245,7 +245,7 @@ pub(crate) fn page() -> View {
 }
 
 fn tools(lab: Lab) -> El {
-    let route = Route::here();
+    let route = Route::from_context();
     let typed = RwSignal::new(lab.key.get_untracked().unwrap_or_default());
     effect(move || typed.set(lab.key.get().unwrap_or_default()));
     let owner = Owner::current().unwrap_or_default();
@@ -295,7 +295,7 @@ fn writes(lab: Lab) -> El {
         spawn(async move {
             lab.is_busy.set(true);
             let wrote = lab.write_probe(&key).await;
-            lab.said.set(match wrote {
+            lab.message.set(match wrote {
                 Ok((counter, revision)) => format!(
                     "Wrote {counter} as revision {}, then read it from every node.",
                     grouped(revision)
@@ -336,7 +336,7 @@ fn outcome(lab: Lab) -> El {
                     el("span")
                         .testid("lab-said")
                         .attr("role", "status")
-                        .text_of(move || lab.said.get()),
+                        .text_of(move || lab.message.get()),
                 )
                 .text(" ")
                 .child(

@@ -63,10 +63,10 @@ async fn run(lab: Lab, key: String) {
             }
         }
         done += 1;
-        lab.said.set(format!("{done} of {RUN} written."));
+        lab.message.set(format!("{done} of {RUN} written."));
     }
     if let Some(why) = problem {
-        lab.said
+        lab.message
             .set(format!("Stopped after {done} of {RUN}: {why}"));
     }
     lab.is_running.set(false);
@@ -87,13 +87,13 @@ fn see(lab: Lab, key: &str, line: &MemberReads, counter: u64, wrote: f64) -> Loc
     // It has not answered before in this run: asking again would hold up the others.
     let is_gone = line.strip.missed > 0;
     Box::pin(async move {
-        let mut seen = None;
+        let mut visible = None;
         while is_known && !is_gone && monotonic_ms() - wrote < f64::from(REACH_LIMIT_MS) {
             let Ok(value) = replica.value().await else {
                 break;
             };
             if next_counter(value.as_deref()).is_some_and(|next| next > counter) {
-                seen = Some(micros(monotonic_ms() - wrote));
+                visible = Some(micros(monotonic_ms() - wrote));
                 break;
             }
         }
@@ -102,7 +102,7 @@ fn see(lab: Lab, key: &str, line: &MemberReads, counter: u64, wrote: f64) -> Loc
         }
         lab.lines.update(|lines| {
             if let Some(line) = lines.iter_mut().find(|line| line.node == node) {
-                line.strip.note(seen);
+                line.strip.note(visible);
             }
         });
     })
@@ -154,18 +154,18 @@ pub(super) fn strips(lab: Lab) -> View {
 }
 
 fn strip(lab: Lab, node: &str, edge: Memo<u64>) -> El {
-    let (name, said) = (node.to_owned(), node.to_owned());
+    let (name, message) = (node.to_owned(), node.to_owned());
     let label = node.to_owned();
     let sentence = move |node: &str| of_line(lab, node, |line| line.strip.sentence());
     let dots = switch(
         move || {
             (
                 edge.get(),
-                of_line(lab, &name, |line| line.strip.seen.clone()),
+                of_line(lab, &name, |line| line.strip.delays.clone()),
             )
         },
-        |(edge, seen)| {
-            let dots = seen.iter().enumerate();
+        |(edge, visible)| {
+            let dots = visible.iter().enumerate();
             let dots = dots.map(|(at, us)| dot(at, *us, edge));
             svg("g").children(dots).into()
         },
@@ -176,7 +176,7 @@ fn strip(lab: Lab, node: &str, edge: Memo<u64>) -> El {
         .attr("data-node", node)
         .attr_of("data-dots", {
             let node = node.to_owned();
-            move || Some(of_line(lab, &node, |line| line.strip.seen.len()).to_string())
+            move || Some(of_line(lab, &node, |line| line.strip.delays.len()).to_string())
         })
         .child(el("strong").text(node))
         .child(
@@ -193,7 +193,7 @@ fn strip(lab: Lab, node: &str, edge: Memo<u64>) -> El {
         .child(
             el("span")
                 .class("hint number")
-                .text_of(move || sentence(&said)),
+                .text_of(move || sentence(&message)),
         )
 }
 

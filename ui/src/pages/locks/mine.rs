@@ -16,10 +16,10 @@ use crate::{
 
 /// Shows this tab's claims, except lost ones, which appear in the bar above every screen.
 pub(super) fn mine() -> View {
-    let claims = Claims::here();
+    let claims = Claims::from_context();
     let shown = move || {
         let mut all = claims.all.get();
-        all.retain(|hold| !matches!(hold.standing, HoldState::Lost(_)));
+        all.retain(|hold| !matches!(hold.state, HoldState::Lost(_)));
         all
     };
     el("section")
@@ -35,15 +35,15 @@ pub(super) fn mine() -> View {
 
 fn claim(claims: Claims, hold: RwSignal<TabClaim>) -> El {
     let (number, name) = hold.with(|hold| (hold.number, hold.name.clone()));
-    let standing = move || hold.with(|hold| word(&hold.standing));
-    let is = move |word: &'static str| move || standing() == word;
+    let state = move || hold.with(|hold| word(&hold.state));
+    let is = move |word: &'static str| move || state() == word;
     let sentence = {
         let name = name.clone();
         move || hold.with(|hold| sentence(&name, hold))
     };
     let left = move || {
         let now = claims.now.get();
-        hold.with(|hold| match hold.standing {
+        hold.with(|hold| match hold.state {
             HoldState::Held { until, .. } => left(until, now),
             _ => 0,
         })
@@ -52,7 +52,7 @@ fn claim(claims: Claims, hold: RwSignal<TabClaim>) -> El {
         .class("lk-claim")
         .testid("claim")
         .attr("data-lock", &name)
-        .attr_of("data-standing", move || Some(standing().to_owned()))
+        .attr_of("data-standing", move || Some(state().to_owned()))
         .attr_of("data-token", move || {
             hold.with(|hold| hold.token().map(|token| token.to_string()))
         })
@@ -82,7 +82,7 @@ fn claim(claims: Claims, hold: RwSignal<TabClaim>) -> El {
         .child(
             button("Leave the queue")
                 .testid("lock-leave")
-                .shown_if(move || matches!(standing(), "waiting" | "asking"))
+                .shown_if(move || matches!(state(), "waiting" | "asking"))
                 .on_click(move || claims.leave(number, "You left the queue.")),
         )
         .child(
@@ -93,8 +93,8 @@ fn claim(claims: Claims, hold: RwSignal<TabClaim>) -> El {
         )
 }
 
-const fn word(standing: &HoldState) -> &'static str {
-    match standing {
+const fn word(state: &HoldState) -> &'static str {
+    match state {
         HoldState::Asking => "asking",
         HoldState::Waiting { .. } => "waiting",
         HoldState::Held { .. } => "held",
@@ -104,9 +104,11 @@ const fn word(standing: &HoldState) -> &'static str {
 }
 
 fn sentence(name: &str, hold: &TabClaim) -> String {
-    match &hold.standing {
+    match &hold.state {
         HoldState::Asking => format!("Acquiring {name}…"),
-        HoldState::Waiting { place } => format!("{name}: you are {}.", words::place(*place)),
+        HoldState::Waiting { position } => {
+            format!("{name}: you are {}.", words::position(*position))
+        }
         HoldState::Held {
             token, is_unsure, ..
         } => {

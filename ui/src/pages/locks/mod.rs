@@ -46,11 +46,11 @@ struct LocksScreen {
 
 /// Shows the screen.
 pub(crate) fn page() -> View {
-    let route = Route::here();
+    let route = Route::from_context();
     let page = LocksScreen {
         locks: RwSignal::new(LockTable::default()),
         failure: RwSignal::new(None),
-        now: RwSignal::new(Claims::here().clock()),
+        now: RwSignal::new(Claims::from_context().clock()),
         selected: route.query("lock"),
         prefix: route.query("prefix"),
         force: RwSignal::new(None),
@@ -84,7 +84,7 @@ pub(crate) fn page() -> View {
 }
 
 fn search(page: LocksScreen) -> View {
-    let route = Route::here();
+    let route = Route::from_context();
     let listen = move |event: web_sys::Event| {
         let text = target_value(&event);
         let text = Some(text.as_str()).filter(|text| !text.is_empty());
@@ -111,8 +111,8 @@ fn search(page: LocksScreen) -> View {
 impl LocksScreen {
     /// Reads the list now, on lock events, and every second.
     fn follow(self) {
-        let live = Live::here();
-        let claims = Claims::here();
+        let live = Live::from_context();
+        let claims = Claims::from_context();
         every(500, move || self.now.set(claims.clock()));
         every(READ_MS, move || {
             if !document().hidden() {
@@ -150,7 +150,7 @@ impl LocksScreen {
             escape(&prefix)
         );
         // The list is as old as the moment before it was asked for.
-        let asked_at = self.now.get_untracked();
+        let requested_at = self.now.get_untracked();
         let list = FetchRequest::get(target)
             .timeout(3_000)
             .json::<LockList>()
@@ -158,7 +158,7 @@ impl LocksScreen {
         match list {
             Ok(list) => {
                 self.failure.set(None);
-                self.locks.update(|locks| locks.take(list, asked_at));
+                self.locks.update(|locks| locks.take(list, requested_at));
             }
             Err(failure) => self.failure.set(Some(failure.sentence())),
         }

@@ -24,7 +24,7 @@ const LONGEST_NAME: usize = 256;
 
 /// Shows the form.
 pub(super) fn form(page: LocksScreen) -> El {
-    let claims = Claims::here();
+    let claims = Claims::from_context();
     let name = RwSignal::new(String::new());
     let who = RwSignal::new(stored(NAME).unwrap_or_default());
     let ttl = RwSignal::new("15000".to_owned());

@@ -45,8 +45,8 @@ fn follow(state: MetricsScreen, panels: Vec<Panel>) {
         state.read(|data| {
             for Panel { chart, entries, .. } in legends.iter() {
                 let lines = chart.lines(data);
-                for (place, entry) in entries.iter().enumerate() {
-                    entry.show(chart, lines.get(place), at, only.as_deref());
+                for (position, entry) in entries.iter().enumerate() {
+                    entry.show(chart, lines.get(position), at, only.as_deref());
                 }
             }
         });
@@ -117,14 +117,14 @@ impl Panel {
 /// The plot with its pointer handlers, and its time axis.
 fn picture(state: MetricsScreen, chart: &Chart, plot: &Plot) -> [El; 2] {
     let element = plot.frame.element();
-    let place = move |event: &Event| place_of(state, &element, event);
-    let click = place.clone();
+    let position = move |event: &Event| position_of(state, &element, event);
+    let click = position.clone();
     let frame = plot
         .frame
         .clone()
         .on("pointermove", move |event| {
             let is_free = state.held.try_get_untracked() == Some(None);
-            if let Some(at) = place(&event).filter(|_| is_free) {
+            if let Some(at) = position(&event).filter(|_| is_free) {
                 state.cursor.set(Some(at));
             }
         })
@@ -148,7 +148,7 @@ fn picture(state: MetricsScreen, chart: &Chart, plot: &Plot) -> [El; 2] {
 }
 
 /// Returns which point is below the pointer.
-fn place_of(state: MetricsScreen, frame: &Element, event: &Event) -> Option<u64> {
+fn position_of(state: MetricsScreen, frame: &Element, event: &Event) -> Option<u64> {
     let x = f64::from(event.dyn_ref::<MouseEvent>()?.client_x());
     let bounds = frame.get_bounding_client_rect();
     let last = state.read(|data| data.times.len().saturating_sub(1))?;
@@ -173,13 +173,13 @@ struct LegendEntry {
 }
 
 impl LegendEntry {
-    fn new(place: usize) -> Self {
+    fn new(position: usize) -> Self {
         let (word, value) = (el("span"), el("span").class("number"));
         let sample = svg("svg")
             .class("metrics-sample")
             .attr("aria-hidden", "true")
             .attr("viewBox", "0 0 18 8")
-            .child(line(place).attr("d", "M1 4h16"));
+            .child(line(position).attr("d", "M1 4h16"));
         let button = button("")
             .class("metrics-entry")
             .testid("series")

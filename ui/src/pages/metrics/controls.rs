@@ -91,14 +91,14 @@ fn words(state: MetricsScreen) -> String {
     state.tick.get();
     let (cursor, held) = (state.cursor.get(), state.held.get());
     let at = state.index();
-    let said = state.read(|data| {
+    let message = state.read(|data| {
         let time = data.times.get(at).copied().unwrap_or_default();
         let clock = clock_of(time);
         if cursor.is_none() {
             return format!("Latest values, {clock}.");
         }
         let ago = age(data.now_ms.saturating_sub(time));
-        let mut said = match held {
+        let mut message = match held {
             Some(_) => format!("Paused at {clock}"),
             None => format!("Values at {clock}, {ago} ago"),
         };
@@ -106,12 +106,12 @@ fn words(state: MetricsScreen) -> String {
             mark.time_ms.abs_diff(time) <= near_ms(data.times.len())
         };
         for mark in data.marks.iter().filter(near).take(2) {
-            said.push_str(" · ");
-            said.push_str(&mark.text);
+            message.push_str(" · ");
+            message.push_str(&mark.text);
         }
-        said
+        message
     });
-    said.unwrap_or_else(|| "Loading metrics…".to_owned())
+    message.unwrap_or_else(|| "Loading metrics…".to_owned())
 }
 
 /// How near a mark is to the crosshair to be read out: a hundredth of the range, milliseconds.

@@ -123,8 +123,8 @@ impl Plot {
             Some(max.map_or(value, |max| max.max(value)))
         });
         let top = self.axis(chart, max.unwrap_or_default());
-        for (place, slot) in self.lines.iter().enumerate() {
-            let line = lines.get(place).filter(|line| is_shown(line));
+        for (index, slot) in self.lines.iter().enumerate() {
+            let line = lines.get(index).filter(|line| is_shown(line));
             let drawn = line.map_or_else(String::new, |line| path(line.points, top));
             slot.attr("d", &drawn);
         }
@@ -147,14 +147,14 @@ impl Plot {
         let count = (max / tick).ceil().max(1.0);
         let mut grid = String::new();
         let mut value = 0.0;
-        for (slot, place) in &self.ticks {
+        for (slot, index) in &self.ticks {
             if value > count {
                 slot.text("");
                 continue;
             }
             let below = 1.0 - value / count;
             slot.text(&chart.unit.tick_text(value * tick, tick));
-            place.style("top", &format!("{}%", below * 100.0));
+            index.style("top", &format!("{}%", below * 100.0));
             grid.push_str(&format!(
                 "M0 {}H{COLUMNS}",
                 (below * f64::from(ROWS)).round()
@@ -202,8 +202,8 @@ impl PlotFrame {
             return;
         };
         for mark in &data.marks {
-            let (past, all) = (mark.time_ms.saturating_sub(*first), (last - first).max(1));
-            let x = past * COLUMNS as u64 / all;
+            let (elapsed, all) = (mark.time_ms.saturating_sub(*first), (last - first).max(1));
+            let x = elapsed * COLUMNS as u64 / all;
             if x <= COLUMNS as u64 {
                 let out = match mark.kind {
                     MarkKind::Leader => &mut self.leaders,
@@ -248,10 +248,10 @@ pub(super) fn is_only(chart: &Chart, name: &str, only: Option<&str>) -> Option<b
 }
 
 /// The line in this place of its chart.
-pub(super) fn line(place: usize) -> El {
+pub(super) fn line(index: usize) -> El {
     svg("path")
         .class("metrics-line")
-        .attr("data-line", &(place % STYLES).to_string())
+        .attr("data-line", &(index % STYLES).to_string())
 }
 
 /// A text, attribute or style property that is written only when it changes.

@@ -50,7 +50,7 @@ pub(super) struct MetricsScreen {
 
 impl MetricsScreen {
     pub(super) fn new() -> Self {
-        let route = Route::here();
+        let route = Route::from_context();
         Self {
             data: StoredValue::new_local(None),
             received_ms: StoredValue::new_local(0.0),
@@ -99,8 +99,8 @@ impl MetricsScreen {
     pub(super) async fn follow(self, range_s: u64) {
         loop {
             let begun = monotonic_ms();
-            let is_wanted = self.held.get_untracked().is_none() || self.read(|_| ()).is_none();
-            if is_wanted && !document().hidden() {
+            let is_needed = self.held.get_untracked().is_none() || self.read(|_| ()).is_none();
+            if is_needed && !document().hidden() {
                 self.ask(range_s).await;
             }
             #[expect(

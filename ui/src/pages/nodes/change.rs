@@ -49,9 +49,9 @@ impl DialogState {
     fn settle(self, result: Result<String, ApiError>) {
         self.is_busy.set(false);
         match result {
-            Ok(said) => {
+            Ok(message) => {
                 self.nodes.ask.set(None);
-                toast(said);
+                toast(message);
             }
             Err(failure) => {
                 if failure.code() == Some(ErrorCode::WouldLoseQuorum) {
@@ -108,13 +108,13 @@ fn planned(state: DialogState, ask: MemberDialog) -> View {
     ask_plan();
     let is_voter = state.nodes.row(&node, |row| row.voter).unwrap_or(true);
     let has_to_type = action == MemberCommand::Remove && is_voter;
-    let wanted = node.clone();
+    let expected = node.clone();
     let is_ready = move || {
         let is_allowed = state
             .plan
             .with(|plan| plan.as_ref().is_some_and(|plan| plan.allowed));
         let is_forced = state.needs_force.get() && state.is_forced.get();
-        let is_named = !has_to_type || state.typed.with(|typed| *typed == wanted);
+        let is_named = !has_to_type || state.typed.with(|typed| *typed == expected);
         // A refusal that came after the plan counts more than the plan.
         let is_free = is_allowed && !state.needs_force.get();
         (is_free || is_forced) && is_named && !state.is_busy.get()

@@ -311,26 +311,26 @@ fn indented(text: &str) -> String {
 
 /// The member's history: changes observed by this page, and the marks in the member's metrics.
 fn history(nodes: Nodes, name: &str) -> View {
-    let heard = {
+    let leader_contact = {
         let name = name.to_owned();
         Memo::new(move |_| nodes.observed.with(|story| lines(story.changes(&name))))
     };
     let marks = RwSignal::new(Vec::<String>::new());
-    let said = RwSignal::new("Loading…".to_owned());
-    spawn(keep_marks(nodes, name.to_owned(), marks, said));
+    let message = RwSignal::new("Loading…".to_owned());
+    spawn(keep_marks(nodes, name.to_owned(), marks, message));
     el("div")
         .class("nodes-columns")
         .child(list(
             "Changes since you opened this page",
             "node-changes",
-            move || heard.with(Clone::clone),
+            move || leader_contact.with(Clone::clone),
             move || "None.".to_owned(),
         ))
         .child(list(
             "Leader and member changes, last 15 minutes",
             "node-marks",
             move || marks.with(Clone::clone),
-            move || said.with(Clone::clone),
+            move || message.with(Clone::clone),
         ))
         .into()
 }
@@ -373,7 +373,7 @@ async fn keep_marks(
     nodes: Nodes,
     name: String,
     marks: RwSignal<Vec<String>>,
-    said: RwSignal<String>,
+    message: RwSignal<String>,
 ) {
     loop {
         let address = untrack(|| nodes.address(&name));
@@ -384,14 +384,16 @@ async fn keep_marks(
             if is_known {
                 match members::marks(address.as_deref()).await {
                     Ok(series) => {
-                        said.set("None.".to_owned());
+                        message.set("None.".to_owned());
                         let newest = series.marks.iter().rev().take(MARKS);
                         marks.set(newest.map(marked).collect());
                     }
-                    Err(_) => said.set("Your browser got no response from this node.".to_owned()),
+                    Err(_) => {
+                        message.set("Your browser got no response from this node.".to_owned())
+                    }
                 }
             } else {
-                said.set("Reload the page to check this node from your browser.".to_owned());
+                message.set("Reload the page to check this node from your browser.".to_owned());
             }
         }
         pause(MARKS_EVERY_MS).await;

@@ -43,7 +43,7 @@ struct MemberDialog {
 
 impl Nodes {
     fn start() -> Self {
-        let (live, observed) = (Live::here(), HistorySignal::here());
+        let (live, observed) = (Live::from_context(), HistorySignal::from_context());
         let probes = RwSignal::new(BTreeMap::new());
         let made = move |status: &conclave_shared::NodeStatus| {
             live.cluster.with(|cluster| {
@@ -91,12 +91,12 @@ impl Nodes {
 
     /// Probes a member periodically while the page is visible, until its row is removed.
     async fn keep_asking(self, name: String) {
-        let mut asked = None::<f64>;
+        let mut requested_at = None::<f64>;
         loop {
             #[expect(clippy::cast_precision_loss, reason = "five seconds")]
-            let is_due = asked.is_none_or(|at| monotonic_ms() - at >= EVERY_MS as f64);
+            let is_due = requested_at.is_none_or(|at| monotonic_ms() - at >= EVERY_MS as f64);
             if is_due && !document().hidden() {
-                asked = Some(monotonic_ms());
+                requested_at = Some(monotonic_ms());
                 let address = leptos::prelude::untrack(|| self.address(&name));
                 if let Some(address) = address {
                     self.ask(&name, address).await;
@@ -134,7 +134,7 @@ impl Nodes {
 /// Shows the screen.
 pub(crate) fn page() -> View {
     let nodes = Nodes::start();
-    let selected = Route::here().query("node");
+    let selected = Route::from_context().query("node");
     let add = move || {
         nodes.ask.update(|ask| {
             *ask = Some(MemberDialog {

@@ -64,13 +64,13 @@ fn head(serving: Memo<String>) -> El {
             second => cell.child(el("span").class("nodes-second").text(second)),
         }
     };
-    let seen = el("th")
+    let status_header = el("th")
         .attr("scope", "col")
         .text_of(move || format!("Status per {}", serving.get()));
     el("thead").child(
         el("tr")
             .child(column("Node", "role, id"))
-            .child(seen)
+            .child(status_header)
             .child(column("From your browser", "round trip, age"))
             .child(column("Leader contact", ""))
             .child(column("Term", "").class("number"))
@@ -84,10 +84,10 @@ fn head(serving: Memo<String>) -> El {
 
 fn body(nodes: Nodes, serving: Memo<String>, name: &str) -> El {
     spawn(nodes.keep_asking(name.to_owned()));
-    let seen_by = move || Some(format!("Status per {}", serving.get()));
+    let status_source = move || Some(format!("Status per {}", serving.get()));
     let row = row(nodes, name)
         .child(name_cell(nodes, name))
-        .child(evidence(nodes, name, |row| &row.here).attr_of("data-label", seen_by))
+        .child(evidence(nodes, name, |row| &row.serving_view).attr_of("data-label", status_source))
         .child(evidence(nodes, name, |row| &row.browser).attr("data-label", "From your browser"))
         .children(figures(nodes, name))
         .child(el("td").child(open_its_dashboard(nodes, name)));
@@ -96,7 +96,7 @@ fn body(nodes: Nodes, serving: Memo<String>, name: &str) -> El {
 
 /// The row itself, with what tests and styles read.
 fn row(nodes: Nodes, name: &str) -> El {
-    let route = Route::here();
+    let route = Route::from_context();
     let chosen = name.to_owned();
     let old = name.to_owned();
     let reachable = |of: fn(&NodeRow) -> NodeRole| {
@@ -110,7 +110,7 @@ fn row(nodes: Nodes, name: &str) -> El {
         .attr("data-node", name)
         .attr_of("data-role", move || Some(role().as_str().to_owned()))
         .attr_of("data-reachable", reachable(|row| row.seat))
-        .attr_of("data-heard", reachable(|row| row.here.seat))
+        .attr_of("data-heard", reachable(|row| row.serving_view.seat))
         .attr_of("data-probe", reachable(|row| row.browser.seat))
         .flag_of("data-old", move || {
             nodes.row(&old, |row| row.is_old).unwrap_or_default()
@@ -131,7 +131,7 @@ fn figures(nodes: Nodes, name: &str) -> [El; 6] {
         one(label, first).child(el("span").class("nodes-second").text_of(second))
     };
     [
-        one("Leader contact", |row| row.heard.clone()),
+        one("Leader contact", |row| row.leader_contact.clone()),
         one("Term", |row| row.term.clone()).class("number"),
         two(
             "Last log, commit",
@@ -213,20 +213,20 @@ fn evidence(nodes: Nodes, name: &str, of: fn(&NodeRow) -> &Evidence) -> El {
             .row(&shape, |row| of(row).seat)
             .unwrap_or(NodeRole::Unknown)
     };
-    let said = move |name: &str, part: fn(&Evidence) -> String| {
+    let message = move |name: &str, part: fn(&Evidence) -> String| {
         nodes.row(name, |row| part(of(row))).unwrap_or_default()
     };
     el("td")
         .class("nodes-evidence")
         .child(
-            el("span")
-                .child(mark(seat))
-                .child(el("span").text_of(move || said(&word, |evidence| evidence.word.clone()))),
+            el("span").child(mark(seat)).child(
+                el("span").text_of(move || message(&word, |evidence| evidence.word.clone())),
+            ),
         )
         .child(
             el("span")
                 .class("nodes-second")
-                .text_of(move || said(&more, |evidence| evidence.more.clone())),
+                .text_of(move || message(&more, |evidence| evidence.more.clone())),
         )
 }
 
@@ -242,7 +242,7 @@ fn seat_of(
 /// A link to the same place of the member's own dashboard.
 fn open_its_dashboard(nodes: Nodes, name: &str) -> El {
     let address = nodes.text(name, |row| row.http.clone());
-    let route = Route::here();
+    let route = Route::from_context();
     let label = format!("Open the dashboard of {name}");
     el("a")
         .class("nodes-link")

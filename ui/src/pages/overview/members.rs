@@ -7,7 +7,7 @@ use crate::{
     dom::{El, each, el},
     model::{
         overview::{
-            seen::{LogSpan, NodeView},
+            topology::{LogSpan, NodeView},
             words,
         },
         text::{age, grouped},
@@ -28,7 +28,7 @@ const COLUMNS: [&str; 8] = [
 
 /// A row per member.
 pub(super) fn table(shared: OverviewState) -> El {
-    let places = move || shared.seen.with(|seen| seen.places.clone());
+    let nodes = move || shared.topology.with(|topology| topology.nodes.clone());
     let heads = COLUMNS.map(|name| el("th").attr("scope", "col").text(name));
     el("div").class("ov-members-frame").child(
         el("table")
@@ -40,20 +40,20 @@ pub(super) fn table(shared: OverviewState) -> El {
             )
             .child(el("thead").child(el("tr").children(heads)))
             .child(el("tbody").child(each(
-                places,
-                |place| place.node.clone(),
-                move |place| row(shared, place),
+                nodes,
+                |node_view| node_view.node.clone(),
+                move |node_view| row(shared, node_view),
             ))),
     )
 }
 
-fn row(shared: OverviewState, place: RwSignal<NodeView>) -> El {
+fn row(shared: OverviewState, node_view: RwSignal<NodeView>) -> El {
     let index = move |name: &str, pick: fn(&LogSpan) -> u64| {
         el("td")
             .class("ov-number")
             .attr("data-label", name)
             .text_of(move || {
-                let index = place.with(|p| p.log.as_ref().map(pick));
+                let index = node_view.with(|p| p.log.as_ref().map(pick));
                 index
                     .filter(|index| *index > 0)
                     .map_or_else(|| "–".to_owned(), grouped)
@@ -61,42 +61,46 @@ fn row(shared: OverviewState, place: RwSignal<NodeView>) -> El {
     };
     el("tr")
         .testid("node-row")
-        .attr_of("data-node", move || Some(place.with(|p| p.node.clone())))
+        .attr_of("data-node", move || {
+            Some(node_view.with(|p| p.node.clone()))
+        })
         .attr_of("data-role", move || {
-            Some(place.with(|p| p.seat.as_str().to_owned()))
+            Some(node_view.with(|p| p.seat.as_str().to_owned()))
         })
         .attr_of("data-reachable", move || {
-            Some(place.with(|p| p.seat.reachable().to_owned()))
+            Some(node_view.with(|p| p.seat.reachable().to_owned()))
         })
         .attr_of("data-age", move || {
             let now = shared.now.get();
-            place
-                .with(|p| words::freshness(p.heard, now))
+            node_view
+                .with(|p| words::freshness(p.last_contact, now))
                 .map(str::to_owned)
         })
-        .child(name(place))
+        .child(name(node_view))
         .child(
             el("td")
                 .class("ov-part")
-                .child(mark(move || place.with(|p| p.seat)))
+                .child(mark(move || node_view.with(|p| p.seat)))
                 .child(el("span").text_of(move || {
                     let now = shared.now.get();
-                    place.with(|p| words::role(p, now))
+                    node_view.with(|p| words::role(p, now))
                 })),
         )
         .child(
             el("td")
                 .class("ov-behind")
-                .text_of(move || place.with(words::lag)),
+                .text_of(move || node_view.with(words::lag)),
         )
         .child(index("Applied", |log| log.applied))
         .child(index("Last index", |log| log.last))
         .child(index("Snapshot", |log| log.snapshot))
         .child(el("td").class("ov-heard").text_of(move || {
             let now = shared.now.get();
-            match place.with(|p| p.heard) {
-                Some(heard) if now.saturating_sub(heard) < words::OLD_MS => "Now".to_owned(),
-                Some(heard) => format!("{} ago", age(now.saturating_sub(heard))),
+            match node_view.with(|p| p.last_contact) {
+                Some(last_contact) if now.saturating_sub(last_contact) < words::OLD_MS => {
+                    "Now".to_owned()
+                }
+                Some(last_contact) => format!("{} ago", age(now.saturating_sub(last_contact))),
                 None => "Never".to_owned(),
             }
         }))
@@ -105,26 +109,26 @@ fn row(shared: OverviewState, place: RwSignal<NodeView>) -> El {
                 el("a")
                     // No link while the table is visually hidden: its focus would be invisible.
                     .attr_of("href", move || {
-                        let href = place.with(|p| format!("http://{}/ui/", p.http));
+                        let href = node_view.with(|p| format!("http://{}/ui/", p.http));
                         shared.is_table.get().then_some(href)
                     })
-                    .text_of(move || place.with(|p| p.http.clone())),
+                    .text_of(move || node_view.with(|p| p.http.clone())),
             ),
         )
 }
 
-fn name(place: RwSignal<NodeView>) -> El {
+fn name(node_view: RwSignal<NodeView>) -> El {
     el("th")
         .attr("scope", "row")
         .child(
             el("span")
                 .class("mono")
-                .text_of(move || place.with(|p| p.node.clone())),
+                .text_of(move || node_view.with(|p| p.node.clone())),
         )
         .child(
             el("span")
                 .class("ov-you")
                 .text("this node")
-                .shown_if(move || place.with(|p| p.serving)),
+                .shown_if(move || node_view.with(|p| p.serving)),
         )
 }

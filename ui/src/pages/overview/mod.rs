@@ -16,7 +16,7 @@ use crate::{
     model::{
         headline::{Headline, Tone, of_cluster},
         live::elsewhere::{headline as without_node, leader},
-        overview::{seen::Topology, words},
+        overview::{topology::Topology, words},
     },
     parts::{OutageInfo, age_of, title},
     route::Route,
@@ -28,7 +28,7 @@ const ELECTION_MS: u32 = 200;
 /// What the parts of the screen share.
 #[derive(Debug, Clone, Copy)]
 struct OverviewState {
-    seen: RwSignal<Topology>,
+    topology: RwSignal<Topology>,
     headline: Memo<Headline>,
     /// The members are shown as a table instead of a picture.
     is_table: Memo<bool>,
@@ -38,12 +38,12 @@ struct OverviewState {
 
 /// Shows the screen.
 pub(crate) fn page() -> View {
-    let live = Live::here();
-    let elsewhere = OutageInfo::here();
-    let route = Route::here();
+    let live = Live::from_context();
+    let elsewhere = OutageInfo::from_context();
+    let route = Route::from_context();
     let view = route.query("view");
     let shared = OverviewState {
-        seen: RwSignal::new(Topology::default()),
+        topology: RwSignal::new(Topology::default()),
         headline: Memo::new(move |_| say(live, elsewhere)),
         is_table: Memo::new(move |_| view.with(|view| view.as_deref() == Some("table"))),
         now: RwSignal::new(live.now.get_untracked()),
@@ -60,7 +60,7 @@ pub(crate) fn page() -> View {
             let next = (address.get("view") != Some("table")).then_some("table");
             route.replace(address.with("view", next));
         });
-    let is_known = move || shared.seen.with(|seen| seen.heard > 0);
+    let is_known = move || shared.topology.with(|topology| topology.last_contact > 0);
     el("div")
         .class("screen overview")
         .attr_of("data-view", move || {
@@ -75,9 +75,9 @@ pub(crate) fn page() -> View {
         })
         .attr_of("data-age", move || {
             let now = shared.now.get();
-            shared.seen.with(|seen| {
-                let age = words::freshness(Some(seen.heard), now)?;
-                (seen.heard > 0).then(|| age.to_owned())
+            shared.topology.with(|topology| {
+                let age = words::freshness(Some(topology.last_contact), now)?;
+                (topology.last_contact > 0).then(|| age.to_owned())
             })
         })
         .child(head(shared, toggle).child(go_on(elsewhere, route)))
@@ -113,9 +113,13 @@ fn head(shared: OverviewState, toggle: El) -> El {
                 .class("ov-headline")
                 .testid("headline")
                 .attr_of("data-tone", move || {
-                    Some(shared.headline.with(|said| said.tone.as_str().to_owned()))
+                    Some(
+                        shared
+                            .headline
+                            .with(|summary| summary.tone.as_str().to_owned()),
+                    )
                 })
-                .text_of(move || shared.headline.with(|said| said.text.clone())),
+                .text_of(move || shared.headline.with(|summary| summary.text.clone())),
         )
         .child(
             el("p")
@@ -123,12 +127,14 @@ fn head(shared: OverviewState, toggle: El) -> El {
                 .testid("as-of")
                 .shown_if(move || {
                     let now = shared.now.get();
-                    let heard = shared.seen.with(|seen| seen.heard);
-                    heard > 0 && words::freshness(Some(heard), now).is_some()
+                    let last_contact = shared.topology.with(|topology| topology.last_contact);
+                    last_contact > 0 && words::freshness(Some(last_contact), now).is_some()
                 })
                 .child(crate::dom::icon("clock"))
                 .text("Last contact ")
-                .child(age_of(move || Some(shared.seen.with(|seen| seen.heard))))
+                .child(age_of(move || {
+                    Some(shared.topology.with(|topology| topology.last_contact))
+                }))
                 .text(". Showing the last known state."),
         )
 }
@@ -162,11 +168,11 @@ fn go_on(elsewhere: OutageInfo, route: Route) -> El {
 fn say(live: Live, elsewhere: OutageInfo) -> Headline {
     let (status, cluster) = (live.status.get(), live.cluster.get());
     if let (Some(status), Some(trouble)) = (&status, elsewhere.trouble.get())
-        && let Some(said) = elsewhere
+        && let Some(summary) = elsewhere
             .probes
             .with(|probes| without_node(trouble, status, probes))
     {
-        return said;
+        return summary;
     }
     match (status, cluster) {
         (Some(status), Some(cluster)) => of_cluster(&status, &cluster),
@@ -189,16 +195,25 @@ fn listen(live: Live, shared: OverviewState) {
         };
         let now = live.now.get_untracked();
         kept.set(millis(now) - monotonic_ms());
-        shared.seen.update(|seen| seen.hear(&status, &cluster, now));
+        shared
+            .topology
+            .update(|topology| topology.observe(&status, &cluster, now));
     });
     effect(move || shared.now.set(live.now.get()));
-    let is_leaderless = Memo::new(move |_| shared.seen.with(|seen| seen.leaderless.is_some()));
+    let is_leaderless = Memo::new(move |_| {
+        shared
+            .topology
+            .with(|topology| topology.leaderless.is_some())
+    });
     when_true(is_leaderless, move || {
         let offset = Rc::clone(&offset);
         every(ELECTION_MS, move || {
             let now = monotonic_ms() + offset.get();
-            if let Some(heard) = shared.seen.try_with_untracked(|seen| seen.heard) {
-                shared.now.set(whole(now).max(heard));
+            if let Some(last_contact) = shared
+                .topology
+                .try_with_untracked(|topology| topology.last_contact)
+            {
+                shared.now.set(whole(now).max(last_contact));
             }
         });
     });

@@ -14,7 +14,7 @@ use crate::{
         overview::{
             recent::line,
             ribbon::{COLUMNS, Extent, column, extent, index, ticks},
-            seen::NodeView,
+            topology::NodeView,
             words,
         },
         seats::NodeRole,
@@ -32,19 +32,19 @@ const RULES: usize = 4;
 
 /// Draws the ribbon.
 pub(super) fn ribbon(shared: OverviewState) -> El {
-    let seen = shared.seen;
+    let topology = shared.topology;
     let pointed = RwSignal::new(None::<u64>);
     let rows = each(
-        move || seen.with(|seen| seen.places.clone()),
-        |place| place.node.clone(),
-        move |place| row(shared, place, pointed),
+        move || topology.with(|topology| topology.nodes.clone()),
+        |view| view.node.clone(),
+        move |view| row(shared, view, pointed),
     );
     el("section")
         .class("ov-ribbon")
         .attr("aria-labelledby", "ov-log")
         .testid("ribbon")
         .style_of("--rows", move || {
-            seen.with(|seen| seen.places.len()).to_string()
+            topology.with(|topology| topology.nodes.len()).to_string()
         })
         .child(
             el("div")
@@ -62,46 +62,47 @@ pub(super) fn ribbon(shared: OverviewState) -> El {
         .child(legend())
 }
 
-fn row(shared: OverviewState, place: RwSignal<NodeView>, pointed: RwSignal<Option<u64>>) -> El {
-    let seen = shared.seen;
+fn row(shared: OverviewState, view: RwSignal<NodeView>, pointed: RwSignal<Option<u64>>) -> El {
+    let topology = shared.topology;
     let extent = move || {
-        let head = seen.with(|seen| seen.head);
-        place.with(|p| p.log.map_or_else(Extent::default, |log| extent(&log, head)))
+        let head = topology.with(|topology| topology.head);
+        view.with(|p| p.log.map_or_else(Extent::default, |log| extent(&log, head)))
     };
-    let route = Route::here();
+    let route = Route::from_context();
     let at = move |event: web_sys::Event| {
-        let head = seen.try_with_untracked(|seen| seen.head)?;
+        let head = topology.try_with_untracked(|topology| topology.head)?;
         column_of(&event).and_then(|column| index(column, head))
     };
     el("div")
         .class("ov-row")
         .testid("ribbon-row")
-        .attr_of("data-node", move || Some(place.with(|p| p.node.clone())))
+        .attr_of("data-node", move || Some(view.with(|p| p.node.clone())))
         .attr_of("data-seat", move || {
-            Some(place.with(|p| p.seat.as_str().to_owned()))
+            Some(view.with(|p| p.seat.as_str().to_owned()))
         })
         .attr_of("data-age", move || {
             let now = shared.now.get();
-            place
-                .with(|p| words::freshness(p.heard, now))
+            view.with(|p| words::freshness(p.last_contact, now))
                 .map(str::to_owned)
         })
         .attr_of("data-last", move || {
-            place.with(|p| p.log.map(|log| log.last.to_string()))
+            view.with(|p| p.log.map(|log| log.last.to_string()))
         })
         .attr_of("data-stored", move || Some(extent().stored.to_string()))
         .attr_of("data-applied", move || Some(extent().applied.to_string()))
         .child(
             el("span")
                 .class("ov-row-name mono")
-                .child(el("bdi").text_of(move || place.with(|p| p.node.clone()))),
+                .child(el("bdi").text_of(move || view.with(|p| p.node.clone()))),
         )
         .child(
             el("div")
                 .class("ov-track")
                 .style_of("--applied", move || extent().applied.to_string())
                 .style_of("--stored", move || extent().stored.to_string())
-                .style_of("--known", move || known(seen.with(|s| s.head)).to_string())
+                .style_of("--known", move || {
+                    known(topology.with(|s| s.head)).to_string()
+                })
                 .child(el("i").class("ov-missing"))
                 .child(el("i").class("ov-stored"))
                 .child(el("i").class("ov-applied"))
@@ -123,7 +124,7 @@ fn row(shared: OverviewState, place: RwSignal<NodeView>, pointed: RwSignal<Optio
                 }),
         )
         .child(el("span").class("ov-row-end").text_of(move || {
-            place.with(|p| match (p.log, p.lag) {
+            view.with(|p| match (p.log, p.lag) {
                 (None, _) => "unknown".to_owned(),
                 (Some(_), Some(lag @ 1..)) if p.seat != NodeRole::Leader => {
                     format!("−{}", grouped(lag))
@@ -157,14 +158,14 @@ fn readout(shared: OverviewState, pointed: RwSignal<Option<u64>>) -> String {
     let Some(index) = pointed.get() else {
         return "The last 256 entries of each member".to_owned();
     };
-    let what = Feed::here().look(|ring| {
+    let what = Feed::from_context().look(|ring| {
         let mut rows = ring.last(NAMED);
         rows.find(|row| row.news.revision() == Some(index))
             .map(|row| line(row.id, &row.news))
     });
     let what = what.map(|line| format!("{} {}", line.kind, line.what));
-    let term = shared.seen.with(|seen| {
-        let mut begins = seen.terms.iter().rev();
+    let term = shared.topology.with(|topology| {
+        let mut begins = topology.terms.iter().rev();
         begins
             .find(|(first, _)| *first <= index)
             .map(|(_, term)| format!(", term {term}"))
@@ -175,15 +176,16 @@ fn readout(shared: OverviewState, pointed: RwSignal<Option<u64>>) -> String {
 
 /// Ticks at every 64th index, and a rule where a term began.
 fn axis(shared: OverviewState) -> El {
-    let seen = shared.seen;
+    let topology = shared.topology;
     let tick = move |number: usize| {
-        let at = move || seen.with(|seen| ticks(seen.head).get(number).copied());
+        let at = move || topology.with(|topology| ticks(topology.head).get(number).copied());
         mark_at("ov-tick-mark", shared, at, grouped)
     };
     let rule = move |number: usize| {
-        let at = move || seen.with(|seen| seen.terms.get(number).map(|(first, _)| *first));
+        let at =
+            move || topology.with(|topology| topology.terms.get(number).map(|(first, _)| *first));
         let term = move |first: u64| {
-            let terms = seen.with(|seen| seen.terms.clone());
+            let terms = topology.with(|topology| topology.terms.clone());
             let mut found = terms.iter().filter(|(begin, _)| *begin == first);
             found
                 .next_back()
@@ -209,14 +211,14 @@ fn mark_at(
     at: impl Fn() -> Option<u64> + Copy + 'static,
     word: impl Fn(u64) -> String + 'static,
 ) -> El {
-    let place = move || {
-        let head = shared.seen.with(|seen| seen.head);
+    let view = move || {
+        let head = shared.topology.with(|topology| topology.head);
         column(at()?, head)
     };
     el("span")
         .class(class)
-        .shown_if(move || place().is_some())
-        .style_of("--at", move || place().unwrap_or_default().to_string())
+        .shown_if(move || view().is_some())
+        .style_of("--at", move || view().unwrap_or_default().to_string())
         .text_of(move || at().map(&word).unwrap_or_default())
 }
 

@@ -39,7 +39,7 @@ pub(super) fn column(shared: OverviewState) -> El {
 }
 
 fn recent() -> El {
-    let feed = Feed::here();
+    let feed = Feed::from_context();
     let newest = move || {
         feed.version.get();
         feed.look(|ring| {
@@ -99,9 +99,9 @@ fn figures(shared: OverviewState) -> El {
         learn(shared).await;
         loop {
             if !document().hidden()
-                && let Ok(said) = FetchRequest::get(SERIES).json::<MetricsSeries>().await
+                && let Ok(content) = FetchRequest::get(SERIES).json::<MetricsSeries>().await
             {
-                series.set(Some(Arc::new(said)));
+                series.set(Some(Arc::new(content)));
             }
             pause(PACE_MS).await;
         }
@@ -110,8 +110,8 @@ fn figures(shared: OverviewState) -> El {
     let note = move || {
         let node = series.with(|series| series.as_ref().map(|series| series.node.clone()))?;
         let leads = shared
-            .seen
-            .with(|seen| seen.leader().is_some_and(|leader| leader.node == node));
+            .topology
+            .with(|topology| topology.leader().is_some_and(|leader| leader.node == node));
         Some(if leads {
             format!("Measured on {node}, every 5 s.")
         } else {
@@ -168,16 +168,22 @@ fn figure(series: Series, word: &str, name: SeriesName, unit: &'static str) -> E
 /// Finds out since when the leader leads.
 async fn learn(shared: OverviewState) {
     // Wait for the first heartbeat, which names the leader.
-    while shared.seen.try_with_untracked(|seen| seen.heard == 0) == Some(true) {
+    while shared
+        .topology
+        .try_with_untracked(|topology| topology.last_contact == 0)
+        == Some(true)
+    {
         pause(100).await;
     }
-    let Ok(said) = FetchRequest::get(LONG_SERIES).json::<MetricsSeries>().await else {
+    let Ok(content) = FetchRequest::get(LONG_SERIES).json::<MetricsSeries>().await else {
         return;
     };
-    let terms = said.get(SeriesName::Term).unwrap_or_default();
+    let terms = content.get(SeriesName::Term).unwrap_or_default();
     let oldest = terms
         .iter()
-        .zip(&said.times)
+        .zip(&content.times)
         .find_map(|(term, time)| term.map(|_| *time));
-    shared.seen.update(|seen| seen.learn(&said.marks, oldest));
+    shared
+        .topology
+        .update(|topology| topology.learn(&content.marks, oldest));
 }

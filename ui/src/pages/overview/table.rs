@@ -10,8 +10,8 @@ use crate::{
     model::{
         overview::{
             ribbon::COLUMNS,
-            seen::{NodeView, Topology},
             table::{Layout, SEAT, SeatLayout as Spot},
+            topology::{NodeView, Topology},
             words,
         },
         seats::NodeRole,
@@ -29,7 +29,7 @@ pub(super) fn picture(shared: OverviewState) -> El {
     let frame = el("div").class("ov-table-frame");
     let width = width_of(&frame.element());
     let layout = Memo::new(move |_| {
-        let count = shared.seen.with(|seen| seen.places.len());
+        let count = shared.topology.with(|topology| topology.nodes.len());
         Layout::of(count, width.get())
     });
     let number = move |pick: fn(&Layout) -> f64| move || Some(format!("{:.0}", layout.with(pick)));
@@ -40,11 +40,11 @@ pub(super) fn picture(shared: OverviewState) -> El {
             .attr("role", "img")
             .attr_of("aria-label", move || {
                 let now = shared.now.get();
-                let headline = shared.headline.with(|said| said.text.clone());
+                let headline = shared.headline.with(|summary| summary.text.clone());
                 Some(
                     shared
-                        .seen
-                        .with(|seen| words::picture(&headline, seen, now)),
+                        .topology
+                        .with(|topology| words::picture(&headline, topology, now)),
                 )
             })
             .attr_of("viewBox", move || {
@@ -69,26 +69,26 @@ pub(super) fn picture(shared: OverviewState) -> El {
 /// A line from the leader to each other member, on which acknowledgements are animated.
 fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
     let led = move || {
-        shared.seen.with(|seen| {
-            let Some(leader) = seen.leader() else {
+        shared.topology.with(|topology| {
+            let Some(leader) = topology.leader() else {
                 return Vec::new();
             };
-            let others = seen.places.iter();
+            let others = topology.nodes.iter();
             others
-                .filter(|place| place.node != leader.node)
+                .filter(|node_view| node_view.node != leader.node)
                 .cloned()
                 .collect()
         })
     };
     each(
         led,
-        |place| place.node.clone(),
-        move |place| {
+        |node_view| node_view.node.clone(),
+        move |node_view| {
             let chord = move || {
                 let leader = shared
-                    .seen
-                    .with(|seen| seen.leader().map(|leader| leader.at));
-                let to = place.with(|place| place.at);
+                    .topology
+                    .with(|topology| topology.leader().map(|leader| leader.at));
+                let to = node_view.with(|node_view| node_view.at);
                 layout
                     .with(|layout| layout.chord(leader?, to))
                     .map_or((0.0, 0.0, 0.0, 0.0), |chord| chord)
@@ -100,12 +100,14 @@ fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
             svg("g")
                 .class("ov-chord")
                 .testid("chord")
-                .attr_of("data-node", move || Some(place.with(|p| p.node.clone())))
+                .attr_of("data-node", move || {
+                    Some(node_view.with(|p| p.node.clone()))
+                })
                 .attr_of("data-seat", move || {
-                    Some(place.with(|p| p.seat.as_str().to_owned()))
+                    Some(node_view.with(|p| p.seat.as_str().to_owned()))
                 })
                 .attr_of("data-beats", move || {
-                    Some(place.with(|p| p.beats.to_string()))
+                    Some(node_view.with(|p| p.beats.to_string()))
                 })
                 .attr_of("transform", move || {
                     let [x, y, angle, _] = chord.get();
@@ -123,7 +125,7 @@ fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
                         .style_of("--length", move || format!("{:.1}px", chord.get()[3]))
                         // Alternating between two identical animations restarts the animation.
                         .attr_of("data-beat", move || {
-                            let beats = place.with(|p| p.beats);
+                            let beats = node_view.with(|p| p.beats);
                             (beats > 0)
                                 .then(|| if beats % 2 == 0 { "even" } else { "odd" }.to_owned())
                         }),
@@ -134,35 +136,37 @@ fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
 
 /// The seats and their labels.
 fn seats(shared: OverviewState, layout: Memo<Layout>) -> View {
-    let places = move || shared.seen.with(|seen| seen.places.clone());
+    let nodes = move || shared.topology.with(|topology| topology.nodes.clone());
     each(
-        places,
-        |place| place.node.clone(),
-        move |place| {
+        nodes,
+        |node_view| node_view.node.clone(),
+        move |node_view| {
             let spot = move || {
-                let at = place.with(|place| place.at);
+                let at = node_view.with(|node_view| node_view.at);
                 layout.with(|layout| layout.seats.get(at).copied())
             };
             svg("g")
                 .class("ov-seat")
                 .testid("seat")
-                .attr_of("data-node", move || Some(place.with(|p| p.node.clone())))
+                .attr_of("data-node", move || {
+                    Some(node_view.with(|p| p.node.clone()))
+                })
                 .attr_of("data-role", move || {
-                    Some(place.with(|p| p.seat.as_str().to_owned()))
+                    Some(node_view.with(|p| p.seat.as_str().to_owned()))
                 })
                 .attr_of("data-age", move || {
                     let now = shared.now.get();
-                    place
-                        .with(|p| words::freshness(p.heard, now))
+                    node_view
+                        .with(|p| words::freshness(p.last_contact, now))
                         .map(str::to_owned)
                 })
-                .child(seat(place, spot))
-                .child(label(shared, place, spot))
+                .child(seat(node_view, spot))
+                .child(label(shared, node_view, spot))
         },
     )
 }
 
-fn seat(place: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'static) -> El {
+fn seat(node_view: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'static) -> El {
     let middle = format!("{}", -MARK / 2.0);
     let size = format!("{MARK}");
     svg("g")
@@ -177,15 +181,15 @@ fn seat(place: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'sta
                 .attr("pathLength", "100")
                 .attr("transform", "rotate(-90)")
                 .attr_of("data-lag", move || {
-                    place.with(|p| p.lag).map(|lag| lag.to_string())
+                    node_view.with(|p| p.lag).map(|lag| lag.to_string())
                 })
                 .attr_of("data-far", move || {
-                    place.with(|p| p.lag >= Some(COLUMNS)).then(String::new)
+                    node_view.with(|p| p.lag >= Some(COLUMNS)).then(String::new)
                 })
                 .attr_of("stroke-dasharray", move || {
-                    Some(format!("{:.1} 100", place.with(words::arc)))
+                    Some(format!("{:.1} 100", node_view.with(words::arc)))
                 })
-                .shown_if(move || place.with(words::arc) > 0.0),
+                .shown_if(move || node_view.with(words::arc) > 0.0),
         )
         .child(
             svg("use")
@@ -196,7 +200,7 @@ fn seat(place: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'sta
                 .attr("height", &size)
                 .attr_of("href", move || {
                     // The leader's ring is drawn separately, so that it can move.
-                    let mark = match place.with(|p| p.seat) {
+                    let mark = match node_view.with(|p| p.seat) {
                         NodeRole::Leader => NodeRole::Follower,
                         seat => seat,
                     };
@@ -210,13 +214,13 @@ fn seat(place: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'sta
                 .attr_of("transform", move || {
                     spot().map(|spot| format!("rotate({:.1})", spot.angle))
                 })
-                .shown_if(move || place.with(|p| p.serving)),
+                .shown_if(move || node_view.with(|p| p.serving)),
         )
 }
 
 fn label(
     shared: OverviewState,
-    place: RwSignal<NodeView>,
+    node_view: RwSignal<NodeView>,
     spot: impl Fn() -> Option<Spot> + Copy + 'static,
 ) -> El {
     let line = move |class: &str, down: f64| {
@@ -226,7 +230,7 @@ fn label(
                 spot().map(|spot| format!("{:.1}", spot.text_x()))
             })
             .attr_of("y", move || {
-                let is_short = place.with(words::lag).is_empty();
+                let is_short = node_view.with(words::lag).is_empty();
                 spot().map(|spot| {
                     let short = if is_short { spot.short_by() } else { 0.0 };
                     format!("{:.1}", spot.label.1 + down + short)
@@ -240,25 +244,26 @@ fn label(
         .class("ov-label")
         .child(
             line("ov-label-name", 13.0)
-                .text_of(move || place.with(|p| words::clipped(&p.node)))
-                .child(svg("title").text_of(move || place.with(|p| p.node.clone()))),
+                .text_of(move || node_view.with(|p| words::clipped(&p.node)))
+                .child(svg("title").text_of(move || node_view.with(|p| p.node.clone()))),
         )
         .child(line("ov-label-role", 29.0).text_of(move || {
             let now = shared.now.get();
-            place.with(|p| words::role(p, now))
+            node_view.with(|p| words::role(p, now))
         }))
         .child(
             line("ov-label-lag", 45.0)
                 .testid("lag")
-                .text_of(move || place.with(words::lag)),
+                .text_of(move || node_view.with(words::lag)),
         )
 }
 
 /// The leader's gold ring. It moves along the circle to a new leader.
 fn leader_ring(shared: OverviewState, layout: Memo<Layout>) -> El {
     let last = Cell::new(0.0_f64);
-    let has_leader = |seen: &Topology| {
-        seen.leader()
+    let has_leader = |topology: &Topology| {
+        topology
+            .leader()
             .is_some_and(|leader| leader.seat == NodeRole::Leader)
     };
     svg("g")
@@ -270,12 +275,12 @@ fn leader_ring(shared: OverviewState, layout: Memo<Layout>) -> El {
                 .class("ov-seal")
                 .testid("seal")
                 .attr_of("data-shown", move || {
-                    Some(shared.seen.with(has_leader).to_string())
+                    Some(shared.topology.with(has_leader).to_string())
                 })
                 .style_of("transform", move || {
                     let at = shared
-                        .seen
-                        .with(|seen| seen.leader().map(|leader| leader.at));
+                        .topology
+                        .with(|topology| topology.leader().map(|leader| leader.at));
                     let angle = layout.with(|l| Some(l.seats.get(at?)?.angle));
                     if let Some(angle) = angle {
                         // The shorter way round.
@@ -317,30 +322,41 @@ fn centre(shared: OverviewState, layout: Memo<Layout>) -> El {
         .child(
             line("ov-centre-term", 6.0, 2.0)
                 .testid("term")
-                .text_of(move || shared.seen.with(|seen| grouped(seen.term))),
+                .text_of(move || shared.topology.with(|topology| grouped(topology.term))),
         )
         .child(
             line("ov-centre-figure", 36.0, 24.0)
                 .testid("commit")
-                .text_of(move || shared.seen.with(words::commit)),
+                .text_of(move || shared.topology.with(words::commit)),
         )
         .child(
             line("ov-centre-figure", 55.0, 40.0)
                 .testid("rate")
-                .text_of(move || shared.seen.with(|seen| words::rate(seen.rate()))),
+                .text_of(move || {
+                    shared
+                        .topology
+                        .with(|topology| words::rate(topology.rate()))
+                }),
         )
         .child(
             line("ov-centre-reign", 80.0, 58.0)
                 .testid("reign")
                 .attr_of("data-leads", move || {
-                    Some(shared.seen.with(|seen| seen.tenure.is_some()).to_string())
+                    Some(
+                        shared
+                            .topology
+                            .with(|topology| topology.tenure.is_some())
+                            .to_string(),
+                    )
                 })
                 .text_of(move || {
                     let now = shared.now.get();
-                    let said = shared.seen.with(|seen| words::tenure(seen, now));
-                    match said.split_once(" leader ") {
+                    let summary = shared
+                        .topology
+                        .with(|topology| words::tenure(topology, now));
+                    match summary.split_once(" leader ") {
                         Some((_, time)) if !is_roomy() => time.to_owned(),
-                        _ => said,
+                        _ => summary,
                     }
                 }),
         )

@@ -2,7 +2,7 @@
 
 use leptos::prelude::{Get, With};
 
-use super::{action, desk::KeyEditor, facts::copy_age, has_failed, write};
+use super::{action, editors::KeyEditor, facts::copy_age, has_failed, write};
 use crate::{
     api::Live,
     dom::{El, View, button, el, switch},
@@ -120,7 +120,7 @@ fn who(work: KeyEditor) -> String {
 
 /// The change's age, followed by `end`. It ticks, so screen readers must not announce it.
 fn when(work: KeyEditor, end: &'static str) -> El {
-    let live = Live::here();
+    let live = Live::from_context();
     let text = move || {
         let moment = work.state.with(|state| {
             state
@@ -182,7 +182,7 @@ fn copied(work: KeyEditor) -> View {
 }
 
 fn deleted(work: KeyEditor) -> View {
-    let live = Live::here();
+    let live = Live::from_context();
     let left = move || {
         live.now.get();
         let until = work.state.with(|state| {

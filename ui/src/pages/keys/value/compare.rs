@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use leptos::prelude::{With, WithUntracked};
 
-use super::{action, desk::KeyEditor, write};
+use super::{action, editors::KeyEditor, write};
 use crate::{
     dom::{El, View, button, el},
     model::{

@@ -4,7 +4,7 @@ use leptos::prelude::{Get, Memo, RwSignal, Set, With, WithUntracked};
 use wasm_bindgen::JsCast;
 use web_sys::{Event, HtmlElement};
 
-use super::{ASK_DELETE, Pane, desk::KeyEditor};
+use super::{ASK_DELETE, Pane, editors::KeyEditor};
 use crate::{
     dom::{El, View, button, chosen_file, download, el, spawn, switch, target_value, when},
     model::{
@@ -72,7 +72,7 @@ impl ValueMode {
 /// Shows the value and what can be done with it.
 pub(super) fn editor(pane: Pane) -> View {
     let work = pane.work;
-    let chosen = Route::here().query("view");
+    let chosen = Route::from_context().query("view");
     let look = move || {
         work.state
             .with(|state| chosen.with(|chosen| ValueMode::of(state, chosen.as_deref())))
@@ -117,13 +117,13 @@ pub(super) fn editor(pane: Pane) -> View {
         .child(file_chosen(work))
         .child(body)
         .child(more)
-        .child(said(fault))
+        .child(json_notice(fault))
         .child(actions(pane, look))
         .into()
 }
 
 /// Says where a text stops being JSON, and why.
-pub(super) fn place(fault: &JsonError) -> String {
+pub(super) fn position(fault: &JsonError) -> String {
     format!(
         "Line {}, column {}: {}.",
         fault.line, fault.column, fault.what
@@ -141,7 +141,7 @@ fn length(state: &EditState) -> usize {
 }
 
 fn looks(work: KeyEditor, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
-    let route = Route::here();
+    let route = Route::from_context();
     let one = move |this: ValueMode| {
         button(this.word())
             .testid(&format!("view-{}", this.as_str()))
@@ -271,8 +271,8 @@ fn area(work: KeyEditor, is_part: bool, fault: Memo<Option<JsonError>>) -> View 
         .into()
 }
 
-fn said(fault: Memo<Option<JsonError>>) -> El {
-    let text = move || fault.with(|fault| fault.as_ref().map_or_else(String::new, place));
+fn json_notice(fault: Memo<Option<JsonError>>) -> El {
+    let text = move || fault.with(|fault| fault.as_ref().map_or_else(String::new, position));
     el("p")
         .class("value-fault")
         .attr("id", "value-fault")
@@ -288,7 +288,7 @@ fn actions(pane: Pane, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
         is_clean.then(|| "No changes to save.".to_owned())
     };
     let name = move || {
-        work.state.with(|state| match state.seen() {
+        work.state.with(|state| match state.known_revision() {
             0 => "Create key".to_owned(),
             _ => "Save".to_owned(),
         })
@@ -307,10 +307,10 @@ fn actions(pane: Pane, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
         .testid("value-format")
         .shown_if(move || look() == ValueMode::Json)
         .on_click(move || format(work));
-    let here = move || work.state.with(|state| state.opened().is_some());
+    let exists = move || work.state.with(|state| state.opened().is_some());
     let save_file = button("Download")
         .testid("value-download")
-        .shown_if(here)
+        .shown_if(exists)
         .on_click(move || {
             if let Some(record) = work.state.with_untracked(|state| state.opened().cloned()) {
                 download(&file_name(&work.key(), &record), &record.bytes);
@@ -324,7 +324,7 @@ fn actions(pane: Pane, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
         )
         .class("danger-button")
         .testid("key-delete")
-        .shown_if(here);
+        .shown_if(exists);
     el("div")
         .class("value-actions")
         .child(save)
@@ -341,7 +341,7 @@ fn replace(work: KeyEditor) -> El {
             if let Some(file) = chosen_file(event, FILE_BYTES).await {
                 let content_type = match file.content_type.as_str() {
                     "" => "application/octet-stream".to_owned(),
-                    said => said.to_owned(),
+                    json_notice => json_notice.to_owned(),
                 };
                 let draft = Draft::File {
                     name: file.name,
@@ -369,7 +369,7 @@ fn format(work: KeyEditor) {
         .with_untracked(|state| state.text().map(str::to_owned));
     match text.map(|text| json::format(&text)) {
         Some(Ok(text)) => work.edit(|state| state.typed(&text)),
-        Some(Err(fault)) => toast(format!("Not formatted. {}", place(&fault))),
+        Some(Err(fault)) => toast(format!("Not formatted. {}", position(&fault))),
         None => {}
     }
 }

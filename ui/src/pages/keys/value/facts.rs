@@ -2,7 +2,7 @@
 
 use leptos::prelude::{Get, With};
 
-use super::{desk::KeyEditor, write::clock};
+use super::{editors::KeyEditor, write::clock};
 use crate::{
     api::Live,
     dom::{El, View, el, when},
@@ -28,7 +28,7 @@ pub(super) fn facts(work: KeyEditor) -> View {
             })
         }
     };
-    let live = Live::here();
+    let live = Live::from_context();
     let left = move || {
         live.now.get();
         let left = work.state.with(|state| {
@@ -90,7 +90,7 @@ fn content(record: &KeyRecord) -> String {
     let guess = record.guess().word();
     match record.content_type.as_str() {
         "" => format!("{guess}{ends}"),
-        said => format!("{guess}{ends} ({said})"),
+        declared => format!("{guess}{ends} ({declared})"),
     }
 }
 

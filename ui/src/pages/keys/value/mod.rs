@@ -1,14 +1,14 @@
 //! The value pane: one key's value, history and editor.
 //!
-//! `desk` keeps unsaved state and `write` changes the key. The rest are views: `facts` (metadata), `bars` (notices),
-//! `editor`, `compare` (conflicts) and `past` (history).
+//! `editors` keeps unsaved state and `write` changes the key. The rest are views: `facts` (metadata), `bars` (notices),
+//! `editor`, `compare` (conflicts) and `history`.
 
 mod bars;
 mod compare;
-mod desk;
 mod editor;
+mod editors;
 mod facts;
-mod past;
+mod history;
 mod write;
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked};
@@ -28,7 +28,7 @@ use crate::{
     },
     parts::dialog,
 };
-use desk::KeyEditor;
+use editors::KeyEditor;
 
 /// Ids of the confirmation dialogs.
 const ASK_DELETE: &str = "delete";
@@ -46,7 +46,7 @@ struct Pane {
 /// Shows the pane of a key.
 pub(super) fn pane(key: String) -> View {
     let pane = Pane {
-        work: desk::open(key),
+        work: editors::open(key),
         question: RwSignal::new(None),
         is_json_given_up: RwSignal::new(false),
     };
@@ -94,7 +94,7 @@ pub(super) fn pane(key: String) -> View {
 enum PaneState {
     Loading,
     Failed,
-    Here,
+    Present,
     Absent,
 }
 
@@ -103,7 +103,7 @@ impl PaneState {
         match found {
             KeyState::Loading => Self::Loading,
             KeyState::Failed(_) => Self::Failed,
-            KeyState::Here(_) => Self::Here,
+            KeyState::Present(_) => Self::Present,
             KeyState::Absent(_) => Self::Absent,
         }
     }
@@ -112,7 +112,7 @@ impl PaneState {
 const fn word(found: &KeyState) -> &'static str {
     match found {
         KeyState::Loading => "loading",
-        KeyState::Here(_) => "here",
+        KeyState::Present(_) => "here",
         KeyState::Absent(_) => "absent",
         KeyState::Failed(_) => "failed",
     }
@@ -149,9 +149,13 @@ fn content(pane: Pane, part: PaneState) -> View {
                 .child(button("Try again").on_click(move || work.read()))
                 .into()
         }
-        PaneState::Here => View::from(vec![facts::facts(work), body(), past::past(work)]),
+        PaneState::Present => View::from(vec![
+            facts::facts(work),
+            body(),
+            history::version_history(work),
+        ]),
         PaneState::Absent => {
-            let said = move || {
+            let message = move || {
                 work.state.with(|state| match state.found {
                     KeyState::Absent(revision) => format!(
                         "This key does not exist at revision {}. Enter a value to create it.",
@@ -160,8 +164,11 @@ fn content(pane: Pane, part: PaneState) -> View {
                     _ => String::new(),
                 })
             };
-            let absent = el("p").class("quiet").testid("value-absent").text_of(said);
-            View::from(vec![absent.into(), body(), past::past(work)])
+            let absent = el("p")
+                .class("quiet")
+                .testid("value-absent")
+                .text_of(message);
+            View::from(vec![absent.into(), body(), history::version_history(work)])
         }
     }
 }
@@ -169,7 +176,10 @@ fn content(pane: Pane, part: PaneState) -> View {
 impl Pane {
     /// Saves the draft, asking first if it would replace valid JSON with invalid JSON.
     fn save(self) {
-        if Live::here().writes_off.with_untracked(Option::is_some) {
+        if Live::from_context()
+            .writes_off
+            .with_untracked(Option::is_some)
+        {
             return;
         }
         let loses_json = self.work.state.with_untracked(|state| {
@@ -242,13 +252,13 @@ impl Pane {
             .work
             .state
             .with_untracked(|state| state.text().map(json::check));
-        let place = match fault {
-            Some(Err(fault)) => editor::place(&fault),
+        let position = match fault {
+            Some(Err(fault)) => editor::position(&fault),
             _ => String::new(),
         };
         View::from(vec![
             el("h2").text("This is not valid JSON"),
-            el("p").text(&place),
+            el("p").text(&position),
             el("p")
                 .class("quiet")
                 .text("This key held valid JSON. Programs that read it may break."),
@@ -282,7 +292,7 @@ fn action(
     no: impl Fn() -> Option<String> + 'static,
     run: impl FnMut() + 'static,
 ) -> El {
-    let off = Live::here().writes_off;
+    let off = Live::from_context().writes_off;
     let reason = std::rc::Rc::new(move || {
         let is_writing = work.state.with(|state| state.is_writing());
         let busy = is_writing.then(|| "Saving…".to_owned());

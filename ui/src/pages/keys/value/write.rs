@@ -7,7 +7,7 @@ use conclave_shared::{ErrorCode, limits};
 use gloo_net::http::Method;
 use leptos::prelude::WithUntracked;
 
-use super::desk::KeyEditor;
+use super::editors::KeyEditor;
 use crate::{
     api::{
         http::HttpReply,
@@ -52,8 +52,8 @@ pub(super) fn clock() -> u64 {
 
 /// Saves the draft over the revision that was opened.
 pub(super) fn save(work: KeyEditor) {
-    let seen = work.state.with_untracked(|state| state.seen());
-    save_over(work, seen);
+    let known_revision = work.state.with_untracked(|state| state.known_revision());
+    save_over(work, known_revision);
 }
 
 /// Saves the draft over a revision; 0: where there is no such key.
@@ -213,9 +213,9 @@ pub(super) fn undo(work: KeyEditor) {
 
 /// Writes an old version back over what is shown.
 pub(super) fn restore(work: KeyEditor, revision: u64) {
-    let seen = work.state.with_untracked(|state| state.seen());
+    let known_revision = work.state.with_untracked(|state| state.known_revision());
     let target = format!("/api/keys?key={}&restore={revision}", escape(&work.key()));
-    let write = ApiWrite::of(Method::POST, target).cas(seen);
+    let write = ApiWrite::of(Method::POST, target).cas(known_revision);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not restored").await {

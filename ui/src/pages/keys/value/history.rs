@@ -5,7 +5,7 @@ use std::sync::Arc;
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With, WithUntracked};
 
-use super::{action, desk::KeyEditor, write};
+use super::{action, editors::KeyEditor, write};
 use crate::{
     api::values,
     dom::{El, View, button, effect, el, spawn, switch, when},
@@ -30,17 +30,17 @@ struct VersionList {
 }
 
 /// Shows the history behind a toggle.
-pub(super) fn past(work: KeyEditor) -> View {
-    let route = Route::here();
-    let asked = route.query("past");
-    let is_open = move || asked.with(Option::is_some);
+pub(super) fn version_history(work: KeyEditor) -> View {
+    let route = Route::from_context();
+    let requested = route.query("past");
+    let is_open = move || requested.with(Option::is_some);
     let toggle = button("History")
         .class("value-past-toggle")
         .testid("value-history")
         .attr_of("aria-expanded", move || Some(is_open().to_string()))
         .on_click(move || {
-            let wanted = route.current().get("past").is_none().then_some("open");
-            route.replace(route.current().with("past", wanted));
+            let toggled = route.current().get("past").is_none().then_some("open");
+            route.replace(route.current().with("past", toggled));
         });
     el("div")
         .class("value-past")
@@ -50,7 +50,7 @@ pub(super) fn past(work: KeyEditor) -> View {
 }
 
 fn opened(work: KeyEditor) -> View {
-    let past = VersionList {
+    let version_list = VersionList {
         work,
         history: RwSignal::new(None),
         older: RwSignal::new(0),
@@ -58,22 +58,22 @@ fn opened(work: KeyEditor) -> View {
         oldest: RwSignal::new(0),
     };
     // Again with each new revision of the key.
-    let seen = Memo::new(move |_| work.state.with(|state| state.seen()));
+    let known_revision = Memo::new(move |_| work.state.with(|state| state.known_revision()));
     effect(move || {
         // A memo that nobody reads is not computed.
-        seen.get();
-        past.load(None);
+        known_revision.get();
+        version_list.load(None);
     });
     switch(
         move || {
-            past.history.with(|history| {
+            version_list.history.with(|history| {
                 history.as_ref().map(|history| match history {
                     Ok(history) => (history.revision, history.versions.len()),
                     Err(_) => (0, 0),
                 })
             })
         },
-        move |_| past.show(),
+        move |_| version_list.show(),
     )
 }
 
@@ -127,7 +127,7 @@ impl VersionList {
             _ => true,
         });
         if was_newest || !is_there(self.older) || !is_there(self.newer) {
-            let at = |place: usize| revisions.get(place).copied().unwrap_or(0);
+            let at = |position: usize| revisions.get(position).copied().unwrap_or(0);
             self.newer.set(at(0));
             self.older.set(at(1));
         }
@@ -225,7 +225,7 @@ impl VersionList {
             None => version.origin.clone(),
         };
         let current = move || {
-            let is_current = work.state.with(|state| state.seen() == revision);
+            let is_current = work.state.with(|state| state.known_revision() == revision);
             is_current.then(|| "This is the current version.".to_owned())
         };
         let restore = version.record.is_some().then(|| {

@@ -30,7 +30,7 @@ struct OpenEditors {
 }
 
 thread_local! {
-    static DESK: RefCell<OpenEditors> = RefCell::default();
+    static EDITORS: RefCell<OpenEditors> = RefCell::default();
 }
 
 /// A handle to one key's editing state.
@@ -46,7 +46,7 @@ pub(super) struct KeyEditor {
 pub(super) fn open(key: String) -> KeyEditor {
     guard();
     clear(&key);
-    let known = DESK.with_borrow(|desk| desk.kept.get(&key).map(|(work, _)| *work));
+    let known = EDITORS.with_borrow(|editors| editors.kept.get(&key).map(|(work, _)| *work));
     let work = known.unwrap_or_else(|| begin(&key));
     work.read();
     on_cleanup(move || leave(&key));
@@ -61,9 +61,9 @@ fn begin(key: &str) -> KeyEditor {
             state: RwSignal::new(EditState::default()),
             lock: RwSignal::new(None),
         };
-        let live = Live::here();
+        let live = Live::from_context();
         live.on_news(move |batch| work.news(batch));
-        let route = Route::here();
+        let route = Route::from_context();
         effect(move || {
             work.state.with(|state| state.draft.is_some());
             route.screen();
@@ -74,7 +74,7 @@ fn begin(key: &str) -> KeyEditor {
         effect(move || {
             let is_led = live.writes_off.with(Option::is_none);
             let is_poor = work.state.with_untracked(|state| match &state.found {
-                KeyState::Here(record) => record.copy_age.is_some(),
+                KeyState::Present(record) => record.copy_age.is_some(),
                 KeyState::Failed(_) => true,
                 KeyState::Loading | KeyState::Absent(_) => false,
             });
@@ -84,7 +84,7 @@ fn begin(key: &str) -> KeyEditor {
         });
         work
     });
-    DESK.with_borrow_mut(|desk| desk.kept.insert(key.to_owned(), (work, owner)));
+    EDITORS.with_borrow_mut(|editors| editors.kept.insert(key.to_owned(), (work, owner)));
     work
 }
 
@@ -101,8 +101,8 @@ fn root() -> Owner {
 fn leave(key: &str) {
     let is_needed =
         |(work, _): &(KeyEditor, Owner)| work.state.with_untracked(EditState::is_needed);
-    let ended = DESK.with_borrow_mut(|desk| match desk.kept.get(key) {
-        Some(kept) if !is_needed(kept) => desk.kept.remove(key),
+    let ended = EDITORS.with_borrow_mut(|editors| match editors.kept.get(key) {
+        Some(kept) if !is_needed(kept) => editors.kept.remove(key),
         _ => None,
     });
     if let Some((_, owner)) = ended {
@@ -112,15 +112,15 @@ fn leave(key: &str) {
 
 /// Drops the unneeded state of all keys except `but`.
 fn clear(but: &str) {
-    let others = DESK.with_borrow(|desk| desk.kept.keys().cloned().collect::<Vec<_>>());
+    let others = EDITORS.with_borrow(|editors| editors.kept.keys().cloned().collect::<Vec<_>>());
     for key in others.iter().filter(|key| *key != but) {
         leave(key);
     }
 }
 
 fn is_any(holds: impl Fn(&EditState) -> bool) -> bool {
-    DESK.with_borrow(|desk| {
-        let mut all = desk.kept.values();
+    EDITORS.with_borrow(|editors| {
+        let mut all = editors.kept.values();
         all.any(|(work, _)| work.state.with_untracked(&holds))
     })
 }
@@ -133,15 +133,15 @@ fn mark_title() {
     } else {
         ""
     };
-    let wanted = format!("{dot}{bare}");
-    if wanted != title {
-        document().set_title(&wanted);
+    let new_title = format!("{dot}{bare}");
+    if new_title != title {
+        document().set_title(&new_title);
     }
 }
 
 /// Asks before the tab is closed while something is unsaved or in flight.
 fn guard() {
-    if DESK.with_borrow_mut(|desk| std::mem::replace(&mut desk.is_guarded, true)) {
+    if EDITORS.with_borrow_mut(|editors| std::mem::replace(&mut editors.is_guarded, true)) {
         return;
     }
     let ask = |event: web_sys::Event| {
@@ -175,8 +175,8 @@ impl KeyEditor {
 
     /// Spawns a task that lives as long as the key's state, which is never dropped during a write.
     pub(super) fn spawn(self, task: impl Future<Output = ()> + 'static) {
-        let owner = DESK.with_borrow(|desk| {
-            let kept = desk.kept.get(&self.key());
+        let owner = EDITORS.with_borrow(|editors| {
+            let kept = editors.kept.get(&self.key());
             kept.map(|(_, owner)| owner.clone())
         });
         if let Some(owner) = owner {
@@ -222,7 +222,7 @@ impl KeyEditor {
                     };
                     let is_end = *event != KeyEvent::Put;
                     self.update(|state| {
-                        if state.heard(change) {
+                        if state.on_change(change) {
                             is_old = true;
                         } else if is_end && state.is_absent() {
                             is_old = false;

@@ -54,7 +54,7 @@ pub struct NodeView {
     /// None if never reported.
     pub log: Option<LogSpan>,
     /// Time of the last contact, if any.
-    pub heard: Option<u64>,
+    pub last_contact: Option<u64>,
     /// Acknowledgements to the leader that this page saw.
     pub beats: u32,
     /// Committed entries that it has not applied; none when one of the two is not known.
@@ -80,7 +80,7 @@ pub struct TermInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Topology {
     /// In the order of the names.
-    pub places: Vec<NodeView>,
+    pub nodes: Vec<NodeView>,
     pub serving: String,
     pub term: u64,
     /// Last index of any log that is known: the ribbon's end.
@@ -94,14 +94,14 @@ pub struct Topology {
     /// Approximate first index and number of each term that began while the page was open.
     pub terms: Vec<(u64, u64)>,
     /// Time of the last heartbeat.
-    pub heard: u64,
+    pub last_contact: u64,
     /// Time of each poll of the members, and the highest commit index reported.
     samples: VecDeque<(u64, u64)>,
 }
 
 impl Topology {
     /// Records a heartbeat received at `now`.
-    pub fn hear(&mut self, status: &NodeStatus, cluster: &ClusterStatus, now: u64) {
+    pub fn observe(&mut self, status: &NodeStatus, cluster: &ClusterStatus, now: u64) {
         let term = cluster.term.max(status.term);
         if term > self.term && self.term > 0 {
             self.terms.push((self.head + 1, term));
@@ -110,27 +110,27 @@ impl Topology {
         }
         self.term = self.term.max(term);
         self.serving.clone_from(&status.node);
-        let is_new = self.heard == 0;
-        self.heard = now;
+        let is_new = self.last_contact == 0;
+        self.last_contact = now;
         match status.role {
             // A removed node takes no part in elections.
             Role::Removed => (self.tenure, self.leaderless) = (None, None),
             _ => self.update_leader(status.leader.as_deref(), now, is_new),
         }
         let leading = leading(status, cluster);
-        let asked = asked(status, cluster).unwrap_or(now).min(now);
+        let polled_at = polled_at(status, cluster).unwrap_or(now).min(now);
         let mut members: Vec<&MemberStatus> = cluster.members.iter().collect();
         sort(&mut members, |a, b| a.address.node.cmp(&b.address.node));
         let of = members.len();
-        let places = members.into_iter().enumerate().map(|(at, member)| {
+        let nodes = members.into_iter().enumerate().map(|(at, member)| {
             let old = self
-                .places
+                .nodes
                 .iter()
                 .find(|old| old.node == member.address.node);
-            place(old, (at, of), member, status, leading, asked)
+            node_view(old, (at, of), member, status, leading, polled_at)
         });
-        self.places = places.collect();
-        self.measure(asked);
+        self.nodes = nodes.collect();
+        self.measure(polled_at);
         self.commit = self.commit.max(status.commit_index);
     }
 
@@ -163,19 +163,21 @@ impl Topology {
     #[must_use]
     pub fn leader(&self) -> Option<&NodeView> {
         let tenure = self.tenure.as_ref()?;
-        self.places.iter().find(|place| place.node == tenure.leader)
+        self.nodes
+            .iter()
+            .find(|node_view| node_view.node == tenure.leader)
     }
 
     /// Returns whether a majority of the voters is reachable from the serving node or its leader.
     #[must_use]
     pub fn has_majority(&self) -> bool {
-        let voters = self.places.iter().filter(|place| place.voter);
-        let (mut all, mut here) = (0, 0);
+        let voters = self.nodes.iter().filter(|node_view| node_view.voter);
+        let (mut all, mut reachable) = (0, 0);
         for voter in voters {
             all += 1;
-            here += usize::from(voter.seat != NodeRole::Unreachable);
+            reachable += usize::from(voter.seat != NodeRole::Unreachable);
         }
-        here > all / 2
+        reachable > all / 2
     }
 
     fn update_leader(&mut self, leader: Option<&str>, now: u64, is_new: bool) {
@@ -199,29 +201,32 @@ impl Topology {
     }
 
     /// Computes each member's lag.
-    fn measure(&mut self, asked: u64) {
+    fn measure(&mut self, polled_at: u64) {
         let known = |pick: fn(&LogSpan) -> u64| {
-            let logs = self.places.iter().filter_map(|place| place.log.as_ref());
+            let logs = self
+                .nodes
+                .iter()
+                .filter_map(|node_view| node_view.log.as_ref());
             logs.map(pick).max().unwrap_or_default()
         };
         self.head = known(|log| log.last);
         self.commit = known(|log| log.commit);
         // Reports from different nodes can make the commit index appear to fall.
         let last = self.samples.back().copied().unwrap_or_default();
-        if asked > last.0 {
-            self.samples.push_back((asked, self.commit.max(last.1)));
+        if polled_at > last.0 {
+            self.samples.push_back((polled_at, self.commit.max(last.1)));
             let surplus = self.samples.len().saturating_sub(SAMPLES);
             self.samples.drain(..surplus);
         }
         let leads = self.tenure.as_ref().map(|tenure| tenure.leader.as_str());
-        for place in &mut self.places {
+        for node_view in &mut self.nodes {
             // Without a leader nobody knows what is committed meanwhile.
-            let applied = place.log.map(|log| log.applied);
-            place.lag = leads
+            let applied = node_view.log.map(|log| log.applied);
+            node_view.lag = leads
                 .and(applied)
                 .map(|applied| self.commit.saturating_sub(applied));
-            place.behind = match (place.lag, applied) {
-                (Some(1..), Some(applied)) => behind(&self.samples, applied, asked),
+            node_view.behind = match (node_view.lag, applied) {
+                (Some(1..), Some(applied)) => behind(&self.samples, applied, polled_at),
                 _ => None,
             };
         }
@@ -239,25 +244,25 @@ fn leading<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Option<&'a
 }
 
 /// Returns the moment at which the members were asked, by the serving node's clock.
-fn asked(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
+fn polled_at(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
     let mut statuses = cluster.members.iter().filter_map(|m| m.status.as_ref());
     Some(statuses.find(|own| own.node == status.node)?.now_ms)
 }
 
 /// Builds the view of a member. All log positions come from the same poll: the serving node's newer status would make
 /// the others appear to lag.
-fn place(
+fn node_view(
     old: Option<&NodeView>,
     (at, of): (usize, usize),
     member: &MemberStatus,
     status: &NodeStatus,
     leading: Option<&NodeStatus>,
-    asked: u64,
+    polled_at: u64,
 ) -> NodeView {
     let node = &member.address.node;
     let serving = *node == status.node;
-    let said = match &member.status {
-        Some(said) => Some(said),
+    let reported = match &member.status {
+        Some(reported) => Some(reported),
         None => serving.then_some(status),
     };
     let progress = leading.and_then(|leader| {
@@ -265,28 +270,30 @@ fn place(
         followers.find(|follower| follower.node == *node)
     });
     let recent = |age: Option<u64>| age.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);
-    let is_heard =
+    let has_contact =
         recent(progress.and_then(|follower| follower.last_ack_ms)) || recent(member.last_heard_ms);
-    let seat = match said {
+    let seat = match reported {
         Some(_) if serving => own_seat(status),
-        Some(said) => match own_seat(said) {
+        Some(reported) => match own_seat(reported) {
             NodeRole::Leader if leading.is_some_and(|leader| leader.node != *node) => {
                 NodeRole::Unconfirmed
             }
             seat => seat,
         },
-        None if is_heard && status.leader.as_ref() == Some(node) => NodeRole::Leader,
-        None if is_heard => NodeRole::Unknown,
+        None if has_contact && status.leader.as_ref() == Some(node) => NodeRole::Leader,
+        None if has_contact => NodeRole::Unknown,
         None => NodeRole::Unreachable,
     };
-    let heard = match said {
-        Some(_) => Some(asked),
+    let last_contact = match reported {
+        Some(_) => Some(polled_at),
         None => [
-            old.and_then(|old| old.heard),
-            member.last_heard_ms.map(|age| asked.saturating_sub(age)),
+            old.and_then(|old| old.last_contact),
+            member
+                .last_heard_ms
+                .map(|age| polled_at.saturating_sub(age)),
             progress
                 .and_then(|follower| follower.last_ack_ms)
-                .map(|age| asked.saturating_sub(age)),
+                .map(|age| polled_at.saturating_sub(age)),
         ]
         .into_iter()
         .flatten()
@@ -308,11 +315,11 @@ fn place(
         serving,
         log: log(
             old.and_then(|old| old.log),
-            said,
+            reported,
             progress.map(|p| p.match_index),
             leading.map_or(0, |leader| leader.commit_index),
         ),
-        heard,
+        last_contact,
         beats: old.map_or(0, |old| old.beats) + u32::from(acked),
         lag: None,
         behind: None,
@@ -324,16 +331,16 @@ fn place(
 /// an unreachable member, stored and committed entries count as applied, as they will be once it runs.
 fn log(
     old: Option<LogSpan>,
-    said: Option<&NodeStatus>,
+    reported: Option<&NodeStatus>,
     matched: Option<u64>,
     committed: u64,
 ) -> Option<LogSpan> {
-    if let Some(said) = said {
+    if let Some(reported) = reported {
         return Some(LogSpan {
-            last: said.last_log_index,
-            commit: said.commit_index,
-            applied: said.applied_index,
-            snapshot: said.snapshot_index,
+            last: reported.last_log_index,
+            commit: reported.commit_index,
+            applied: reported.applied_index,
+            snapshot: reported.snapshot_index,
         });
     }
     let matched = matched.unwrap_or_default();
@@ -433,62 +440,75 @@ pub(crate) mod tests {
         status
     }
 
-    fn hear(seen: &mut Topology, status: &NodeStatus) {
-        seen.hear(status, &cluster(status), status.now_ms);
+    fn observe(topology: &mut Topology, status: &NodeStatus) {
+        topology.observe(status, &cluster(status), status.now_ms);
     }
 
     #[test]
     fn members_sit_in_the_order_of_their_names() {
-        let mut seen = Topology::default();
-        hear(&mut seen, &at(1_000, 41));
-        let names: Vec<_> = seen
-            .places
+        let mut topology = Topology::default();
+        observe(&mut topology, &at(1_000, 41));
+        let names: Vec<_> = topology
+            .nodes
             .iter()
-            .map(|place| place.node.as_str())
+            .map(|node_view| node_view.node.as_str())
             .collect();
         assert_eq!(names, ["node0", "node1", "node2"]);
-        assert_eq!(seen.places[2].at, 2);
-        assert_eq!(seen.places[0].seat, NodeRole::Leader);
+        assert_eq!(topology.nodes[2].at, 2);
+        assert_eq!(topology.nodes[0].seat, NodeRole::Leader);
     }
 
     #[test]
     fn each_new_acknowledgement_is_one_beat() {
-        let mut seen = Topology::default();
-        let beats = |seen: &Topology| seen.places[1].beats;
-        hear(&mut seen, &at(1_000, 41));
-        assert_eq!(beats(&seen), 0, "nothing came while this page looked");
-        hear(&mut seen, &at(2_000, 41));
-        assert_eq!(beats(&seen), 1);
+        let mut topology = Topology::default();
+        let beats = |topology: &Topology| topology.nodes[1].beats;
+        observe(&mut topology, &at(1_000, 41));
+        assert_eq!(beats(&topology), 0, "nothing came while this page looked");
+        observe(&mut topology, &at(2_000, 41));
+        assert_eq!(beats(&topology), 1);
         let mut later = at(3_000, 41);
         later.followers[0].last_ack_ms = Some(1_090);
-        hear(&mut seen, &later);
-        assert_eq!(beats(&seen), 1, "the same acknowledgement, a second older");
-        assert_eq!(seen.places[2].beats, 2);
+        observe(&mut topology, &later);
+        assert_eq!(
+            beats(&topology),
+            1,
+            "the same acknowledgement, a second older"
+        );
+        assert_eq!(topology.nodes[2].beats, 2);
     }
 
     #[test]
     fn the_serving_nodes_newer_word_makes_nobody_late() {
-        let mut seen = Topology::default();
+        let mut topology = Topology::default();
         let newer = at(1_900, 60);
-        seen.hear(&newer, &cluster(&at(1_000, 41)), 1_900);
-        assert_eq!(seen.commit, 60);
-        assert_eq!(seen.head, 41, "the ribbon is of one moment");
-        assert!(seen.places.iter().all(|place| place.lag == Some(0)));
-        assert_eq!(seen.places[1].heard, Some(1_000));
+        topology.observe(&newer, &cluster(&at(1_000, 41)), 1_900);
+        assert_eq!(topology.commit, 60);
+        assert_eq!(topology.head, 41, "the ribbon is of one moment");
+        assert!(
+            topology
+                .nodes
+                .iter()
+                .all(|node_view| node_view.lag == Some(0))
+        );
+        assert_eq!(topology.nodes[1].last_contact, Some(1_000));
     }
 
     #[test]
     fn a_silent_member_keeps_its_last_word() {
-        let mut seen = Topology::default();
-        hear(&mut seen, &at(1_000, 41));
+        let mut topology = Topology::default();
+        observe(&mut topology, &at(1_000, 41));
         let mut status = at(60_000, 90);
         let mut cluster = cluster(&status);
         silence(&mut status, &mut cluster, "node1");
-        seen.hear(&status, &cluster, 60_000);
-        let silent = &seen.places[1];
+        topology.observe(&status, &cluster, 60_000);
+        let silent = &topology.nodes[1];
         assert_eq!(silent.seat, NodeRole::Unreachable);
         assert_eq!(silent.log.map(|log| log.applied), Some(41));
-        assert_eq!(silent.heard, Some(51_000), "the leader heard it last");
+        assert_eq!(
+            silent.last_contact,
+            Some(51_000),
+            "the leader heard it last"
+        );
         assert_eq!(silent.lag, Some(49));
         assert_eq!(
             silent.behind,
@@ -497,7 +517,7 @@ pub(crate) mod tests {
                 at_least: false
             })
         );
-        assert!(seen.has_majority());
+        assert!(topology.has_majority());
     }
 
     #[test]
@@ -505,10 +525,14 @@ pub(crate) mod tests {
         let mut status = at(1_000, 90);
         let mut cluster = cluster(&status);
         silence(&mut status, &mut cluster, "node1");
-        let mut seen = Topology::default();
-        seen.hear(&status, &cluster, 1_000);
-        assert_eq!(seen.places[1].log.map(|log| log.last), Some(40));
-        assert_eq!(seen.places[1].lag, Some(50), "and nothing else is missing");
+        let mut topology = Topology::default();
+        topology.observe(&status, &cluster, 1_000);
+        assert_eq!(topology.nodes[1].log.map(|log| log.last), Some(40));
+        assert_eq!(
+            topology.nodes[1].lag,
+            Some(50),
+            "and nothing else is missing"
+        );
     }
 
     #[test]
@@ -522,22 +546,22 @@ pub(crate) mod tests {
                 member.status = Some(status.clone());
             }
         });
-        let mut seen = Topology::default();
-        seen.hear(&status, &cluster, 1_000);
-        assert_eq!(seen.places[1].seat, NodeRole::Unknown);
+        let mut topology = Topology::default();
+        topology.observe(&status, &cluster, 1_000);
+        assert_eq!(topology.nodes[1].seat, NodeRole::Unknown);
     }
 
     #[test]
     fn the_rate_is_that_of_the_last_seconds() {
-        let mut seen = Topology::default();
-        hear(&mut seen, &at(1_000, 100));
-        assert_eq!(seen.rate(), None);
-        hear(&mut seen, &at(3_000, 300));
-        assert_eq!(seen.rate(), Some(100.0));
+        let mut topology = Topology::default();
+        observe(&mut topology, &at(1_000, 100));
+        assert_eq!(topology.rate(), None);
+        observe(&mut topology, &at(3_000, 300));
+        assert_eq!(topology.rate(), Some(100.0));
         for second in 4..=20 {
-            hear(&mut seen, &at(second * 1_000, 300));
+            observe(&mut topology, &at(second * 1_000, 300));
         }
-        assert_eq!(seen.rate(), Some(0.0));
+        assert_eq!(topology.rate(), Some(0.0));
     }
 
     #[test]
@@ -553,55 +577,59 @@ pub(crate) mod tests {
     fn a_removed_node_knows_of_no_election() {
         let mut removed = at(1_000, 41);
         (removed.role, removed.leader) = (Role::Removed, None);
-        let mut seen = Topology::default();
-        hear(&mut seen, &removed);
-        assert_eq!((seen.tenure, seen.leaderless), (None, None));
+        let mut topology = Topology::default();
+        observe(&mut topology, &removed);
+        assert_eq!((topology.tenure, topology.leaderless), (None, None));
     }
 
     #[test]
     fn a_reign_that_began_before_the_page_is_learned_or_a_least() {
-        let mut seen = Topology::default();
-        hear(&mut seen, &at(100_000, 41));
-        let tenure = |seen: &Topology| {
-            seen.tenure
+        let mut topology = Topology::default();
+        observe(&mut topology, &at(100_000, 41));
+        let tenure = |topology: &Topology| {
+            topology
+                .tenure
                 .clone()
                 .map(|tenure| (tenure.since, tenure.at_least))
         };
-        assert_eq!(tenure(&seen), Some((100_000, true)));
-        seen.learn(&[], Some(40_000));
-        assert_eq!(tenure(&seen), Some((40_000, true)));
+        assert_eq!(tenure(&topology), Some((100_000, true)));
+        topology.learn(&[], Some(40_000));
+        assert_eq!(tenure(&topology), Some((40_000, true)));
         let mark = Mark {
             time_ms: 50_000,
             kind: MarkKind::Leader,
             text: String::new(),
         };
-        seen.learn(&[mark], Some(40_000));
-        assert_eq!(tenure(&seen), Some((50_000, false)));
+        topology.learn(&[mark], Some(40_000));
+        assert_eq!(tenure(&topology), Some((50_000, false)));
     }
 
     #[test]
     fn a_change_of_leader_begins_a_reign_and_a_term() {
-        let mut seen = Topology::default();
-        hear(&mut seen, &at(1_000, 41));
+        let mut topology = Topology::default();
+        observe(&mut topology, &at(1_000, 41));
         let mut without = at(2_000, 41);
         without.leader = None;
         without.role = Role::Candidate;
         without.term = 9;
-        hear(&mut seen, &without);
+        observe(&mut topology, &without);
         assert_eq!(
-            (seen.tenure.is_none(), seen.leaderless),
+            (topology.tenure.is_none(), topology.leaderless),
             (true, Some(2_000))
         );
-        assert_eq!(seen.places[0].lag, None, "nobody knows what is committed");
+        assert_eq!(
+            topology.nodes[0].lag, None,
+            "nobody knows what is committed"
+        );
         let mut after = at(4_000, 42);
         after.term = 9;
-        hear(&mut seen, &after);
-        assert_eq!(seen.leaderless, None);
-        let tenure = seen.tenure.clone().unwrap();
+        observe(&mut topology, &after);
+        assert_eq!(topology.leaderless, None);
+        let tenure = topology.tenure.clone().unwrap();
         assert_eq!(
             (tenure.since, tenure.at_least, tenure.term),
             (4_000, false, 9)
         );
-        assert_eq!(seen.terms, [(42, 9)]);
+        assert_eq!(topology.terms, [(42, 9)]);
     }
 }

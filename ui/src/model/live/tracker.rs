@@ -89,10 +89,10 @@ impl WriteTracker {
     }
 
     /// Decides after a lookup of the request id; `None` means no response.
-    pub fn looked_up(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> WriteStep {
-        match said {
-            Some(said) if said.status != RequestStatus::Unknown => {
-                self.known = Some(said);
+    pub fn looked_up(&mut self, now_ms: f64, response: Option<RequestOutcome>) -> WriteStep {
+        match response {
+            Some(response) if response.status != RequestStatus::Unknown => {
+                self.known = Some(response);
                 WriteStep::Send { after_ms: 0 }
             }
             _ if self.is_later_than(now_ms, RETRY_FOR_MS) => settle_now(),
@@ -101,14 +101,14 @@ impl WriteTracker {
     }
 
     /// Decides after an attempt to settle the request id; `None` means no response.
-    pub fn settled(&mut self, now_ms: f64, said: Option<RequestOutcome>) -> WriteStep {
-        match said {
+    pub fn settled(&mut self, now_ms: f64, response: Option<RequestOutcome>) -> WriteStep {
+        match response {
             // A resend returns the full original response, with the revision or the conflicting record.
-            Some(said) if said.outcome.is_some() => {
-                self.known = Some(said);
+            Some(response) if response.outcome.is_some() => {
+                self.known = Some(response);
                 WriteStep::Send { after_ms: 0 }
             }
-            Some(said) if said.status == RequestStatus::NotApplied => WriteStep::Refused,
+            Some(response) if response.status == RequestStatus::NotApplied => WriteStep::Refused,
             _ if self.is_later_than(now_ms, ASK_FOR_MS) => WriteStep::Unknown,
             _ => WriteStep::Settle { after_ms: PAUSE_MS },
         }
@@ -171,7 +171,7 @@ mod tests {
         ApiError::Unreachable("reset".to_owned())
     }
 
-    fn said(status: RequestStatus, http: Option<u16>) -> Option<RequestOutcome> {
+    fn response(status: RequestStatus, http: Option<u16>) -> Option<RequestOutcome> {
         Some(RequestOutcome {
             request_id: "a".to_owned(),
             status,
@@ -185,76 +185,76 @@ mod tests {
 
     #[test]
     fn a_write_without_a_leader_is_sent_again_for_five_seconds_and_then_refused() {
-        let mut fate = WriteTracker::default();
-        assert_eq!(fate.phase(), WritePhase::Sent);
+        let mut tracker = WriteTracker::default();
+        assert_eq!(tracker.phase(), WritePhase::Sent);
         let none = refused(ErrorCode::NoLeader);
         assert_eq!(
-            fate.failed(100.0, &none),
+            tracker.failed(100.0, &none),
             WriteStep::Send { after_ms: PAUSE_MS }
         );
-        assert_eq!(fate.phase(), WritePhase::Retrying);
+        assert_eq!(tracker.phase(), WritePhase::Retrying);
         assert_eq!(
-            fate.failed(5_000.0, &none),
+            tracker.failed(5_000.0, &none),
             WriteStep::Send { after_ms: PAUSE_MS }
         );
-        assert_eq!(fate.failed(5_100.0, &none), WriteStep::Refused);
+        assert_eq!(tracker.failed(5_100.0, &none), WriteStep::Refused);
     }
 
     #[test]
     fn what_the_request_itself_is_refused_for_is_said_at_once() {
-        let mut fate = WriteTracker::default();
+        let mut tracker = WriteTracker::default();
         let refusal = refused(ErrorCode::PreconditionFailed);
-        assert_eq!(fate.failed(0.0, &refusal), WriteStep::Refused);
+        assert_eq!(tracker.failed(0.0, &refusal), WriteStep::Refused);
     }
 
     #[test]
     fn a_lost_answer_is_asked_for_and_then_had_again() {
-        let mut fate = WriteTracker::default();
-        assert_eq!(fate.failed(0.0, &lost()), WriteStep::Ask);
-        assert_eq!(fate.phase(), WritePhase::Asking);
-        let applied = said(RequestStatus::Applied, Some(200));
+        let mut tracker = WriteTracker::default();
+        assert_eq!(tracker.failed(0.0, &lost()), WriteStep::Ask);
+        assert_eq!(tracker.phase(), WritePhase::Asking);
+        let applied = response(RequestStatus::Applied, Some(200));
         assert_eq!(
-            fate.looked_up(10.0, applied),
+            tracker.looked_up(10.0, applied),
             WriteStep::Send { after_ms: 0 }
         );
     }
 
     #[test]
     fn an_id_that_nobody_knows_is_sent_again() {
-        let mut fate = WriteTracker::default();
-        fate.failed(0.0, &lost());
-        let unknown = said(RequestStatus::Unknown, None);
+        let mut tracker = WriteTracker::default();
+        tracker.failed(0.0, &lost());
+        let unknown = response(RequestStatus::Unknown, None);
         assert_eq!(
-            fate.looked_up(10.0, unknown),
+            tracker.looked_up(10.0, unknown),
             WriteStep::Send { after_ms: PAUSE_MS }
         );
     }
 
     #[test]
     fn after_a_lost_answer_no_leader_is_no_refusal() {
-        let mut fate = WriteTracker::default();
-        fate.failed(0.0, &lost());
+        let mut tracker = WriteTracker::default();
+        tracker.failed(0.0, &lost());
         let none = refused(ErrorCode::NoLeader);
         assert_eq!(
-            fate.failed(900.0, &none),
+            tracker.failed(900.0, &none),
             WriteStep::Send { after_ms: PAUSE_MS }
         );
         assert_eq!(
-            fate.failed(5_000.0, &none),
+            tracker.failed(5_000.0, &none),
             WriteStep::Settle { after_ms: 0 }
         );
-        assert_eq!(fate.phase(), WritePhase::Asking);
+        assert_eq!(tracker.phase(), WritePhase::Asking);
     }
 
     #[test]
     fn a_settled_id_is_certain_either_way() {
-        let mut fate = WriteTracker::default();
-        fate.failed(0.0, &lost());
-        let withdrawn = said(RequestStatus::NotApplied, None);
-        assert_eq!(fate.settled(6_000.0, withdrawn), WriteStep::Refused);
-        let applied = said(RequestStatus::Applied, Some(201));
+        let mut tracker = WriteTracker::default();
+        tracker.failed(0.0, &lost());
+        let withdrawn = response(RequestStatus::NotApplied, None);
+        assert_eq!(tracker.settled(6_000.0, withdrawn), WriteStep::Refused);
+        let applied = response(RequestStatus::Applied, Some(201));
         assert_eq!(
-            fate.settled(6_000.0, applied),
+            tracker.settled(6_000.0, applied),
             WriteStep::Send { after_ms: 0 }
         );
         let outcome = FirstOutcome {
@@ -262,34 +262,40 @@ mod tests {
             revision: Some(7),
             keys: None,
         };
-        assert_eq!(fate.failed(6_100.0, &lost()), WriteStep::Applied(outcome));
+        assert_eq!(
+            tracker.failed(6_100.0, &lost()),
+            WriteStep::Applied(outcome)
+        );
     }
 
     #[test]
     fn a_refusal_that_is_kept_is_no_success() {
-        let mut fate = WriteTracker::default();
-        fate.failed(0.0, &lost());
-        let kept = said(RequestStatus::NotApplied, Some(412));
-        assert_eq!(fate.settled(6_000.0, kept), WriteStep::Send { after_ms: 0 });
-        assert_eq!(fate.failed(6_100.0, &lost()), WriteStep::Refused);
+        let mut tracker = WriteTracker::default();
+        tracker.failed(0.0, &lost());
+        let kept = response(RequestStatus::NotApplied, Some(412));
+        assert_eq!(
+            tracker.settled(6_000.0, kept),
+            WriteStep::Send { after_ms: 0 }
+        );
+        assert_eq!(tracker.failed(6_100.0, &lost()), WriteStep::Refused);
     }
 
     #[test]
     fn without_any_answer_the_outcome_stays_unknown() {
-        let mut fate = WriteTracker::default();
-        fate.failed(0.0, &lost());
+        let mut tracker = WriteTracker::default();
+        tracker.failed(0.0, &lost());
         assert_eq!(
-            fate.looked_up(4_000.0, None),
+            tracker.looked_up(4_000.0, None),
             WriteStep::Send { after_ms: PAUSE_MS }
         );
         assert_eq!(
-            fate.looked_up(6_000.0, None),
+            tracker.looked_up(6_000.0, None),
             WriteStep::Settle { after_ms: 0 }
         );
         assert_eq!(
-            fate.settled(7_000.0, None),
+            tracker.settled(7_000.0, None),
             WriteStep::Settle { after_ms: PAUSE_MS }
         );
-        assert_eq!(fate.settled(15_000.0, None), WriteStep::Unknown);
+        assert_eq!(tracker.settled(15_000.0, None), WriteStep::Unknown);
     }
 }

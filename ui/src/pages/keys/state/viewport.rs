@@ -27,8 +27,8 @@ impl Keys {
             return Vec::new();
         };
         let inner = inner.borrow();
-        let range = inner.sight.rows(inner.tree.len());
-        let active = inner.place();
+        let range = inner.viewport.rows(inner.tree.len());
+        let active = inner.position();
         let mut rows = inner.tree.rows(range.clone());
         if !range.contains(&active) {
             rows.extend(inner.tree.rows(active..active + 1));
@@ -46,7 +46,8 @@ impl Keys {
 
     /// Height of a row, pixels.
     pub(in crate::pages::keys) fn row_px(self) -> f64 {
-        self.inner().map_or(0.0, |inner| inner.borrow().sight.row)
+        self.inner()
+            .map_or(0.0, |inner| inner.borrow().viewport.row)
     }
 
     /// Reads the list's scroll offset and size.
@@ -65,9 +66,9 @@ impl Keys {
         let mut inner = inner.borrow_mut();
         match inner.goal.clone() {
             Some(ScrollTarget::Row(id)) => {
-                if let Some(place) = inner.tree.place(&id) {
+                if let Some(position) = inner.tree.position(&id) {
                     inner.goal = None;
-                    inner.go(place);
+                    inner.go(position);
                     return;
                 }
             }
@@ -99,8 +100,8 @@ impl Keys {
         {
             let mut inner = inner.borrow_mut();
             let len = inner.tree.len();
-            let from = (!inner.active.0.is_empty()).then(|| inner.place());
-            let Some(to) = inner.sight.step(key, from, len) else {
+            let from = (!inner.active.0.is_empty()).then(|| inner.position());
+            let Some(to) = inner.viewport.step(key, from, len) else {
                 return false;
             };
             inner.goal = (key == "End").then_some(ScrollTarget::End);
@@ -116,10 +117,10 @@ impl Keys {
         let Some(inner) = self.inner() else { return };
         {
             let mut inner = inner.borrow_mut();
-            let Some(place) = inner.tree.place(id) else {
+            let Some(position) = inner.tree.position(id) else {
                 return;
             };
-            inner.go(place);
+            inner.go(position);
         }
         self.touch();
     }
@@ -179,11 +180,11 @@ impl Keys {
 
 impl KeysInner {
     /// Makes a row active and scrolls it into view.
-    fn go(&mut self, place: usize) {
-        if let Some(row) = self.tree.rows(place..place + 1).first() {
-            self.active = (row.id(), place);
+    fn go(&mut self, position: usize) {
+        if let Some(row) = self.tree.rows(position..position + 1).first() {
+            self.active = (row.id(), position);
         }
-        let top = self.sight.show(place);
+        let top = self.viewport.show(position);
         self.scroll(top);
     }
 
@@ -192,35 +193,35 @@ impl KeysInner {
         let Some(list) = self.list.clone() else {
             return;
         };
-        let all = self.sight.px(self.tree.len());
+        let all = self.viewport.px(self.tree.len());
         if let Some(space) = list.first_element_child() {
             let style = space.unchecked_ref::<HtmlElement>().style();
             // Fails for a read-only style only.
             drop(style.set_property("height", &format!("{all}px")));
         }
-        let top = top.min(all - self.sight.height).max(0.0);
-        if (top - self.sight.top).abs() >= 0.5 {
+        let top = top.min(all - self.viewport.height).max(0.0);
+        if (top - self.viewport.top).abs() >= 0.5 {
             set_scroll_top(&list, top);
         }
-        self.sight.top = top;
+        self.viewport.top = top;
         self.keep_anchor();
     }
 
     /// Compensates for rows added or removed above the viewport.
     fn hold(&mut self) {
         let (id, above) = self.anchor.clone();
-        let place = self.tree.place(&id);
-        let top = match place {
-            Some(place) if self.sight.top > 0.0 => self.sight.px(place) + above,
-            _ => self.sight.top,
+        let position = self.tree.position(&id);
+        let top = match position {
+            Some(position) if self.viewport.top > 0.0 => self.viewport.px(position) + above,
+            _ => self.viewport.top,
         };
         self.scroll(top);
     }
 
     fn keep_anchor(&mut self) {
-        let first = self.sight.first();
+        let first = self.viewport.first();
         self.anchor = match self.tree.rows(first..first + 1).first() {
-            Some(row) => (row.id(), self.sight.top - self.sight.px(first)),
+            Some(row) => (row.id(), self.viewport.top - self.viewport.px(first)),
             None => (String::new(), 0.0),
         };
     }
@@ -230,14 +231,14 @@ impl KeysInner {
         let Some(list) = &self.list else {
             return false;
         };
-        let before = (self.sight.rows(self.tree.len()), self.sight.row);
-        self.sight.top = scroll_top(list);
-        self.sight.height = f64::from(list.client_height());
+        let before = (self.viewport.rows(self.tree.len()), self.viewport.row);
+        self.viewport.top = scroll_top(list);
+        self.viewport.height = f64::from(list.client_height());
         if let Some(row) = row {
-            self.sight.row = row;
+            self.viewport.row = row;
         }
         self.keep_anchor();
-        before != (self.sight.rows(self.tree.len()), self.sight.row)
+        before != (self.viewport.rows(self.tree.len()), self.viewport.row)
     }
 }
 
