@@ -1,9 +1,8 @@
-//! Two builds of the server beside each other: whether this one is slower than another one.
+//! Compares two builds of the server to detect a performance regression.
 //!
-//! A machine gets faster and slower by itself, by far more than builds differ. So each row is measured in
-//! many short pairs, first the one build and then the other, the next time the other way round. Each pair
-//! gives a ratio that whatever lasts longer than a pair cannot change; [`median`](crate::median) says what
-//! all of them are worth. While one system is measured, the other one has nothing to do.
+//! A machine's speed drifts by far more than builds differ. So each row is measured in many short pairs, in
+//! alternating order. Slow drift cancels out in each pair's ratio, and [`median`](crate::median) summarises the
+//! ratios. One cluster is idle while the other is measured.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -22,14 +21,13 @@ use crate::target::Target;
 
 /// A build is slower when its true ratio is certainly below this.
 const SLOWER_BELOW: f64 = 0.98;
-/// Nodes are at rest when they take at most this much processor time in such a time. The kernel counts in
-/// steps of 10 ms.
+/// Nodes are idle when they use at most this much CPU time per sample. The kernel counts in steps of 10 ms.
 const REST: Duration = Duration::from_millis(10);
 const REST_OF: Duration = Duration::from_millis(100);
-/// Longest wait for that.
+/// Timeout for the nodes to become idle.
 const REST_WITHIN: Duration = Duration::from_secs(60);
 
-/// What "no slower" is about.
+/// The rows that are checked for a regression.
 fn rows() -> [BenchRow; 5] {
     let put = |clients| BenchRow {
         operation: BenchOp::Put,
@@ -123,7 +121,7 @@ fn in_turns(
     Ok(pairs)
 }
 
-/// Waits until the nodes of a system have done what is left of the last measurement.
+/// Waits until the nodes have finished the background work of the last measurement.
 fn wait_at_rest(target: &Target) -> Result<()> {
     let end = Instant::now() + REST_WITHIN;
     let cpu_time = || target.cpu_time().context("a node has ended");
@@ -147,7 +145,7 @@ fn wait_at_rest(target: &Target) -> Result<()> {
 #[derive(Debug)]
 struct BuildComparison {
     estimate: Estimate,
-    /// Operations per second in the middle of all measurements.
+    /// Median operations per second of each build.
     rates: [f64; 2],
     errors: [u64; 2],
 }
@@ -180,7 +178,7 @@ impl BuildComparison {
         })
     }
 
-    /// Returns whether all of the interval is below what counts as slower.
+    /// Returns whether the whole confidence interval is below the regression threshold.
     fn is_slower(&self) -> bool {
         self.estimate.high < SLOWER_BELOW
     }

@@ -1,5 +1,4 @@
-//! What the bench asks members of etcd besides its load: their version, which of them leads, and
-//! whether they keep what is put.
+//! Requests to etcd outside the load: its version, its leader, and a read-back check.
 
 use std::io;
 use std::path::Path;
@@ -16,7 +15,7 @@ const STATUS_LEADER: u64 = 4;
 const HEADER_MEMBER: u64 = 2;
 const KV_VALUE: u64 = 5;
 
-/// Returns what `--version` says first.
+/// Returns the first line of `--version`.
 ///
 /// # Errors
 ///
@@ -41,7 +40,7 @@ pub(crate) fn version(binary: &Path) -> Result<String> {
 ///
 /// # Errors
 ///
-/// It does not answer.
+/// The member does not respond.
 pub(crate) async fn leads(address: &str) -> io::Result<bool> {
     let mut session = Grpc::open(address).await?;
     let status = session.ask("/etcdserverpb.Maintenance/Status").await?;
@@ -54,7 +53,7 @@ pub(crate) async fn leads(address: &str) -> io::Result<bool> {
 ///
 /// # Errors
 ///
-/// It does not.
+/// A member does not return the value.
 pub(crate) async fn check(addresses: &[String], value_bytes: usize) -> Result<()> {
     let key = "bench-check";
     for (writer, letter) in addresses.iter().zip(b'a'..) {
@@ -63,7 +62,7 @@ pub(crate) async fn check(addresses: &[String], value_bytes: usize) -> Result<()
         let answer = Grpc::open(writer).await?.exchange(put).await?;
         ensure!(answer == BenchReply::Done, "put at {writer}: {answer:?}");
         for reader in addresses {
-            // In this order: a member that has answered the first has applied the put.
+            // Order matters: a member that has served the consistent read has applied the put.
             for level in ["consistent", "stale"] {
                 let mut session = Grpc::open(reader).await?;
                 let answer = session.exchange(BenchRequest::Get { key, level }).await?;

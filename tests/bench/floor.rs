@@ -1,5 +1,5 @@
-//! The floor of all reads over HTTP: an axum handler that answers every request with one value, in as
-//! many processes as there are nodes. What a read of Conclave costs beyond it is Conclave's own.
+//! The baseline ("floor") for HTTP reads: an axum handler that returns a fixed value, in one process per node. Any
+//! cost above it is Conclave's overhead.
 
 use std::net::Ipv4Addr;
 use std::process::{Child, Command, Stdio};
@@ -74,11 +74,11 @@ impl Drop for Handlers {
     }
 }
 
-/// Is a handler: serves until it is killed. `args` are the port and the bytes of the value.
+/// Runs one handler process until it is killed. `args` are the port and the value size in bytes.
 ///
 /// # Errors
 ///
-/// The arguments are no such numbers, or the port is taken.
+/// The arguments are invalid, or the port is in use.
 pub(crate) fn serve(args: &[String]) -> Result<()> {
     let [port, value_bytes] = args else {
         anyhow::bail!("{SERVE} needs a port and a number of bytes");
@@ -89,14 +89,14 @@ pub(crate) fn serve(args: &[String]) -> Result<()> {
         let value = value.clone();
         async move { value }
     };
-    // As many threads as Conclave has: tokio's own number.
+    // Tokio's default thread count, as in Conclave.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
     runtime.block_on(async {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let listener = listener.tap_io(|stream| {
-            // Without it the answers would only be later.
+            // A failure only adds latency.
             drop(stream.set_nodelay(true));
         });
         let router = Router::new().route("/api/keys/{*key}", get(answer));

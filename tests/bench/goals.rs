@@ -8,7 +8,7 @@ use crate::table::{Pairs, RowResult, decimal, hundredths, milliseconds};
 
 /// Most resident bytes of a node after 100,000 keys of 256 bytes.
 const RESIDENT: u64 = 120_000_000;
-/// The keys and bytes that this goal speaks of.
+/// Key count and value size for the memory goal.
 pub(crate) const LOADED: (usize, usize) = (100_000, 256);
 const NOT_MEASURED: &str = "not measured";
 const OF_ONE: (BenchOp, ClientRouting, usize) = (BenchOp::Put, ClientRouting::Leader, 1);
@@ -16,7 +16,7 @@ const OF_ONE: (BenchOp, ClientRouting, usize) = (BenchOp::Put, ClientRouting::Le
 /// What is compared with the goals.
 #[derive(Debug)]
 pub(crate) struct GoalInputs<'a> {
-    /// The rows beside etcd.
+    /// The rows against etcd.
     pub(crate) pairs: &'a [Pairs],
     /// A stale read beside the floor.
     pub(crate) floor: Option<&'a Pairs>,

@@ -1,4 +1,4 @@
-//! etcd's side of the load: gRPC calls, one under way at a time.
+//! etcd's side of the load: gRPC calls, one in flight at a time.
 
 use std::io;
 
@@ -10,7 +10,7 @@ const PUT_KEY: u32 = 1;
 const PUT_VALUE: u32 = 2;
 const RANGE_KEY: u32 = 1;
 const RANGE_SERIALIZABLE: u32 = 7;
-/// Of an answer: what a range found.
+/// Of a response: what a range found.
 pub(crate) const RANGE_KVS: u64 = 2;
 
 /// One connection.
@@ -18,7 +18,7 @@ pub(crate) const RANGE_KVS: u64 = 2;
 pub(crate) struct Grpc {
     connection: Http2,
     authority: String,
-    /// The heads of the two calls, which are the same each time.
+    /// Cached header blocks of the two calls.
     put: Vec<u8>,
     range: Vec<u8>,
     message: Vec<u8>,
@@ -70,7 +70,7 @@ impl Grpc {
     ///
     /// # Errors
     ///
-    /// The connection is of no more use, or the member refuses.
+    /// The connection is unusable, or the member refuses.
     pub(crate) async fn ask(&mut self, path: &str) -> io::Result<&[u8]> {
         let head = http2::head(&self.authority, path)?;
         self.message.clear();
@@ -82,7 +82,7 @@ impl Grpc {
         self.answer()
     }
 
-    /// Returns the message of the last answer.
+    /// Returns the message of the last response.
     ///
     /// # Errors
     ///

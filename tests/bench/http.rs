@@ -1,5 +1,4 @@
-//! Conclave's side of the load: requests rendered into a buffer that is used again; of an answer
-//! only the status and the content length are looked at.
+//! The load generator's HTTP client. It reuses its request buffer and parses only the status and content length.
 
 use std::io::{self, Write as _};
 

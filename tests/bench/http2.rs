@@ -1,4 +1,4 @@
-//! One HTTP/2 connection with one call under way at a time (RFC 9113, RFC 7541).
+//! One HTTP/2 connection with one call in flight at a time (RFC 9113, RFC 7541).
 //!
 //! Written by hand because a whole HTTP/2 library costs about twice as much per call, and the
 //! generator shares its cores with the servers. It does what calls of one small message need, and
@@ -29,11 +29,11 @@ const FRAME_HEAD: usize = 9;
 const FRAME: usize = 16_384;
 /// Longest answer taken; those of the bench are far shorter. Also each stream's window.
 const ANSWER: u32 = 4 << 20;
-/// What either side may send over a connection before it is given more.
+/// Initial flow-control window of a connection.
 const FIRST_WINDOW: i64 = 65_535;
-/// What the server is given at first on top of that, and again when it has used half of it.
+/// Extra window granted to the server at the start, and refilled when half is used.
 const MORE_WINDOW: u32 = 1 << 30;
-/// Stream ids end here; a connection that has used them is of no more use.
+/// Stream ids end here; a connection that has used them is unusable.
 const LAST_STREAM: u32 = (1 << 31) - 1;
 
 /// `grpc-status` in HPACK's Huffman code.
@@ -44,12 +44,12 @@ const STATUS_HUFFMAN: [u8; 8] = [0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f]
 pub(crate) struct Http2 {
     stream: TcpStream,
     next_stream: u32,
-    /// What is sent at once: answers to the server's own frames ride along with the next call.
+    /// Output buffer. Replies to the server's control frames are sent with the next call.
     out: Vec<u8>,
     input: Vec<u8>,
-    /// Bytes of messages that the server still takes.
+    /// Remaining send window, in bytes.
     window: i64,
-    /// Bytes of messages that the server was not yet given back.
+    /// Bytes received since the last window update.
     received: u32,
     answer: Vec<u8>,
 }
@@ -64,7 +64,7 @@ struct Http2Frame<'a> {
 }
 
 impl Http2 {
-    /// Begins a connection; the server's own beginning is read with the first answer.
+    /// Starts a connection. The server's preface is read with the first response.
     pub(crate) fn new(stream: TcpStream) -> Self {
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         // No table of headers, no pushes, and streams that never wait for their window.
@@ -90,7 +90,7 @@ impl Http2 {
     ///
     /// # Errors
     ///
-    /// The message is longer than one frame, or the connection is of no more use.
+    /// The message is longer than one frame, or the connection is unusable.
     pub(crate) async fn call(&mut self, head: &[u8], message: &[u8]) -> io::Result<Vec<u8>> {
         if message.len() > FRAME || self.next_stream >= LAST_STREAM {
             return Err(bad("a message or a connection that is too long"));
@@ -116,7 +116,7 @@ impl Http2 {
         }
     }
 
-    /// Returns the message of the last answer.
+    /// Returns the message of the last response.
     pub(crate) fn answer(&self) -> &[u8] {
         &self.answer
     }
@@ -246,7 +246,7 @@ fn split_frame(input: &[u8]) -> io::Result<Option<(Http2Frame<'_>, &[u8])>> {
     Ok(Some((frame, rest)))
 }
 
-/// Refuses windows of streams into which one frame would not fit.
+/// Rejects a stream window that is smaller than one frame.
 fn check_settings(payload: &[u8]) -> io::Result<()> {
     for setting in payload.chunks(6) {
         if let [0, 4, value @ ..] = setting
@@ -278,7 +278,7 @@ fn find_status(mut block: &[u8]) -> io::Result<Vec<u8>> {
         };
         let index = take_integer(&mut block, prefix_bits)?;
         match prefix_bits {
-            // The static table has no gRPC, and a table of our own we have not.
+            // The static table has no gRPC headers, and the dynamic table is disabled.
             7 if index <= 61 => {}
             5 if index == 0 => {}
             5 | 7 => return Err(bad("a header from a table that there is not")),

@@ -1,7 +1,7 @@
-//! The load: clients with one request under way each, on one thread.
+//! The load: clients with one request in flight each, on one thread.
 //!
-//! A generator that costs more than the servers measures itself: so each protocol is written by hand
-//! and as lean as it can be, and what the generator used is part of the outcome.
+//! The generator must cost less than the servers, or it becomes the bottleneck. So the protocol clients are
+//! minimal, and the result includes the generator's CPU time.
 
 use std::cell::RefCell;
 use std::fmt::Write as _;
@@ -29,7 +29,7 @@ pub(crate) enum BenchOp {
     Get(&'static str),
 }
 
-/// How the servers are spoken to.
+/// The wire protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// Conclave's API.
@@ -46,11 +46,11 @@ pub(crate) enum BenchRequest<'a> {
     Get { key: &'a str, level: &'a str },
 }
 
-/// What a server said.
+/// The outcome of one request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum BenchReply {
     Done,
-    /// It said no, or a get found nothing.
+    /// The server returned an error, or a get found no key.
     Refused(String),
 }
 
@@ -60,14 +60,14 @@ pub(crate) trait BenchSession: Sized {
     ///
     /// # Errors
     ///
-    /// Nobody is there.
+    /// The connection fails.
     async fn open(address: &str) -> io::Result<Self>;
 
     /// Sends a request and reads its answer whole.
     ///
     /// # Errors
     ///
-    /// The connection is of no more use.
+    /// The connection is unusable.
     async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply>;
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct BenchLoad {
     pub(crate) protocol: Protocol,
     pub(crate) operation: BenchOp,
     pub(crate) clients: usize,
-    /// `host:port`; client n uses the n-th, round and round.
+    /// `host:port`; client n uses the n-th address, round-robin.
     pub(crate) addresses: Vec<String>,
     pub(crate) keys: usize,
     pub(crate) value_bytes: usize,
@@ -85,7 +85,7 @@ pub(crate) struct BenchLoad {
     pub(crate) duration: Duration,
 }
 
-/// What came out.
+/// The result of a load run.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct LoadResult {
     pub(crate) latencies: NanoHistogram,
@@ -101,7 +101,7 @@ pub(crate) struct LoadResult {
 ///
 /// # Errors
 ///
-/// There is no runtime to be had.
+/// The runtime cannot be created.
 pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -231,7 +231,7 @@ impl BenchClient {
 ///
 /// # Errors
 ///
-/// Nobody is there.
+/// The connection fails.
 pub(crate) async fn connect(address: &str) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;

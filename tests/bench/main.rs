@@ -1,8 +1,6 @@
-//! `conclave-bench`: one table of what three nodes and their load do on this machine, alone or
-//! beside etcd or another build of the server.
+//! `conclave-bench`: benchmarks three nodes on this machine, alone or against etcd or another build.
 //!
-//! It prints what it measured and nothing that it did not: a row with errors shows them, and an
-//! example of one.
+//! A row with errors shows their count and one example.
 #![expect(clippy::print_stdout, reason = "the table is the product")]
 
 mod beside;
@@ -42,9 +40,9 @@ use rows::{BenchRow, ClientRouting, LOAD, MULTI_MASTER, rows};
 use table::{Pairs, RowResult};
 use target::Target;
 
-/// Before each measurement beside etcd, for what the system measured before still has to write.
+/// Pause before each measurement against etcd, so that the previous system can finish writing.
 const SETTLE: Duration = Duration::from_millis(500);
-/// For the processor time of systems that nobody uses.
+/// Sampling period for idle CPU usage.
 const IDLE: Duration = Duration::from_secs(5);
 
 fn main() -> Result<()> {
@@ -223,8 +221,7 @@ fn chosen(options: &Options) -> impl Iterator<Item = BenchRow> {
         .filter(|row| row.name().contains(&options.only))
 }
 
-/// Measures both systems in turns. Each one goes first as often as the other: a machine that gets
-/// slower or faster meanwhile favours nobody.
+/// Measures both systems in alternating order, so that drift in machine speed favours neither.
 fn measure_both(
     runtime: &Runtime,
     options: &Options,
@@ -236,7 +233,7 @@ fn measure_both(
         measure(runtime, target, options, row)
     };
     let turns = match row.operation {
-        // A second one would find the keys there.
+        // A second load would overwrite keys instead of creating them.
         BenchOp::Load => 1,
         BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.repeat,
     };

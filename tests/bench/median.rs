@@ -1,9 +1,9 @@
-//! The median of ratios, and the interval that the true one is in with a probability of 95 %.
+//! The median of ratios, with its 95 % confidence interval.
 //!
-//! The interval is that of order statistics (the sign test turned round): it asks nothing of the ratios
-//! but that one says nothing about the next. Of `n` sorted ratios it goes from the `k`-th smallest to the
-//! `k`-th largest. The true median lies outside when at most `k - 1` of `n` throws of a coin show heads, or
-//! at most `k - 1` show tails; `k` is the largest number for which that happens in at most 5 % of all cases.
+//! The interval uses order statistics (the inverted sign test) and assumes only that the ratios are independent. Of
+//! `n` sorted ratios it spans the `k`-th smallest to the `k`-th largest. It misses the true median as often as `n`
+//! coin tosses give fewer than `k` heads or fewer than `k` tails. `k` is the largest number that keeps this
+//! probability at or below 5 %.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ pub(crate) const LEAST: u64 = 6;
 /// Above it the probabilities are too small for the arithmetic.
 pub(crate) const MOST: u64 = 1_000;
 
-/// What ratios say of the true one.
+/// A median and its confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Estimate {
     pub(crate) median: f64,
@@ -46,7 +46,7 @@ impl fmt::Display for Estimate {
 /// Returns `k` for so many ratios; `None` where there is none.
 fn rank(count: usize) -> Option<usize> {
     let count = u32::try_from(count).ok()?;
-    // Of `at` heads, and of at most so many.
+    // Probability of exactly `at` heads, and of at most `at` heads.
     let mut probability = 0.5_f64.powi(i32::try_from(count).ok()?);
     let mut sum = probability;
     let mut at = 0;

@@ -41,7 +41,7 @@ machine and prints one table.
 const PAIRS_BESIDE: u64 = 60;
 const SECONDS_BESIDE: u64 = 1;
 
-/// Longest value beside etcd: its request is one frame.
+/// Longest value against etcd: its request is one frame.
 const BESIDE_ETCD: usize = 16_000;
 
 /// What to measure.
@@ -66,9 +66,9 @@ pub(crate) struct Options {
 /// Which change streams are measured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WatchMode {
-    /// So many watchers that read, a row for each number.
+    /// Numbers of reading watchers, one row each.
     Readers(Vec<usize>),
-    /// So many that never read.
+    /// Number of watchers that never read.
     Stalled(usize),
 }
 
@@ -146,7 +146,7 @@ impl Options {
         Ok(Some(options))
     }
 
-    /// Sets what is usual beside another build, and checks what is asked for.
+    /// Applies the defaults for comparing two builds and validates the options.
     fn measure_beside(&mut self, repeat: Option<u64>) -> Result<()> {
         let others = self.etcd.is_some() || self.watch.is_some() || self.goals;
         ensure!(

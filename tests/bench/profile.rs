@@ -1,4 +1,4 @@
-//! Where the processor time of a put goes, by the threads of the nodes, and what it would allow at most.
+//! CPU time per put, by node thread, and the throughput limit that it implies.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::options::Options;
 use crate::rows::{BenchRow, ClientRouting};
 use crate::target::Target;
 
-/// Threads that took less than this of a put together are left out.
+/// Threads that together use less CPU time per put than this are omitted.
 const LEAST: Duration = Duration::from_nanos(500);
 
 /// Loads Conclave once more with so many clients, and prints it.

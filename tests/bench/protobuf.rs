@@ -26,7 +26,7 @@ pub(crate) fn frame(buffer: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     buffer[start + 1..start + PREFIX].copy_from_slice(&length.to_be_bytes());
 }
 
-/// Returns the one message of an answer.
+/// Returns the one message of a response.
 ///
 /// # Errors
 ///
@@ -48,7 +48,7 @@ pub(crate) fn put_bytes(buffer: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     buffer.extend_from_slice(bytes);
 }
 
-/// Appends a field that is a number or, as 0 or 1, a truth.
+/// Appends an integer or boolean field.
 pub(crate) fn put_number(buffer: &mut Vec<u8>, field: u32, number: u64) {
     put_varint(buffer, u64::from(field) << 3);
     put_varint(buffer, number);
@@ -66,7 +66,7 @@ fn put_varint(buffer: &mut Vec<u8>, mut number: u64) {
 ///
 /// # Errors
 ///
-/// The bytes are no message.
+/// The message is malformed.
 pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<ProtoValue<'_>>> {
     let mut found = None;
     while !message.is_empty() {
@@ -92,7 +92,7 @@ pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<ProtoVa
 ///
 /// # Errors
 ///
-/// The bytes are no message.
+/// The message is malformed.
 pub(crate) fn find_bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
     match find(message, wanted)? {
         Some(ProtoValue::Bytes(bytes)) => Ok(bytes),
@@ -104,7 +104,7 @@ pub(crate) fn find_bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
 ///
 /// # Errors
 ///
-/// The bytes are no message.
+/// The message is malformed.
 pub(crate) fn find_number(message: &[u8], wanted: u64) -> io::Result<u64> {
     match find(message, wanted)? {
         Some(ProtoValue::Number(number)) => Ok(number),

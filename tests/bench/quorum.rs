@@ -1,5 +1,5 @@
-//! The floor of a put by one client: what three members must do at least before one of them may
-//! acknowledge it, each by a thread that does nothing else.
+//! The baseline ("floor") for one client's put: the minimum work of three members before an acknowledgement. Each
+//! member is a dedicated thread.
 //!
 //! ```text
 //! client ─request─► leader ─entry─► follower: append, fdatasync ─answer─┐
@@ -9,7 +9,7 @@
 //! ```
 //!
 //! There is no HTTP, no Raft and no state machine in it, and a message is one datagram on the loopback.
-//! What a put of Conclave or of etcd takes beyond it is their own.
+//! Any latency above it is the overhead of Conclave or etcd.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -27,7 +27,7 @@ const PUTS: u64 = 2_000;
 const HEAD: usize = 8;
 /// Largest message.
 const MOST: usize = 65_000;
-/// Longest wait for a message: on the loopback none is lost unless something is wrong.
+/// Timeout for a message: on the loopback none is lost unless something is wrong.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Measures puts of values of so many bytes, one after the other.
@@ -46,7 +46,7 @@ pub(crate) fn measure(value_bytes: usize) -> Result<NanoHistogram> {
         thread::spawn(move || lead(&leader, followers)),
     ];
     let latencies = put_all(&client, at, value_bytes);
-    // An empty message ends whoever gets it.
+    // An empty message stops its receiver.
     for member in followers.into_iter().chain([at]) {
         client.send_to(&[], member)?;
     }
@@ -100,7 +100,7 @@ fn lead(socket: &UdpSocket, followers: [SocketAddr; 2]) -> Result<()> {
             return Ok(());
         }
         if followers.contains(&client) {
-            // The slower one's answer to the put before.
+            // The slower follower's response to the previous put.
             continue;
         }
         for follower in followers {

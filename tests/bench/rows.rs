@@ -44,7 +44,7 @@ pub(crate) const LOAD: BenchRow = BenchRow {
     clients: 64,
 };
 
-/// Not measured beside etcd, which has no such keys.
+/// Not measured against etcd, which has no such keys.
 pub(crate) const MULTI_MASTER: BenchRow = BenchRow {
     operation: BenchOp::MultiPut,
     through: ClientRouting::AllNodes,
@@ -52,7 +52,7 @@ pub(crate) const MULTI_MASTER: BenchRow = BenchRow {
 };
 
 impl BenchRow {
-    /// Returns the name with what etcd does where it has another word or nothing of the kind.
+    /// Returns the row's name, with etcd's equivalent where it differs.
     pub(crate) fn name_beside_etcd(self) -> String {
         let note = match self.operation {
             BenchOp::Put | BenchOp::MultiPut | BenchOp::Load => "",
@@ -90,7 +90,7 @@ pub(crate) fn rows() -> Vec<BenchRow> {
         ClientRouting::Followers,
         ClientRouting::AllNodes,
     ] {
-        // One client of all nodes would be one of the leader.
+        // A single client would connect only to the leader.
         let few = if through == ClientRouting::AllNodes {
             &[][..]
         } else {

@@ -1,7 +1,7 @@
-//! What watchers that never read do to the node that serves them and to the others.
+//! Measures how stalled watchers, which never read, affect their node and other clients.
 //!
-//! The same load runs three times: without them, with them, and without them again. One that the
-//! node has closed is replaced at once, so that all the time there are as many.
+//! The same load runs without, with, and again without stalled watchers. A watcher that the node closes is replaced
+//! at once, so their number stays constant.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,15 +26,15 @@ const CLIENTS: usize = 64;
 const KEYS: usize = 10_000;
 /// Writes of the whole run at most.
 const MOST: usize = 8_000_000;
-/// Changes that a stalled watcher begins with: more than the kernels take for it.
+/// Initial backlog of a stalled watcher, in changes: more than the socket buffers hold.
 const BEHIND: u64 = 8_000;
 /// Time without load before memory is looked at.
 const SETTLE: Duration = Duration::from_secs(3);
 /// Of the first load nothing is printed: it fills the keys, the ring and the allocator.
 const WARM_UP: Duration = Duration::from_secs(10);
-/// Time between two looks at memory and connections.
+/// Sampling interval for memory and connections.
 const LOOK: Duration = Duration::from_millis(250);
-/// Time at the end of a load whose memory counts as what the node uses under it.
+/// Number of final samples that count as memory use under load.
 const LAST: usize = 40;
 /// Stalled watchers whose end is looked at.
 const LOOKED_AT: usize = 10;
@@ -103,7 +103,7 @@ impl StallRun<'_> {
         let mut before = self.resident();
         let without = self.load(&mut [], self.options.seconds).await?;
         print(0, before, &without);
-        // Nothing is written meanwhile: what the node uses more, it uses for them.
+        // No writes are running, so any memory growth is due to the stalled watchers.
         tokio::time::sleep(SETTLE).await;
         before = self.resident();
         let since = without.seen.revision.saturating_sub(BEHIND);

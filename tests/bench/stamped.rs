@@ -1,4 +1,4 @@
-//! Writers whose writes can be told apart: as fast as they can, or so many a second.
+//! Writers that number each write, at full speed or at a fixed rate.
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(crate) const PREFIX: &str = "watched/";
 /// What is written.
 #[derive(Debug, Clone)]
 pub(crate) struct WriteLoad {
-    /// Client n uses the n-th, round and round.
+    /// Client n uses the n-th address, round-robin.
     pub(crate) addresses: Vec<String>,
     pub(crate) clients: usize,
     /// Writes per second of all clients together; `None`: each sends when it was answered.
@@ -56,7 +56,7 @@ impl TimedWriters {
     ///
     /// # Errors
     ///
-    /// There was no runtime to be had.
+    /// The runtime could not be created.
     pub(crate) fn stop(self) -> io::Result<Vec<String>> {
         self.stop.store(true, Ordering::Relaxed);
         let joined = self.thread.join();

@@ -75,7 +75,7 @@ impl WriteTimes {
     }
 }
 
-/// Returns the number of the write that a `put` tells of: that of its record, not of the one before.
+/// Returns the write number in a `put` event, taken from the new record and not the previous one.
 pub(crate) fn number_in(data: &[u8]) -> Option<usize> {
     static BEGIN: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(br#""value":""#));
     let at = BEGIN.find(data)? + BEGIN.needle().len();

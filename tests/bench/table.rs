@@ -19,8 +19,7 @@ impl RowResult {
         self.outcome.latencies.total() * 1_000 / millis.max(1)
     }
 
-    /// Returns how many operations a second `cores` that never wait can do, as each takes of them what it
-    /// took here.
+    /// Returns the throughput limit of `cores` fully busy cores, at the measured CPU time per operation.
     pub(crate) fn most_per_second(&self, cores: usize) -> Option<u64> {
         let busy = self.outcome.own_cpu + self.servers_cpu?;
         let all = Duration::from_secs(1).as_nanos() * cores as u128;
@@ -68,7 +67,7 @@ pub(crate) struct Pairs {
 }
 
 impl Pairs {
-    /// Returns the measurement in the middle of those of one system.
+    /// Returns the median measurement of one system.
     pub(crate) fn median(&self, system: usize) -> Option<&RowResult> {
         let mut of_system: Vec<_> = self.pairs.iter().map(|pair| &pair[system]).collect();
         of_system.sort_by_key(|measured| measured.per_second());
@@ -177,7 +176,7 @@ pub(crate) fn cpu_beside_etcd(all: &[Pairs]) {
     }
 }
 
-/// Prints how much of one core the nodes of a system take while nobody asks anything of them.
+/// Prints the idle CPU usage of a system's nodes, as a share of one core.
 pub(crate) fn idle(system: &str, used: Option<Duration>, during: Duration) {
     match used {
         Some(used) => {

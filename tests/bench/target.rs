@@ -1,5 +1,4 @@
-//! The nodes under load: three of the bench's own, of Conclave, of etcd or of the floor, or
-//! running ones.
+//! The nodes under load: three started by the bench (Conclave, etcd or the baseline), or an existing cluster.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -20,7 +19,7 @@ use crate::options::Options;
 
 /// Writes measured for the device's own speed.
 const SYNCS: u32 = 500;
-/// Longest wait for a node that is asked whether it leads.
+/// Timeout for a node that is asked whether it leads.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Longest time until somebody leads.
@@ -69,7 +68,7 @@ impl Target {
     ///
     /// # Errors
     ///
-    /// None leads.
+    /// No leader is elected.
     pub(crate) async fn open_binary(options: &Options, binary: Option<&Path>) -> Result<Self> {
         let args: Vec<_> = options.node_args.iter().map(String::as_str).collect();
         let nodes = Cluster::builder().args(&args).binary(binary);
@@ -88,7 +87,7 @@ impl Target {
     ///
     /// # Errors
     ///
-    /// They do not start, or do not.
+    /// The members do not start, or fail the check.
     pub(crate) async fn open_etcd(binary: &Path, value_bytes: usize) -> Result<Self> {
         let members = Members::start(binary);
         let mut target = Self {
@@ -125,7 +124,7 @@ impl Target {
     ///
     /// # Errors
     ///
-    /// None leads.
+    /// No leader is elected.
     pub(crate) async fn leader_first(&mut self) -> Result<()> {
         let end = Instant::now() + LEADER_WITHIN;
         if matches!(self.own, OwnedProcesses::Floor(_)) {
@@ -228,7 +227,7 @@ async fn role(address: &str) -> Option<String> {
 ///
 /// # Errors
 ///
-/// The device does not take them.
+/// A write or sync fails.
 pub(crate) fn measure_device(value_bytes: usize) -> Result<NanoHistogram> {
     let mut file = tempfile::tempfile().context("a temporary file")?;
     let block = vec![b'v'; value_bytes];

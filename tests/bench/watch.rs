@@ -16,7 +16,7 @@ use crate::stamps::{WriteTimes, number_in};
 /// Longest time until all watchers have their `hello`.
 const OPEN_WITHIN: Duration = Duration::from_secs(60);
 
-/// What watchers got since the last look, all together.
+/// Totals of all watchers since the last sample.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct DeliveryStats {
     pub(crate) deliveries: u64,
@@ -113,7 +113,7 @@ pub(crate) fn target() -> String {
     format!("/api/events?prefix={PREFIX}&types=put")
 }
 
-/// Opens a stream and waits for its `hello`: changes from then on are told.
+/// Opens a stream and waits for its `hello`. All later changes are delivered.
 async fn begun(address: &str) -> io::Result<RawFeed> {
     let mut feed = RawFeed::open(address, &target()).await?;
     let mut has_begun = false;

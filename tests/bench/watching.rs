@@ -1,4 +1,4 @@
-//! Rows of watchers that read: so many at one node, at so many writes a second.
+//! Benchmark rows for watchers on one node, by watcher count and write rate.
 
 use std::io::Write as _;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The benchmark beside etcd, and the report of it.
+//! The benchmark against etcd, and the report of it.
 
 use std::{
     fmt::Write as _,
@@ -40,7 +40,7 @@ const PARTS: [BenchSection; 3] = [
     },
 ];
 
-/// How long each row is measured, and how often beside etcd.
+/// How long each row is measured, and how often against etcd.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Length {
     /// Seconds.

@@ -26,7 +26,7 @@ const ALONE: &str = "--test-concurrency=1";
 ///
 /// # Errors
 ///
-/// When Chromium or the npm packages cannot be had; a failed test is a count, not an error.
+/// When Chromium or the npm packages cannot be installed; a failed test is a count, not an error.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     let mut tally = run_tests(workspace, &[], Pages::OfTheServer)?;
     println!("    the dashboard that is part of the source:");
@@ -39,7 +39,7 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
 ///
 /// # Errors
 ///
-/// When something cannot be had or built, or a test fails.
+/// When something cannot be installed or built, or a test fails.
 pub(crate) fn test_files_named(workspace: &Workspace, names: &[String]) -> Result<()> {
     build(workspace)?;
     let tally = run_tests(workspace, names, Pages::OfTheEnvironment)?;
@@ -53,7 +53,7 @@ pub(crate) fn test_files_named(workspace: &Workspace, names: &[String]) -> Resul
 ///
 /// # Errors
 ///
-/// When something cannot be had or built, or a picture cannot be taken.
+/// When something cannot be installed or built, or a picture cannot be taken.
 pub(crate) fn shots(workspace: &Workspace, arguments: &[String]) -> Result<()> {
     build(workspace)?;
     let mut node = node(workspace)?;
@@ -92,9 +92,8 @@ fn node(workspace: &Workspace) -> Result<Command> {
     Ok(node)
 }
 
-/// Runs the tests, and those files once more, alone, in which one failed: a machine of two cores that
-/// runs two browsers and six nodes is late now and then. A test that fails twice has failed; one that
-/// fails once is counted as passed, and named as unsteady where everybody looks.
+/// Runs the tests, then retries failed files one at a time, because a loaded machine can miss deadlines. A test
+/// that passes on retry counts as passed and is reported as flaky.
 fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Tally> {
     let mut files = test_files(&folder(workspace))?;
     files.retain(|file| names.is_empty() || names.iter().any(|name| file.contains(name.as_str())));
@@ -129,7 +128,7 @@ fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Ta
     })
 }
 
-/// The file of tests that the kept dashboard must pass, too.
+/// The file of tests that the committed dashboard must pass, too.
 const SMOKE: &str = "shell";
 
 /// Where the pages of a test come from.
@@ -190,7 +189,7 @@ fn folder(workspace: &Workspace) -> PathBuf {
     workspace.root().join("tests/browser")
 }
 
-/// Chromium without windows, which takes half as much of the processor. Also the name of Debian's package.
+/// Headless Chromium, which uses less CPU. Also the name of the Debian package.
 const SHELL: &str = "chromium-headless-shell";
 
 fn chromium(workspace: &Workspace) -> Result<PathBuf> {

@@ -1,8 +1,8 @@
-//! Builds the dashboard into `ui/dist`, compressed, and holds it to its size; and keeps a built one in
-//! `server/dashboard`, so that cargo alone gives a node with its dashboard.
+//! Builds and compresses the dashboard into `ui/dist` and checks its size budget. A build is committed in
+//! `server/dashboard`, so that plain `cargo build` includes the dashboard.
 //!
-//! A stamp in `ui/dist` says from which content it was built: the second build is a comparison. The one in
-//! `server/dashboard` says for which API.
+//! The stamp in `ui/dist` is a digest of the sources, used to skip rebuilds. The stamp in `server/dashboard` is a
+//! digest of the API.
 
 use std::{
     collections::BTreeMap,
@@ -21,7 +21,7 @@ use crate::{
     workspace::Workspace,
 };
 
-/// Largest program, as sent, and largest file of it that comes later: bytes of brotli.
+/// Size limit of the main wasm module and of each lazily loaded one, in brotli-compressed bytes.
 const WASM_BUDGET: u64 = 300_000;
 /// Largest first load of everything together, as sent.
 const TOTAL_BUDGET: u64 = 380_000;
@@ -33,12 +33,12 @@ const KEPT: &str = "server/dashboard";
 /// Names the folder of another dashboard: for the build of the server, which embeds it, and for browser tests, which
 /// show it.
 pub(crate) const EMBEDDED: &str = "CONCLAVE_UI_DIST";
-/// Digest of the API that the kept build was made for.
+/// Digest of the API that the committed build was made for.
 const STAMP: &str = "STAMP";
 const API: &str = "shared/src";
 /// The page, which the server's build reads as text.
 const PAGE: &str = "index.html";
-/// What the dashboard is made of and by.
+/// The inputs of the dashboard build.
 const SOURCES: [&str; 7] = [
     "ui",
     "shared",
@@ -53,7 +53,7 @@ const SOURCES: [&str; 7] = [
 ///
 /// # Errors
 ///
-/// When the tools cannot be had or the build fails.
+/// When the tools cannot be installed or the build fails.
 pub(crate) fn build(workspace: &Workspace) -> Result<()> {
     let tools = tools::ensure(workspace)?;
     let dist = workspace.root().join(BUILT);
@@ -84,7 +84,7 @@ pub(crate) fn kept(workspace: &Workspace) -> PathBuf {
     workspace.root().join(KEPT)
 }
 
-/// Puts the present build in the place of the kept one: the compressed copies, and what has none.
+/// Replaces the committed build with the current one: the compressed copies, and files that have none.
 ///
 /// # Errors
 ///
@@ -108,7 +108,7 @@ pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the kept build was made for the present API.
+/// Checks that the committed build was made for the present API.
 ///
 /// # Errors
 ///
@@ -179,8 +179,7 @@ pub(crate) fn check_size(workspace: &Workspace) -> Result<()> {
     Ok(())
 }
 
-/// Builds the pages without a program: Trunk looks for one beside the page, so the page that names
-/// none stands elsewhere.
+/// Builds the static assets without wasm. Trunk looks for a crate next to the page, so it gets a copy elsewhere.
 fn trunk(workspace: &Workspace, tools: &Tools) -> Result<()> {
     let page = fs::read_to_string(workspace.root().join(INDEX)).context(INDEX)?;
     let bare = workspace.root().join("assets/.index-without-program.html");

@@ -1,4 +1,4 @@
-//! Debian packages that a step needs, installed once where this user may.
+//! Installs the Debian packages that a step needs, if the user has permission.
 
 use std::{
     fs::{self, OpenOptions},
@@ -85,7 +85,7 @@ impl Drop for NoServices {
 }
 
 /// Installs the library that shifts the clock of a process. The tests that need it are skipped, and
-/// say so, where it cannot be had.
+/// say so, where it cannot be installed.
 pub(crate) fn try_libfaketime(workspace: &Workspace) {
     let machines = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
     let there = |folder: &Path| folder.join("faketime/libfaketime.so.1").is_file();

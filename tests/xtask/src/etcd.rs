@@ -1,4 +1,4 @@
-//! etcd under the campaigns and checkers of the tests: a check of these.
+//! Validates the fault campaigns and checkers by running them against etcd.
 
 use anyhow::{Result, bail};
 

@@ -1,4 +1,4 @@
-//! The fuzzer on what reads the bytes of a disk, of peers and of clients: the programs of `tests/fuzz`.
+//! Runs the targets in `tests/fuzz`, which fuzz the parsers of disk, peer and client input.
 
 use std::{fs, path::Path, thread};
 
@@ -12,7 +12,7 @@ use crate::{
 
 /// The programs, each with its folder in `tests/fuzz/seeds`.
 const TARGETS: [&str; 4] = ["log_entry", "snapshot", "peer_frame", "http"];
-/// Time for each of them when none is said.
+/// Default run time per target.
 pub(crate) const SECONDS: u64 = 60;
 /// Longest time that one input may take, seconds.
 const INPUT_SECONDS: u64 = 10;
@@ -22,7 +22,7 @@ const INPUT_SECONDS: u64 = 10;
 ///
 /// # Errors
 ///
-/// When there is no such target or no compiler of C++, the fuzzer cannot be had, or a target fails.
+/// When there is no such target or no compiler of C++, the fuzzer cannot be installed, or a target fails.
 pub(crate) fn run_targets(workspace: &Workspace, wanted: &[String], seconds: u64) -> Result<()> {
     if let Some(unknown) = wanted.iter().find(|name| !TARGETS.contains(&name.as_str())) {
         bail!("no target `{unknown}`; there are {}", TARGETS.join(", "));

@@ -1,9 +1,8 @@
 //! The gates: what `cargo xtask test` and CI check.
 //!
-//! The dashboard's program is linked on one core: meanwhile the other compiles the simulation, with all that it has in
-//! common with the server. The tests of clusters wait most of the time: meanwhile the compiler works for the steps after
-//! them, at the lowest priority. Browsers need the processor, so their tests come last, when nothing else is left to do. A step that fails
-//! does not stop the next one: one run says everything that is wrong.
+//! Steps overlap. The simulation compiles while the dashboard links on one core. Later steps compile at the lowest
+//! priority while the cluster tests wait. Browser tests are CPU-heavy, so they run last. A failed step does not
+//! stop the next, so one run reports every failure.
 
 use std::{fs, process::Command, thread, time::Instant};
 
@@ -150,21 +149,20 @@ fn build(workspace: &Workspace) -> Result<Tally> {
 /// The arguments that name the tests that start nodes.
 const WITH_NODES: [&str; 2] = ["--test", "*"];
 
-/// Tests that run at a time, beyond one for each core: most wait most of the time, for elections and
-/// deadlines, and leave two thirds of two cores idle.
+/// Test threads beyond one per core: tests mostly wait for elections and deadlines.
 const MORE_TESTS: usize = 4;
 
-/// Failed tests that are run once more; with more of them something is wrong.
+/// Maximum number of failed tests to retry. More failures indicate a real problem.
 const AGAIN: usize = 8;
 
 fn test(workspace: &Workspace) -> Result<Tally> {
     test_beside(workspace, || ())
 }
 
-/// Runs the tests that start nodes, and those that failed once more, alone: several clusters on two cores are
-/// late now and then. A test that fails twice has failed; one that fails once is named as unsteady.
+/// Runs the cluster tests, then retries failed ones alone, because a loaded machine can miss deadlines. A test that
+/// passes on retry is reported as flaky.
 ///
-/// `begun` is called when cargo has nothing left to compile and lets others do it.
+/// `begun` is called once cargo has finished compiling and released its build lock.
 fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
     let mut cargo = tests(workspace);
     cargo.args(WITH_NODES);
@@ -224,9 +222,8 @@ fn tests(workspace: &Workspace) -> Command {
     cargo
 }
 
-/// The arguments that name the simulation, whose feature makes another program of the server. What that
-/// is built from stays what it is for the whole workspace.
-/// Optimising the server takes a minute and makes the runs several times as fast.
+/// Cargo arguments for the simulation. Its feature needs a separate server build, but dependencies are shared
+/// with the workspace. The server is optimised because that makes the runs much faster.
 pub(crate) const SIMULATION: [&str; 8] = [
     "--config",
     "profile.dev.package.conclave-server.opt-level=1",

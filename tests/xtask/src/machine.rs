@@ -1,4 +1,4 @@
-//! When, where and of what a report was made.
+//! The date, commit and hardware shown in a report.
 
 use std::{env, fs, path::Path, thread};
 
@@ -64,7 +64,7 @@ fn parts(workspace: &Workspace) -> [String; 4] {
     ]
 }
 
-/// Returns what a program says, or `?`.
+/// Returns a program's output, or `?`.
 fn ask(workspace: &Workspace, program: &str, arguments: &[&str]) -> String {
     let mut command = workspace.command(program);
     command.args(arguments);
@@ -77,7 +77,7 @@ fn memory_mib() -> u64 {
     kib.unwrap_or(0) / 1_024
 }
 
-/// Returns what a file of the kernel says of a name.
+/// Returns the value of a named field in a `/proc` file.
 fn field(path: &str, name: &str) -> String {
     let text = fs::read_to_string(path).unwrap_or_default();
     let line = text.lines().find_map(|line| line.strip_prefix(name));

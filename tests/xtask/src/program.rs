@@ -1,4 +1,4 @@
-//! Builds the dashboard's program in pieces: one that the page loads, and the screens that come later.
+//! Builds the dashboard's wasm as a main module plus lazily loaded screens.
 //!
 //! Trunk makes the rest of the pages but cannot do this. The linker keeps its relocations, from which
 //! `wasm-split-cli` knows what each piece needs and moves what only the later screens reach into a
@@ -99,8 +99,7 @@ fn split(workspace: &Workspace, tools: &Tools, pieces: &Path) -> Result<()> {
     run(splitter)
 }
 
-/// Makes the script between the program and the browser. The other pieces reach the browser through
-/// the program, so that they need none.
+/// Generates the JavaScript bindings. The other modules call the browser through the main one and need none.
 fn bind(workspace: &Workspace, tools: &Tools, pieces: &Path) -> Result<()> {
     let mut bindgen = workspace.command("wasm-bindgen");
     bindgen
@@ -185,8 +184,7 @@ fn start_from_page(page: &Path, starter: &str, program: &str) -> Result<()> {
     fs::write(page, replaced(&text, "</head>", &start)?).context("writing the page")
 }
 
-/// Replaces what stands in a text exactly once: anything else means that a tool writes other files
-/// than those that this module was made for.
+/// Replaces text that must occur exactly once. Any other count means that a tool's output format has changed.
 fn replaced(text: &str, from: &str, to: &str) -> Result<String> {
     if text.matches(from).count() != 1 {
         bail!("expected once in what a tool wrote: {from}");

@@ -63,7 +63,7 @@ fn server_of(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
         .arg(&target)
         .current_dir(&checkout.folder);
     run(cargo)?;
-    // Under another name first: one that is cut off is not taken for the server.
+    // Copy, then rename, so that a partial copy is never used.
     let copy = folder.join("unfinished");
     fs::copy(target.join("debug/conclave"), &copy).context("copying the earlier server")?;
     fs::rename(&copy, &server).context("naming the earlier server")?;
@@ -102,7 +102,7 @@ fn remove(workspace: &Workspace, folder: &Path) {
     if folder.exists() {
         let mut git = workspace.command("git");
         git.args(["worktree", "remove", "--force"]).arg(folder);
-        // Whoever needs it to be gone looks whether it is.
+        // Best effort: a caller that needs the checkout gone checks for itself.
         drop(run(git));
     }
 }

@@ -1,5 +1,4 @@
-//! The tools that build the dashboard, and those that fuzz and make Debian packages, installed once per user into a cache
-//! outside `target/`.
+//! Installs the tools for the dashboard, fuzzing and Debian packages into a per-user cache outside `target/`.
 //!
 //! Trunk would fetch what it misses from elsewhere, so it finds everything on its PATH. Each tool has
 //! a folder named for its version: a new version never disturbs an older checkout.
@@ -41,7 +40,7 @@ pub(crate) struct Tools {
 ///
 /// # Errors
 ///
-/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be had. A missing `wasm-opt` is only said.
+/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing `wasm-opt` is only said.
 pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
     wasm_target(workspace).context(
         "the dashboard cannot be built here; `cargo run` starts a node without a dashboard",
@@ -107,7 +106,7 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
 ///
 /// # Errors
 ///
-/// When it cannot be had.
+/// When it cannot be installed.
 pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-fuzz", CARGO_FUZZ)
 }
@@ -116,7 +115,7 @@ pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
 ///
 /// # Errors
 ///
-/// When it cannot be had.
+/// When it cannot be installed.
 pub(crate) fn ensure_cargo_deb(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-deb", CARGO_DEB)
 }

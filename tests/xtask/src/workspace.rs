@@ -60,7 +60,7 @@ impl Workspace {
         self.target.join("release/conclave")
     }
 
-    /// Returns a command in the repository's root, without what `cargo run` says of this package.
+    /// Returns a command that runs in the repository's root, without the package variables set by `cargo run`.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command

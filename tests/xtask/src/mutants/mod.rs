@@ -1,8 +1,7 @@
-//! Servers with a defect each, and whether the tests notice it.
+//! Mutation testing: checks that the tests detect deliberate defects in the server.
 //!
-//! A mutant is caught when its check fails with the words that it should fail with, within its time,
-//! and passes without the mutant on the same binary. A check that passes by luck is tried again while
-//! there is time.
+//! A mutant is caught when its check fails in time with the expected message, and passes on the same binary without
+//! the defect. A check that misses the defect is retried until the time limit.
 
 mod table;
 
@@ -74,13 +73,13 @@ pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>)
     Ok(caught == mutants.len())
 }
 
-/// What came of a mutant.
+/// The outcome of testing a mutant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MutantVerdict {
     Caught,
     /// The check has not failed.
     Missed,
-    /// It failed, and for another reason.
+    /// The check failed without the expected message.
     OtherWords,
     Late,
     /// This machine cannot run the check.

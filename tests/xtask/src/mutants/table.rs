@@ -1,4 +1,4 @@
-//! The mutants: what is wrong with each, which test notices it, and by which words.
+//! The mutants: each defect, the test that detects it, and the expected failure message.
 
 /// A defect of `server/src/mutants.rs`.
 #[derive(Debug)]
@@ -7,7 +7,7 @@ pub(crate) struct MutantSpec {
     pub(crate) what: &'static str,
     /// The test that notices it, by its full name in `tests/it`.
     pub(crate) check: &'static str,
-    /// What that test says then.
+    /// A fragment of the expected failure message.
     pub(crate) words: &'static str,
     /// Within this time, seconds.
     pub(crate) budget: u64,

@@ -7,7 +7,7 @@ use anyhow::Result;
 use crate::process::{output_of, run, which};
 use crate::workspace::Workspace;
 
-/// Its C library resolves names without the modules of the machine, so that a static program works anywhere.
+/// musl resolves names without the host's NSS modules, so a static binary works anywhere.
 const MUSL: &str = "x86_64-unknown-linux-musl";
 const GLIBC: &str = "x86_64-unknown-linux-gnu";
 /// Nothing is loaded at run time, and random numbers come from the kernel without a file in `/dev`.

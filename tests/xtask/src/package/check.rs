@@ -14,7 +14,7 @@ use crate::debian;
 use crate::process::{output_of, run, shown, which};
 use crate::workspace::Workspace;
 
-/// Longest time from the start of nodes to an answer.
+/// Longest time from the start of nodes to a response.
 const READY: Duration = Duration::from_secs(20);
 /// A text in the dashboard's page; an error answer does not have it.
 const PROGRAM: &str = "application/wasm";
@@ -23,7 +23,7 @@ const PROGRAM: &str = "application/wasm";
 ///
 /// # Errors
 ///
-/// When a package is not as it should be.
+/// When a package fails its check.
 pub(super) fn all(workspace: &Workspace, made: &[(Package, PathBuf)]) -> Result<()> {
     let folder = workspace.target().join("package/check");
     for (package, path) in made {
@@ -54,7 +54,7 @@ fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     PackagedNode::start(chroot)?.has_dashboard(workspace, &ports)
 }
 
-/// The package must please Debian's checker, come and go, and make a cluster of its example.
+/// The package must pass Debian's linter, install and uninstall, and form a cluster from its example configuration.
 fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     if which("lintian").is_none() {
         debian::install(workspace, "lintian")?;

@@ -1,4 +1,4 @@
-//! What stands beside the program in a package.
+//! The files that a package ships with the binary.
 
 use std::fs;
 use std::path::Path;

@@ -18,7 +18,7 @@ const KUBERNETES: &str = "kubernetes-validate==1.35.0";
 ///
 /// # Errors
 ///
-/// When a tool cannot be had or finds something wrong.
+/// When a tool cannot be installed or finds something wrong.
 pub(crate) fn packaging(workspace: &Workspace) -> Result<()> {
     let folder = workspace.target().join("package/lint");
     fs::create_dir_all(&folder).context("a folder for the checks")?;

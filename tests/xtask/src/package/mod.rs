@@ -48,7 +48,7 @@ impl Package {
 ///
 /// # Errors
 ///
-/// When there is no such package, a tool cannot be had, or a package is not as it should be.
+/// When there is no such package, a tool cannot be installed, or a package fails its check.
 pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
     let names = arguments.iter().filter(|argument| *argument != "--check");
     let mut wanted = names

@@ -1,8 +1,8 @@
-//! Numbers in what a test says.
+//! Extracts numbers from test output.
 
 use super::table::Bar;
 
-/// Returns whether the lines have the numbers that a bar asks for. Without one they have not.
+/// Returns whether the numbers in the lines meet the threshold; false if there are none.
 pub(super) fn reaches(bar: Bar, lines: &[&str]) -> bool {
     let numbers = |pattern| lines.iter().flat_map(move |line| numbers(line, pattern));
     match bar {

@@ -1,9 +1,8 @@
-//! All measurements of what is promised, and the report of them.
+//! Measures the reliability guarantees and writes the report.
 //!
-//! Each test that measures runs alone, at its full length, and what it says with `measured: ` are the
-//! figures. A row is met when its tests pass and the figures reach its bars; it is not met when only the
-//! figures do not; it has failed when a test has. The report keeps what earlier runs measured, and says
-//! of each figure when and of what it is; it also says what was not run.
+//! Each test runs alone at full length and prints its figures on `measured: ` lines. A row is "met" when its tests
+//! pass and the figures reach the thresholds. It is "not met" when only a threshold is missed, and "failed" when a
+//! test fails. The report keeps earlier results with their date and build, and lists what was not run.
 
 mod figures;
 mod findings;
@@ -41,7 +40,7 @@ const SEEDS: &str = "every_promise_holds_for_every_seed";
 /// Asks for no check: the report is written anew from what it has.
 const NONE: &str = "none";
 
-/// What is asked for.
+/// Command-line options.
 #[derive(Debug, Default)]
 pub(crate) struct RunOptions {
     /// Numbers of rows and names of checks; none means all.
@@ -93,7 +92,7 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool
             // Another run of this command may have written meanwhile.
             record = Measurements::read(file)?;
             record.checks.insert(check.name.to_owned(), measured);
-            // Whatever becomes of the next one, this is kept.
+            // Save now, in case the next check is interrupted.
             record.write(&ReliabilityReport::of(&record).text()?, file)?;
         }
     }
@@ -140,7 +139,7 @@ fn table_of_mutants(file: &Path) -> Result<Vec<String>> {
     Ok(table.lines().map(str::to_owned).collect())
 }
 
-/// What came of a check or a row.
+/// The outcome of a check or a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum CheckVerdict {
     Met,
@@ -150,14 +149,14 @@ enum CheckVerdict {
     Skipped,
     /// Some checks of the row have never run.
     Partly,
-    /// None has.
+    /// No check of the row has run.
     Missing,
     Late,
     Failed,
 }
 
 impl CheckVerdict {
-    /// Those that a check has.
+    /// The outcomes that a single check can have.
     const OF_CHECKS: [Self; 4] = [Self::Met, Self::Skipped, Self::Late, Self::Failed];
 
     const fn shown(self) -> &'static str {
@@ -222,7 +221,7 @@ impl<'a> Laboratory<'a> {
         for (name, value) in settings(check, self.campaign) {
             command.env(name, value);
             if name == CHAOS {
-                // The check's own time is for what the campaign takes beside its length.
+                // The check's own limit covers only the overhead, so add the campaign's duration.
                 limit += self.campaign;
             }
         }
@@ -294,7 +293,7 @@ impl<'a> Laboratory<'a> {
     }
 }
 
-/// Returns what makes a check long: the campaign in seconds, and the others as the table has them.
+/// Returns the environment variables that run a check at full length.
 fn settings(check: &Check, campaign: u64) -> impl Iterator<Item = (&'static str, String)> {
     check.settings.iter().map(move |(name, value)| {
         let is_campaign = *name == CHAOS;

@@ -17,7 +17,7 @@ const START: &str = "\n## Record\n\nThe figures of all runs, from which the rest
 const END: &str = "```\n\n";
 const SUM: (&str, &str) = ("<!-- checksum ", " -->");
 
-/// What a check has said.
+/// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CheckResult {
     pub(super) verdict: CheckVerdict,
@@ -68,8 +68,7 @@ impl Measurements {
         })
     }
 
-    /// Writes a report: its text, and this record behind it. The file is the old or the new one, never a
-    /// part.
+    /// Atomically writes the report's text followed by this record.
     ///
     /// # Errors
     ///

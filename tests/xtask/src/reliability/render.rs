@@ -118,7 +118,7 @@ impl<'a> ReliabilityReport<'a> {
         all.filter(is_wanted).collect()
     }
 
-    /// Says where it was measured, and what where if that was not one machine.
+    /// Lists the machines used and, if there are several, the checks that ran on each.
     fn machines(&self, text: &mut String) -> Result<()> {
         let mut machines = BTreeMap::<_, Vec<_>>::new();
         for (name, measured) in &self.record.checks {

@@ -1,7 +1,6 @@
-//! The promises: what is promised, which figure would prove it, and which tests measure it.
+//! The reliability guarantees, their target figures, and the tests that measure them.
 //!
-//! The numbers are those of the list of promises that the project began with; what it has and this
-//! command does not measure is in [`ELSEWHERE`].
+//! Guarantees that this command does not measure are in [`ELSEWHERE`].
 
 /// A program that measures something.
 #[derive(Debug)]
@@ -9,7 +8,7 @@ pub(crate) struct Check {
     /// What rows call it.
     pub(crate) name: &'static str,
     pub(crate) program: Program,
-    /// What makes it long.
+    /// Environment variables that run the check at full length.
     pub(crate) settings: &'static [(&'static str, &'static str)],
     /// Longest time, minutes.
     pub(crate) minutes: u64,
@@ -35,7 +34,7 @@ pub(crate) struct PromiseRow {
     pub(crate) aim: &'static str,
     /// The checks that measure it, each with words that its lines for this row have.
     pub(crate) figures: &'static [(&'static str, &'static [&'static str])],
-    /// What these lines must say beyond that nothing failed.
+    /// Thresholds that these lines must meet.
     pub(crate) bars: &'static [Bar],
 }
 
@@ -55,9 +54,9 @@ pub(crate) fn is_figure(check: &str, line: &str) -> bool {
 /// A number in the lines of a row. It stands in a pattern as `{}`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Bar {
-    /// All such numbers together are at least that.
+    /// Lower bound for the sum of the matching numbers.
     Least(f64, &'static str),
-    /// The largest is at most that.
+    /// Upper bound for the largest matching number.
     Most(f64, &'static str),
 }
 
