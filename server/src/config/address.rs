@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_the_seeds_parse() {
+    fn addresses_of_the_projects_parse() {
         for (text, shown) in [
             (":11000", "localhost:11000"),
             ("localhost:11001", "localhost:11001"),

@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seeds_flags_work_with_one_dash_and_two() {
+    fn the_projects_flags_work_with_one_dash_and_two() {
         for dash in ["-", "--"] {
             let flag = |name: &str| format!("{dash}{name}");
             let config = run(&[

@@ -310,7 +310,6 @@ fn redirect() -> Response {
 
 #[cfg(test)]
 mod tests {
-    use http::header::ALLOW;
 
     use super::*;
 

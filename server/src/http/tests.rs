@@ -12,9 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use super::compat::consens::RESERVED;
-use super::connection::listener;
-use super::{Edge, HttpOptions, Threads, service};
+use super::{Edge, HttpOptions, Threads, serve, service};
 
 struct TestReply {
     status: StatusCode,
@@ -151,7 +149,7 @@ async fn a_stopping_node_takes_no_writes() {
 }
 
 #[tokio::test]
-async fn the_seeds_commands_reach_the_node() {
+async fn the_projects_commands_reach_the_node() {
     let form = ("content-type", "application/x-www-form-urlencoded");
     let commands = [
         ("POST", "/key", r#"{"foo": "bar"}"#),
@@ -200,7 +198,12 @@ async fn the_seeds_commands_reach_the_node() {
 #[tokio::test]
 async fn reserved_segments_are_never_keys() {
     // Below `/ui/` every page is the dashboard's.
-    for segment in RESERVED.into_iter().filter(|segment| *segment != "ui") {
+    for segment in super::routes::ROUTER
+        .reserved
+        .iter()
+        .copied()
+        .filter(|segment| *segment != "ui")
+    {
         for target in [
             format!("/{segment}/no/such"),
             format!("/%{:02x}{}/x", segment.as_bytes()[0], &segment[1..]),

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn both_seeds_join_bodies_are_understood() {
+    fn both_projects_join_bodies_are_understood() {
         let raftdb = r#"{"id":"n1","raftAddr":"h:2","httpAddr":"h:1"}"#;
         let RaftdbJoin { id, raft, http } = serde_json::from_str(raftdb).unwrap();
         assert_eq!((&*id, &*raft, &*http), ("n1", "h:2", "h:1"));

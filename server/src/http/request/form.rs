@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seeds_curl_commands_store_what_they_mean() {
+    fn the_projects_curl_commands_store_what_they_mean() {
         let plain = |value: &str| (value.as_bytes().to_vec(), "text/plain".to_owned());
         assert_eq!(submit(Some(FORM), b"value=world").unwrap(), plain("world"));
         assert_eq!(submit(Some(FORM), b"mydata").unwrap(), plain("mydata"));

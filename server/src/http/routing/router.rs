@@ -32,7 +32,7 @@ pub(crate) struct Router {
     paths: matchit::Router<Vec<usize>>,
     fallback: Vec<usize>,
     /// First segments that are never keys.
-    reserved: Vec<&'static str>,
+    pub(crate) reserved: Vec<&'static str>,
     /// Metrics classes by [`section`].
     classes: Vec<(&'static str, Route)>,
 }

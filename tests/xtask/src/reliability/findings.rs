@@ -343,7 +343,7 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
         found_by: "the browser tests of locks",
         guards: &[
             "tests/browser/locks.test.mjs::a browser that names no Fetch Metadata takes no lock by looking",
-            "server/src/http/dialects/native/locks.rs::only_lock_clients_claim",
+            "server/src/http/api/locks.rs::only_lock_clients_claim",
         ],
     },
     FixedBug {

@@ -327,14 +327,14 @@ mod tests {
     fn what_was_missed_is_counted() {
         let message = |entries, took_ms| caught_up("n2", CatchUp { entries, took_ms });
         assert_eq!(
-            diagnosis(1_204, 800.0),
+            message(1_204, 800.0),
             "n2 is back and caught up 1,204 entries in 0.8 s."
         );
         assert_eq!(
-            diagnosis(1, 10.0),
+            message(1, 10.0),
             "n2 is back and caught up 1 entry in <0.1 s."
         );
-        assert_eq!(diagnosis(0, 10.0), "n2 is back and up to date.");
+        assert_eq!(message(0, 10.0), "n2 is back and up to date.");
     }
 
     #[test]
