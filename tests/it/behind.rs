@@ -9,10 +9,10 @@ use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::Value;
 
 const TAKES_NO_ENTRIES: [&str; 2] = ["-disk-reserve-bytes", "18446744073709551615"];
-/// What is written: few entries, each far from small.
+/// The test writes a few large entries.
 const VALUES: usize = 60;
 const VALUE_BYTES: usize = 100_000;
-/// Longest time until a leader has heard of its followers.
+/// Timeout for the leader to report its followers' state.
 const SHOWN_WITHIN: Duration = Duration::from_secs(20);
 
 async fn write_much(node: &TestNode) {
@@ -46,7 +46,7 @@ async fn state(node: &TestNode, name: &str) -> Value {
     member.expect("it is a member")["state"].clone()
 }
 
-/// Waits until a node counts so many voters, healthy ones, and voters that can be lost.
+/// Waits until a node reports these numbers of voters, healthy voters and tolerated failures.
 async fn wait_quorum(node: &TestNode, wanted: [u64; 3]) {
     let what = format!("voters, healthy, can lose: {wanted:?} at {}", node.name());
     wait_for(&what, SHOWN_WITHIN, async || {

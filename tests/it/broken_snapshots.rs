@@ -1,4 +1,4 @@
-//! A snapshot whose connection breaks on the way: the next one brings what is missing, and nothing twice.
+//! An interrupted snapshot transfer resumes and sends only the missing part.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use crate::large_snapshots::{FLAGS, SENT_WITHIN, leave_behind, load};
 
 /// Large values in the snapshot.
 const VALUES: usize = 40;
-/// What the link to the receiver takes, bytes per second.
+/// Bandwidth of the link to the receiver, in bytes per second.
 const RATE: u64 = 2_500_000;
 
 /// Returns the size of the file that a node would send.

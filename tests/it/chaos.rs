@@ -1,4 +1,4 @@
-//! Everything at once: faults that overlap, under every kind of load, judged by every checker.
+//! Overlapping faults under every kind of load, verified by all checkers.
 //!
 //! `CONCLAVE_TEST_SEED` repeats the faults of a run, `CONCLAVE_TEST_CHAOS_SECONDS=3600` makes it an hour
 //! long, in legs of three minutes.

@@ -1,6 +1,6 @@
 //! Wall clocks that jump by an hour: no read, no outcome and no leader changes.
 //!
-//! Needs Debian's `libfaketime` and is skipped with a counted line where it is missing.
+//! Needs Debian's `libfaketime`; without it the test is reported as skipped.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ async fn a_clock_that_jumps_by_an_hour_changes_no_read_and_no_outcome() {
             jumps += 1;
         }
     }
-    // Nobody agrees with anybody.
+    // Give every node a different time.
     for (node, seconds) in [(0, HOUR), (1, -HOUR), (2, 0), (0, -HOUR), (1, HOUR)] {
         clocks[node].jump(&cluster[node], seconds).await;
         jumps += 1;

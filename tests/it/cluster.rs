@@ -5,7 +5,7 @@ use std::time::Duration;
 use conclave_tests::http::assert_problem;
 use conclave_tests::{Client, Cluster, Request, Response, wait_for};
 
-/// For how long nobody reads a follower: more heartbeats than it remembers while its state lags.
+/// Time without reads on a follower. It spans more heartbeats than a lagging follower keeps track of.
 const UNREAD_MS: u64 = 10_000;
 const UNREAD_WITHIN: Duration = Duration::from_secs(20);
 const LEVELS: [&str; 3] = ["stale", "default", "consistent"];

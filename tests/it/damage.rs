@@ -77,7 +77,7 @@ impl Damage {
         }
     }
 
-    /// Checks that a refusal names the file. Of a node's identity the directory is enough.
+    /// Checks that the error names the damaged file. For `node.json`, naming the directory is enough.
     fn assert_named(&self, said: &str) {
         let name = match self.part {
             "node.json" => self.file.parent(),
@@ -104,7 +104,7 @@ impl fmt::Display for Damage {
     }
 }
 
-/// Returns the files with something in them that a path is or has below it, in order.
+/// Returns the non-empty files at or below a path, sorted.
 fn files_of(path: &Path) -> Vec<PathBuf> {
     if fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0) {
         return vec![path.to_owned()];
@@ -117,7 +117,7 @@ fn files_of(path: &Path) -> Vec<PathBuf> {
     paths.iter().flat_map(|path| files_of(path)).collect()
 }
 
-/// Starts a node whose files are damaged. Returns what it said when it has refused to start.
+/// Starts a node with damaged files. Returns its error output if it refuses to start.
 async fn start(node: &mut TestNode, damage: &Damage) -> Option<String> {
     let before = node.stderr().len();
     node.spawn();
@@ -163,7 +163,7 @@ async fn replace(cluster: &mut Cluster, dead: usize) {
     cluster[dead].start().await;
 }
 
-/// What came of all rounds.
+/// Totals over all rounds.
 #[derive(Debug, Default)]
 struct DamageCounts {
     flipped: usize,
@@ -172,7 +172,7 @@ struct DamageCounts {
     acknowledged: usize,
 }
 
-/// Damages a follower's files while the others are written to, and has it back.
+/// Damages a follower's files under write load, then brings the follower back.
 async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut DamageCounts) {
     let addresses = cluster.addresses();
     let writers = Writers::start_with_values(&addresses, CLIENTS, MOST_VALUE_BYTES);
@@ -210,7 +210,7 @@ async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut DamageCo
     counts.acknowledged += history.acknowledged();
     cluster.assert_converged().await;
     history.assert_kept(&cluster[victim], "stale").await;
-    // What all rounds write would be a state of its own size.
+    // Keep the state from growing with every round.
     history.remove_all(&cluster[victim]).await;
 }
 

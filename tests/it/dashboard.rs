@@ -1,5 +1,4 @@
-//! What a node tells the browser that runs a dashboard: which members its page may ask, and to which
-//! pages the members answer.
+//! Browser policies for the dashboard: which members the page may contact, and which origins the members allow.
 
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use conclave_tests::{Cluster, Request, Response, wait_for};
 /// Longest wait for a node to know what the cluster has decided.
 const SOON: Duration = Duration::from_secs(15);
 const ALLOWED: &str = "access-control-allow-origin";
-/// What a page reads of the members, here with what it needs.
+/// The routes that the dashboard reads from members, with their required parameters.
 const READS: [&str; 8] = [
     "/api/status",
     "/api/cluster",
@@ -128,7 +127,7 @@ async fn the_policy_of_a_page_names_the_members_that_the_node_knows() {
         })
         .await;
     }
-    // What the browser has is not taken for good: it came with the old policy.
+    // The cached page must not be revalidated: it came with the old policy.
     if let Some(known) = alone.header("etag") {
         let again = Request::get("/ui/").header("If-None-Match", known);
         cluster[0].send(&again).await.expect_status(200);

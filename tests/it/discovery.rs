@@ -1,8 +1,7 @@
 //! Zero configuration: nodes that find each other by multicast DNS, on one machine and on hosts of
 //! their own.
 //!
-//! The hosts are network namespaces; those tests need root and `ip`, and are skipped with a counted
-//! line where one is missing.
+//! The hosts are network namespaces. Those tests need root and `ip`, and are otherwise reported as skipped.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -113,7 +112,7 @@ async fn hosts_that_keep_everything_in_memory_find_each_other_as_well() {
     }
     let id = cluster.wait_formed(&[0, 1, 2], HEALED_WITHIN).await;
     assert_works(&cluster).await;
-    // Every start is a new member, which takes the place of its name.
+    // Every start creates a new member, which replaces the member of the same name.
     cluster[1].kill();
     cluster[1].spawn();
     assert_eq!(cluster.wait_formed(&[0, 1, 2], HEALED_WITHIN).await, id);

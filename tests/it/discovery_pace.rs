@@ -20,14 +20,14 @@ const PORT: u16 = 5353;
 const SERVICE: &[u8] = b"\x09_conclave\x04_tcp\x05local\x00\x00\x0c";
 /// Bit of an answer in the flags of a packet.
 const ANSWER: u8 = 0x80;
-/// Longest wait for the queries that are counted.
+/// Timeout for capturing the queries that are counted.
 const HEARD_WITHIN: Duration = Duration::from_secs(40);
 /// Every node would ask within this time, if it began to search anew now and then.
 const SILENCE: Duration = Duration::from_secs(6);
 /// An empty node that finds the others is a member within this time.
 const FORMED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Hears what is sent on the network of a bridge.
+/// Captures the packets on a bridge's network.
 struct BridgeSniffer {
     socket: UdpSocket,
     hosts: BTreeSet<IpAddr>,
@@ -90,11 +90,11 @@ async fn nodes_ask_ever_more_rarely_and_members_not_at_all() {
         let (_, at) = listener.next(end).unwrap_or_else(|| panic!("{asked:?}"));
         asked.push(at);
     }
-    // After 1, 2 and 4 s; one that is heard late makes the whole a little shorter.
+    // The intervals are 1, 2 and 4 s. A query that is received late shortens the total a little.
     let took = asked[3] - asked[0];
     assert!(took > Duration::from_millis(6_500), "{asked:?}");
 
-    // The next query would come after 8 s: the second node is found by what it says itself.
+    // The next query is 8 s away, so the second node must be found by its own announcement.
     let began = Instant::now();
     cluster[1].spawn();
     cluster.wait_formed(&[0, 1], FORMED_WITHIN).await;
@@ -102,7 +102,7 @@ async fn nodes_ask_ever_more_rarely_and_members_not_at_all() {
     measured(&format!(
         "a node that came late was a member after {took:.1} s"
     ));
-    // What was sent before is heard first.
+    // Drain the packets that were sent earlier.
     while listener
         .next(Instant::now() + Duration::from_millis(100))
         .is_some()

@@ -1,8 +1,8 @@
-//! Full disks: changes are refused with 507 `disk_full`, reads go on, and space is all that it takes to go
-//! on. Nothing acknowledged is lost and no node ends, whoever fills which disks.
+//! Full disks: writes are refused with 507 `disk_full`, reads continue, and freeing space is enough to recover. No
+//! acknowledged write is lost and no node exits, whichever disks fill up.
 //!
-//! Needs root, loop devices, `mkfs.ext4` and a C compiler, and is skipped with a counted line where one is
-//! missing. CI fills 4 times, `CONCLAVE_TEST_FULL=1` 20 times.
+//! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as skipped. CI fills the
+//! disks 4 times, `CONCLAVE_TEST_FULL=1` 20 times.
 
 use std::time::{Duration, Instant};
 
@@ -43,9 +43,9 @@ struct FullDiskRig {
     history: Option<WriteLog>,
     cycles: usize,
     refused: usize,
-    /// Keys of changes so far; each has its own.
+    /// Number of writes attempted so far. Each uses its own key.
     tried: usize,
-    /// Those of changes that were refused.
+    /// Keys of the refused writes.
     never_written: Vec<String>,
     longest: Duration,
 }

@@ -6,7 +6,7 @@ use conclave_tests::Cluster;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::go_on::wait_written;
 
-/// Forms a cluster whose links take that long there and back, and writes through each node.
+/// Forms a cluster with the given round-trip time and writes through each node.
 async fn form_and_write(round_trip: Duration, flags: &[&str]) {
     let mut cluster = Cluster::builder().args(flags).links().prepare().await;
     let links = cluster.links();

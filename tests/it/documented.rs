@@ -82,7 +82,7 @@ async fn run(name: &str) {
         script = script.replace(&format!("1200{node}"), &ports.raft.to_string());
     }
     let folder = TempDir::new().expect("a temporary folder");
-    // It ends the whole group of processes when they are late.
+    // `timeout` kills the whole process group.
     let mut timeout = Command::new("timeout");
     timeout
         .args([LIMIT, "bash", "-c", &script])

@@ -1,4 +1,4 @@
-//! etcd under what judges Conclave: the same clients, faults and checkers.
+//! Runs Conclave's test clients, faults and checkers against etcd.
 //!
 //! A sanity check of the harness. It must accept what etcd promises, and see that etcd's serializable
 //! reads promise less. What it finds at `consistent` is either a defect of the harness or one of etcd's
@@ -17,11 +17,11 @@ use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 
 /// An election of etcd takes one to two seconds, in which nobody gets an answer.
 const ANSWERS_A_SECOND: u64 = 400;
-/// While every change goes to all watchers, too.
+/// The expected rate while every change is also sent to all watchers.
 const WATCHED_ANSWERS_A_SECOND: u64 = 150;
 /// Streams that watchers must open again in each minute.
 const RESUMES_A_MINUTE: u64 = 200;
-/// Longest wait for those that are missing after the campaign.
+/// Timeout for the resumes that are still missing after the campaign.
 const RESUMED_WITHIN: Duration = Duration::from_secs(90);
 const KINDS: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Pause];
 

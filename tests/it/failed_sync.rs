@@ -1,8 +1,7 @@
-//! A log that cannot be written or synced ends its node within a second: what the page cache says after
-//! such a failure is not to be trusted. The others go on, and nothing acknowledged is lost.
+//! A node exits within a second when its log cannot be written or synced, because the page cache is then unreliable.
+//! The other nodes continue, and no acknowledged write is lost.
 //!
-//! Needs a C compiler, and is skipped with a counted line without one. CI fails 4 times,
-//! `CONCLAVE_TEST_FULL=1` 20 times.
+//! Needs a C compiler; without one the test is reported as skipped. CI injects 4 failures, `CONCLAVE_TEST_FULL=1` 20.
 
 use std::fs;
 use std::path::PathBuf;

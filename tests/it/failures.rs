@@ -94,7 +94,7 @@ async fn a_node_that_missed_more_than_the_log_keeps_catches_up_by_snapshot() {
         async || {
             let status = cluster[leader].try_status().await?;
             let snapshot = status["snapshot_index"].as_u64();
-            // Shown by nodes that know it; the distance alone is enough where it is not.
+            // If the node does not report `purged_index`, the snapshot index alone decides.
             let purged = status["purged_index"].as_u64().unwrap_or(needed);
             let far = snapshot >= Some(needed) && purged > behind;
             if far {
@@ -128,8 +128,8 @@ async fn twenty_kills_of_a_single_node_lose_no_acknowledged_write() {
     let mut kept = None;
     for round in 0..20 {
         let writers = Writers::start(&cluster.addresses(), 4);
-        // Another distance each time, so that snapshot and kill meet other moments. What is left is the
-        // snapshot of a state that went on, and the log after it.
+        // Vary the number of writes, so that the snapshot and the kill hit different moments. The disk then holds a
+        // snapshot taken under load and the log after it.
         let distance = 10 + 4 * round;
         writers.wait_acknowledged(distance, RECOVERED_WITHIN).await;
         let snapshot = cluster[0].post("/api/cluster/snapshot", "").await;
@@ -284,7 +284,7 @@ async fn a_leader_that_lost_its_majority_promises_nothing() {
         "{:?}",
         started.elapsed()
     );
-    // The lease runs out, and then the level that relies on it gives nothing either.
+    // Once the lease expires, `default` reads fail too.
     wait_for("the lease runs out", RECOVERED_WITHIN, async || {
         let read = node.get("/api/keys/a").await;
         if read.status == 503 {

@@ -119,7 +119,7 @@ async fn a_wiped_member_of_a_list_joins_again_by_itself() {
     assert!(cluster[wiped].status_number("id").await > old);
 }
 
-/// Leaves of a member's directory what it had before it knew that its cluster was formed.
+/// Resets a member's directory to its state just before cluster formation completed.
 fn back_to_its_pledge(node: &TestNode) {
     let path = node.data_dir();
     let text = fs::read_to_string(path.join("node.json")).expect("an identity");

@@ -10,7 +10,7 @@ use conclave_tests::settings::rounds;
 use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Writers};
 
-/// The promise for 99 of 100 kills.
+/// Limit for the 99th percentile of the write pause.
 const PAUSE: Duration = Duration::from_secs(3);
 /// Acknowledged writes of each client before and after a kill.
 const AROUND: u64 = 20;

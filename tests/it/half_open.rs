@@ -1,5 +1,4 @@
-//! Connections of peers that vanished without a word: they look healthy for ever, and must not keep
-//! the same peers out when they are back.
+//! Half-open connections of vanished peers look healthy forever. They must not prevent those peers from reconnecting.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -11,7 +10,7 @@ use serde_json::Value;
 
 /// More than a node serves at once.
 const CONNECTIONS: usize = 700;
-/// Longest wait for a node's word on one connection.
+/// Timeout for a node's response on one connection.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
 /// More than a node keeps of one peer, and than its other peers need.
@@ -88,7 +87,7 @@ async fn connections_of_a_peer_that_vanished_do_not_keep_it_out() {
     })
     .await;
 
-    // What its peers need of it, they connect for anew.
+    // The node's peers must be able to open new connections to it.
     cluster[leader].kill();
     cluster[leader].start().await;
     cluster.assert_converged().await;

@@ -210,7 +210,7 @@ async fn a_key_body_that_is_no_object_of_strings_is_refused_whole() {
         "invalid_argument",
     );
     cluster[0].get("/key/good").await.expect_status(404);
-    // Nesting without end is no way to the end of the stack.
+    // Deep nesting must not overflow the stack.
     let deep = format!("{{\"a\": {}", "[".repeat(100_000));
     assert_problem(
         &cluster[0].post("/key", &deep).await,

@@ -1,4 +1,4 @@
-//! Increments by compare-and-set that are never given up: each counts once, whatever is cut.
+//! Compare-and-set increments, retried until they succeed: each is applied exactly once despite faults.
 //!
 //! CI makes 5,000; `CONCLAVE_TEST_FULL=1` 100,000.
 
@@ -13,12 +13,12 @@ const COUNTED_WITHIN: Duration = Duration::from_secs(180);
 /// Longest time of a fault.
 const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Runs until some increment was repeated and some was settled: luck decides what a fault meets.
+/// Maximum runs to see both a retried and a settled increment. Which requests a fault hits is random.
 const RUNS: usize = 5;
 
 #[tokio::test]
 async fn increments_count_once_each_whatever_is_cut() {
-    // Of the increments and of the failures under them.
+    // Random seed for both the increments and the faults.
     let seed = settings::seed();
     let mut random = Random::new(seed);
     let mut cluster = Cluster::builder().links().start().await;
@@ -81,9 +81,9 @@ async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> Counte
 enum CounterFault {
     IsolateLeader,
     IsolateFollower,
-    /// A follower hears nothing of the leader, neither answers nor heartbeats.
+    /// Blocks all traffic from the leader to a follower, both responses and heartbeats.
     CutFromLeader,
-    /// The leader hears nothing of a follower.
+    /// Blocks all traffic from a follower to the leader.
     CutToLeader,
     /// Every connection between the nodes breaks.
     Reset,

@@ -21,7 +21,7 @@ const SLACK: Duration = Duration::from_millis(500);
 const REFUSED_WITHIN: Duration = Duration::from_secs(3);
 /// How long a cut-off node is watched, from the cut on.
 const WATCHED: Duration = Duration::from_millis(4_500);
-/// By how much the age told may differ from the clock.
+/// Allowed difference between the reported age and the clock.
 const CLOCK_SLACK: Duration = Duration::from_millis(100);
 /// By how much a stale read may be older than it says: one message delay, and the harness.
 const AGE_SLACK: Duration = Duration::from_millis(50);
@@ -49,7 +49,7 @@ async fn an_isolated_leader_is_replaced_and_takes_over_what_it_missed() {
     writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
     let applied = cluster[old].status_number("applied_index").await;
     assert_eq!(applied, missing_from, "nothing reaches it");
-    // A process that comes back is known by its new number.
+    // A restarted node is recognised by its new process id.
     cluster[old].kill();
     cluster[old].spawn();
     writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
@@ -257,7 +257,7 @@ async fn a_follower_of_a_cut_off_leader_tells_the_age_that_its_leader_has() {
         assert_age_keeps_pace(&cluster[leader], cut),
         assert_age_keeps_pace(&cluster[follower], cut),
     );
-    // It still hears that leader: its contact is young, and proves nothing.
+    // The node still receives the old leader's heartbeats, so a recent last contact proves nothing.
     let name = cluster[leader].name();
     wait_for("its leader's heartbeat", RECOVERED_WITHIN, async || {
         let status = cluster[follower].try_status().await?;
@@ -298,7 +298,7 @@ async fn no_stale_read_is_older_than_it_says() {
     })
     .await;
     let calm = Instant::now();
-    // Until the run has seen what it is about.
+    // Continue until the run has covered the cases under test.
     while readers.answered() < goal
         || readers.fewest() <= goal / 10
         || writer.acknowledged() <= goal / 40

@@ -1,4 +1,4 @@
-//! Joins that were begun and never finished: what becomes of the directory.
+//! Interrupted joins, and what happens to the joining node's data directory.
 
 use std::fs;
 use std::time::Duration;
@@ -16,7 +16,7 @@ fn identity(node: &TestNode) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// Changes what a stopped node's directory says of it, and takes the checksum out, as nothing is damaged.
+/// Edits a stopped node's `node.json`. Removes the checksum, so that the edit does not count as damage.
 fn change_identity(node: &TestNode, changes: &[(&str, Value)]) {
     let mut identity = identity(node);
     if let Some(fields) = identity.as_object_mut() {
@@ -109,7 +109,7 @@ async fn a_join_that_was_never_finished_is_made_anew_under_another_id() {
         let revision = written.json()["revision"].clone();
         let read = format!("/api/keys/a?level=stale&min_revision={revision}&wait=10s");
         assert_eq!(cluster[index].get(&read).await.text(), "1");
-        // It is this one at every later start, too.
+        // The node keeps this identity across restarts.
         assert_eq!(cluster[index].stop().await.code(), Some(0));
         cluster[index].start().await;
         assert_eq!(identity(&cluster[index])["node_id"], new["node_id"]);
@@ -144,7 +144,7 @@ async fn a_node_that_has_voted_is_never_given_up() {
     let member = format!("/api/cluster/members/{}", cluster[1].name());
     cluster[0].delete(&member).await.expect_status(200);
     cluster[1].kill();
-    // Even if its directory does not know that it was a member: its log does.
+    // The log shows that the node was a member, even if `node.json` does not.
     as_never_added(&cluster[1]);
     assert_refuses(&mut cluster[1], &["removed", "-join", "data directory"]).await;
     assert!(!cluster[1].data_dir().join("left-1").exists());
@@ -164,9 +164,9 @@ async fn an_invitation_that_was_never_used_needs_a_join() {
     assert_refuses(&mut cluster[0], &words).await;
 }
 
-/// Starts nodes that wait to be added, kills the leader when one has written down who it is, and goes on
-/// until one was not added before that: the next leader knows of no such node, and adds it. `join` starts
-/// the node and has it added; `tell` asks the next leader for it, too.
+/// Kills the leader as soon as a joining node has saved its identity. Repeats until the kill comes before the node is
+/// added, so that the next leader has to add it. `join` starts the node and requests the join; `tell` repeats the
+/// request for the next leader.
 async fn cut_off_until_invited_twice(
     join: impl AsyncFn(&mut Cluster, usize, usize),
     tell: impl AsyncFn(&TestNode, &TestNode) -> String,
@@ -250,7 +250,7 @@ async fn a_node_whose_leader_dies_while_it_adds_it_is_added_by_the_next_one() {
     cut_off_until_invited_twice(join, tell).await;
 }
 
-/// Waits until a node has written down who it is, and returns its id.
+/// Waits until a node has saved its identity, and returns its id.
 async fn wait_for_identity(node: &TestNode) -> u64 {
     let path = node.data_dir().join("node.json");
     wait_closely_for("an identity", JOINED_WITHIN, async || match path.exists() {

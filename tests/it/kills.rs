@@ -30,7 +30,7 @@ enum Victim {
 
 const VICTIMS: [Victim; 3] = [Victim::Leader, Victim::Other, Victim::All];
 
-/// A cluster that is killed, and what came of it.
+/// The cluster under test and its measurements.
 struct KillRig {
     cluster: Cluster,
     random: Random,
@@ -102,7 +102,7 @@ impl KillRig {
             }
         };
         self.cluster[victim].kill();
-        // What the killed one had acknowledged may be noted only now.
+        // Acknowledgements from the killed node may still be in flight.
         let under_way = CLIENTS as u64 + 1;
         writers.wait_acknowledged(under_way, RECOVERED_WITHIN).await;
         self.cluster[victim].start().await;
@@ -163,7 +163,7 @@ async fn five_nodes_answer_everything_with_two_of_them_dead() {
         let history = writers.stop().await;
         pauses.extend(history.longest_pauses(&[(began, ended)]));
 
-        // From here on nothing is wrong but that they are missing.
+        // From here on, the two dead nodes are the only fault.
         cluster.leader().await;
         let reads = StrictReads::start(&cluster.addresses_of(&alive));
         reads.wait_answers(QUIET_ANSWERS, RECOVERED_WITHIN).await;
@@ -185,7 +185,7 @@ async fn five_nodes_answer_everything_with_two_of_them_dead() {
     ));
 }
 
-/// Removes what the strict readers count in.
+/// Deletes the counter key of the strict readers.
 async fn takes_a_new_counter(cluster: &Cluster) {
     wait_for("the counter is gone", RECOVERED_WITHIN, async || {
         let gone = cluster[0].delete("/api/keys/counter").await;

@@ -1,5 +1,5 @@
-//! Links on which large messages vanish, as in a tunnel with a smaller MTU than the nodes believe. Heartbeats
-//! pass, so that the leader stays one and could commit nothing.
+//! Links that drop large messages, like a tunnel with too small an MTU. Heartbeats still pass, so a leader could stay
+//! elected while unable to commit.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn lose_large(cluster: &Cluster, node: usize) {
     }
 }
 
-/// Writes a large value at a node, which nobody can say the outcome of.
+/// Writes a large value through a node. The outcome is unknown.
 async fn write_large(cluster: &Cluster, node: usize) {
     let value = "x".repeat(LARGE_VALUE);
     let written = cluster[node].put("/api/keys/large", &value).await;

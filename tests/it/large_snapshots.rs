@@ -1,5 +1,5 @@
-//! A follower that was away for longer than the log reaches, and a state that takes long to send: it
-//! arrives whole or not at all, whenever the sender or the receiver is killed, while writes go on.
+//! A follower needs a large snapshot while writes continue. The snapshot is installed completely or not at all,
+//! whenever the sender or receiver is killed.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -22,10 +22,10 @@ const PURGE_STEP: u64 = 4_096;
 const BETWEEN_CHECKS: usize = 20;
 pub(super) const FLAGS: [&str; 2] = ["-snapshot-log-keep", "100"];
 pub(super) const SENT_WITHIN: Duration = Duration::from_secs(300);
-/// Further kills after which one must have met a snapshot on its way.
+/// Maximum extra kills until one interrupts a snapshot transfer.
 const MORE_KILLS: usize = 12;
 
-/// What the kills have met.
+/// Counts of the kills and of what they interrupted.
 #[derive(Default)]
 struct KillCounts {
     /// Kills of the receiver and of the sender.
@@ -60,7 +60,7 @@ async fn a_large_snapshot_arrives_whole_or_not_at_all() {
 
     let away = cluster.followers().await[0];
     let mut met = KillCounts::default();
-    // The first one is not disturbed: it shows how long it takes, and what memory.
+    // The first transfer runs without faults, to measure its duration and memory use.
     let behind = leave_behind(&mut cluster, away, &writers).await;
     let began = Instant::now();
     cluster[away].start().await;
@@ -229,7 +229,7 @@ async fn arrives(
     .await
 }
 
-/// Checks that what a node shows is a state that was one. False when it does not answer.
+/// Checks that a node serves a complete state, never a partial snapshot. Returns false if it is unreachable.
 async fn look(node: &TestNode, large: usize) -> bool {
     let target = "/api/keys?prefix=big/&limit=1&keys=true&count=true&level=stale";
     let Ok(page) = node.try_get(target).await else {
@@ -275,7 +275,7 @@ fn has_unfinished(node: &TestNode) -> bool {
         .any(|entry| entry.path().extension().is_some_and(|it| it == "tmp"))
 }
 
-/// Says how long it took and what memory, and returns the receiver's peak.
+/// Prints duration and memory use, and returns the receiver's peak memory.
 async fn report(cluster: &Cluster, away: usize, large: usize, took: Duration) -> u64 {
     let state = (large * VALUE_BYTES) as u64;
     let leader = cluster.leader().await;

@@ -60,7 +60,7 @@ async fn freeze_leaders(
 ///
 /// # Panics
 ///
-/// It has not after several pauses.
+/// The checker finds no violation after several pauses.
 async fn assert_caught(cluster: &Cluster, level: &'static str, clocks: Clocks) {
     const PAUSES: usize = 8;
     for _ in 0..PAUSES {
@@ -108,6 +108,6 @@ async fn a_leader_whose_clock_stood_still_is_caught_at_default_and_safe_at_consi
     let cluster = Cluster::builder().links().clocks(&library).start().await;
     let (_, checked) = freeze_leaders(&cluster, "consistent", Clocks::StandStill, 1).await;
     checked.assert_linearizable();
-    // The lease is a promise about clocks: this one was broken, and the checker sees it.
+    // The lease relies on running clocks. This clock stops, and the checker must detect the stale read.
     assert_caught(&cluster, "default", Clocks::StandStillAlone).await;
 }

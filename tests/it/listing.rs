@@ -149,7 +149,7 @@ async fn start_and_limit_bound_a_page() {
     let page = node.get(&next(&page).expect("a next page")).await;
     assert_eq!(keys(&page), ["a/0007", "a/0008", "a/0009"]);
     assert_eq!(next(&page), None, "the prefix ends here");
-    // Without a limit a page has one too.
+    // A default limit applies when none is given.
     fill(node, "c/", 1_500).await;
     for (query, most) in [("", 1_000), ("&limit=1000", 1_000), ("&limit=1", 1)] {
         let page = node

@@ -1,4 +1,4 @@
-//! Locks whose claim is an open connection: who takes one, what it is told, and how it ends.
+//! Locks held by an open connection: acquisition, events and release.
 
 use std::time::{Duration, Instant};
 
@@ -199,7 +199,7 @@ async fn a_claim_through_a_follower_is_granted_once() {
     {
         let mut claim = connect(&cluster[node], &connection(&format!("once-{round}"))).await;
         claim.expect("granted", SOON).await;
-        // Whatever the node learns of the grant when it applies it is no news.
+        // Applying the grant on this node must not produce another event.
         let newest = cluster[node].status_number("last_log_index").await;
         cluster.wait_applied(newest).await;
         match claim.next(Duration::from_millis(300)).await {

@@ -1,4 +1,4 @@
-//! Locks under contention and faults: the fence holds whoever sleeps, stops or dies.
+//! Locks under contention and faults: fencing still works when clients or nodes pause, stop or crash.
 //!
 //! CI grants the lock 100 times and loses 50 holders; `CONCLAVE_TEST_FULL=1` 1,000 times and 500.
 
@@ -21,7 +21,7 @@ const KILLS: usize = 3;
 /// Longest time for the grants between two kills.
 const GRANTED_WITHIN: Duration = Duration::from_secs(120);
 const ENDED_WITHIN: Duration = Duration::from_secs(30);
-/// Of a holder that goes without a word, and what its claim may outlive it by.
+/// TTL of a holder that vanishes. Its claim may outlive the TTL by `LATE`.
 const TTL: Duration = Duration::from_secs(2);
 const LATE: Duration = Duration::from_secs(3);
 /// Holders at a time, each with a lock of its own.
@@ -96,8 +96,8 @@ async fn a_lock_whose_holder_is_gone_is_granted_to_the_next() {
     cluster.assert_converged().await;
 }
 
-/// Loses the holder of a lock for which another one waits, after some renewals; returns how much later
-/// than the TTL, counted from the last acknowledgement, the other one has it.
+/// Stops renewing a lock that has a waiter. Returns how long after the TTL the waiter is granted the lock, counting the
+/// TTL from the last acknowledgement.
 async fn lose(number: usize, addresses: Vec<String>, mut random: Random) -> Duration {
     let target = format!("/api/locks/gone-{number}");
     let claim = |owner: &str, wait_ms: u64| {

@@ -1,4 +1,4 @@
-//! Locks over HTTP without faults: who is granted when, what everybody is told, what is refused.
+//! Locks over HTTP without faults: grant order, responses and refused requests.
 
 use std::time::{Duration, Instant};
 
@@ -47,7 +47,7 @@ fn held(answer: &Response) -> Holding {
     }
 }
 
-/// Returns what a claim that was not granted is told of the lock.
+/// Returns the lock details from the response to a claim that was not granted.
 fn told(answer: &Response) -> Value {
     assert_eq!(answer.status, 423, "{answer:?}");
     assert_is_problem(answer);
@@ -60,7 +60,7 @@ async fn take(node: &TestNode, name: &str, owner: &str) -> Holding {
     held(&node.send(&claim(name, owner, 60_000, 0)).await)
 }
 
-/// Joins the queue and gives up at once; the place stays for the TTL. Returns the session.
+/// Joins the queue and stops waiting at once. The queue position is kept for the TTL. Returns the session.
 pub(crate) async fn queue(node: &TestNode, name: &str, owner: &str, position: u64) -> String {
     let answer = node.send(&claim(name, owner, 60_000, 1)).await;
     let body = told(&answer);
@@ -207,7 +207,7 @@ async fn a_session_keeps_its_place_and_the_holder_its_token() {
     assert_eq!(body["position"], 1, "{body}");
     let granted = held(&cluster[2].send(&again("l", &first, 0)).await);
     assert_eq!(granted.session, first);
-    // A session that has nothing any more does not get a new place by itself.
+    // A session whose claim has ended is not queued again automatically.
     let gone = cluster[0].send(&again("l", &holder.session, 0)).await;
     assert_eq!(gone.status, 409, "{gone:?}");
     assert_eq!(gone.json()["token"], granted.token, "{gone:?}");

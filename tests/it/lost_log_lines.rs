@@ -1,4 +1,4 @@
-//! A log that nobody reads, or that a full disk does not take: nodes lose its lines and nothing else.
+//! When log output is not read or its disk is full, nodes drop log lines and keep working.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -18,7 +18,7 @@ const SILENT_WITHIN: Duration = Duration::from_secs(20);
 /// A start that is expected to fail ends within this time.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Returns the target that is about a member.
+/// Returns the request path for a member.
 fn member(node: &TestNode, query: &str) -> String {
     format!("/api/cluster/members/{}{query}", node.name())
 }
@@ -51,7 +51,7 @@ async fn assert_serves_as_removed(node: &TestNode) {
     let written = node.put(target, "never").await;
     assert_problem(&written, 503, "node_removed");
     assert_eq!(written.json()["applied"], "no");
-    // Nothing would ever come.
+    // A stream on a removed node would never deliver an event.
     assert_problem(&node.get("/api/events").await, 503, "node_removed");
     let ready = node.get("/readyz?verbose").await.expect_status(503);
     assert!(ready.text().contains("no longer a member"), "{ready:?}");
@@ -118,7 +118,7 @@ async fn a_removed_follower_learns_it_and_comes_back_only_as_a_new_member() {
     assert_eq!(stale.text(), "1");
     let again = cluster[asked].delete(&member(&cluster[gone], "")).await;
     assert_problem(&again, 404, "member_not_found");
-    // It has never made anybody vote.
+    // The node has never triggered an election.
     cluster[leader]
         .put("/api/keys/a", "2")
         .await
@@ -153,7 +153,7 @@ async fn a_node_that_was_removed_while_it_was_down_learns_it_at_its_start() {
     assert_eq!(cluster[leader].status_number("term").await, term);
     let log = cluster[gone].stderr();
     assert!(log.contains("was removed from cluster"), "{log}");
-    // The note may take a moment longer than the status.
+    // `node.json` may be updated a moment after the status.
     wait_for("the directory says so", LEARNT_WITHIN, async || {
         let identity = fs::read_to_string(cluster[gone].data_dir().join("node.json"));
         let identity = identity.map_err(|error| error.to_string())?;

@@ -123,7 +123,7 @@ impl Churn {
         }
     }
 
-    /// Asks until the cluster has done it: who is asked to take over may be down.
+    /// Retries until the request succeeds, because the chosen successor may be down.
     async fn insist(&self, asked: usize, request: &Request) {
         let what = format!("{request}");
         wait_for(&what, AGREED_WITHIN, async || {
@@ -166,7 +166,7 @@ impl Churn {
         self.members.push(index);
     }
 
-    /// A member loses its disk and is replaced at once, because somebody who knows says so.
+    /// Wipes a member's disk and replaces the member at once by an explicit request.
     async fn wipe_and_rejoin(&mut self) {
         let index = self.any();
         let asked = self.another(index);

@@ -26,7 +26,7 @@ async fn a_join_through_a_node_without_a_cluster_ends_after_its_timeout() {
     assert!(!cluster[1].data_dir().join("node.json").exists());
 }
 
-/// Speaks for a node whose peer protocol is of another version, until the test ends.
+/// Mocks a node with another peer protocol version until the test ends.
 fn other_version(reason: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address").to_string();

@@ -1,5 +1,4 @@
-//! Leaders that were frozen while another was elected: what they say of the members when they thaw, in
-//! the moment before they know.
+//! How a paused leader responds just after it resumes, before it detects that a new leader was elected.
 
 use std::time::{Duration, Instant};
 
@@ -118,8 +117,8 @@ async fn a_leader_that_thaws_says_how_old_its_values_are() {
     cluster.assert_converged().await;
 }
 
-/// Reads until the new value is there, and checks that each old one says that it is older than the moment
-/// when it was replaced. Returns how many there were.
+/// Reads until the new value appears. Checks that the age of each old value reaches back to before it was replaced.
+/// Returns the number of old reads.
 async fn read_until_new(mut client: Client, key: &str, replaced: Instant) -> usize {
     let request = Request::get(&format!("{key}?level=stale"));
     let mut old = 0;

@@ -1,5 +1,4 @@
-//! A leader that keeps a link to one follower only, while the others are a majority that is connected: they
-//! elect another one.
+//! The leader can reach only one follower, while the other nodes form a connected majority. They elect a new leader.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +26,7 @@ async fn write_without(voters: usize, dead: usize) {
         "{voters} voters, {dead} of them dead, wrote again {:.1} s after their leader had lost all links but one",
         began.elapsed().as_secs_f64()
     ));
-    // Whom both sides reach is with the majority.
+    // The follower that both sides can reach follows the majority.
     wait_written(&cluster[followers[0]], ELECTED_WITHIN).await;
     links.heal();
     cluster.assert_converged().await;

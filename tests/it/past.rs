@@ -1,4 +1,4 @@
-//! Older versions: values as they were, histories, restoring, and what is no longer kept.
+//! Earlier versions: reading them, key history, restoring and compaction.
 
 use std::fs;
 
@@ -207,7 +207,7 @@ async fn older_than_what_is_kept_is_410_with_what_is() {
     let all = history(node, "k").await;
     assert_eq!(all["complete"], false, "{all}");
     assert_eq!(value_at(node, "k", oldest).await.as_deref(), Some("old"));
-    // A key that exists is known, also when nothing of its past is kept.
+    // An existing key is found even when none of its history is kept.
     let untouched = history(node, "untouched").await;
     assert_eq!(untouched["versions"].as_array().unwrap().len(), 0);
     assert_eq!(untouched["complete"], false, "{untouched}");

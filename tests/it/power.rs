@@ -1,9 +1,9 @@
-//! Power cuts under load, on disks of the nodes' own: nothing acknowledged is lost, every directory
-//! opens. And the proof that such a cut finds a server that acknowledges what it has not synced.
+//! Power cuts under load, with one disk per node: no acknowledged write is lost and every data directory opens. Control
+//! tests show that a cut catches a server that acknowledges before it syncs.
 //!
-//! Needs root, loop devices, `mkfs.ext4` and a C compiler, and is skipped with a counted line where
-//! one is missing. Replay of the distances between the cuts: `CONCLAVE_TEST_SEED`. CI cuts one
-//! node and all nodes 4 times; `CONCLAVE_TEST_FULL=1` 500 and 100 times.
+//! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as skipped.
+//! `CONCLAVE_TEST_SEED` replays the intervals between cuts. CI cuts one node and all nodes 4 times;
+//! `CONCLAVE_TEST_FULL=1` 500 and 100 times.
 
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ const CLIENTS: usize = 6;
 const MOST_VALUE_BYTES: usize = 12_000;
 /// Cuts after which everything is checked on all nodes and removed, so that a long run stays small.
 const BETWEEN_REMOVALS: usize = 25;
-/// Acknowledgements that are told apart as the most at risk.
+/// Writes acknowledged this shortly before a cut are most at risk and are counted separately.
 const JUST_BEFORE: Duration = Duration::from_millis(50);
 const RECOVERED_WITHIN: Duration = Duration::from_secs(30);
 
@@ -96,8 +96,8 @@ impl PowerRig {
         }
         let history = self.history.as_ref().expect("a round");
         let node = &self.cluster[nodes[self.cuts % nodes.len()]];
-        // Only such a read waits for the leader to commit what the logs have kept. It is read from
-        // this node, and equal states then speak for the others.
+        // Only a `consistent` read waits for the leader to commit the recovered log. Reading one node is enough,
+        // because the states are compared afterwards.
         wait_for(
             "a leader that has committed",
             RECOVERED_WITHIN,

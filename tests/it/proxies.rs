@@ -1,5 +1,5 @@
-//! A cluster behind real nginx and `HAProxy`, with the configurations of `docs/proxies.md`. Each test is skipped with
-//! a counted line where its proxy is not installed.
+//! A cluster behind real nginx and `HAProxy`, configured as in `docs/proxies.md`. A test is reported as skipped if its
+//! proxy is not installed.
 
 use std::fs;
 use std::path::Path;

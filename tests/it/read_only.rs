@@ -66,7 +66,7 @@ async fn assert_serves_reads(node: &TestNode) {
     for target in ["/api/keys?prefix=", "/api/locks", "/api/requests/r-1", "/a"] {
         node.get(target).await.expect_status(200);
     }
-    // What only says what would be.
+    // Dry runs are allowed.
     let dry = node
         .delete("/api/cluster/members/node0?dry_run=true")
         .await

@@ -127,7 +127,7 @@ async fn one_disk_of_three_brings_back_all_it_has_and_the_old_members_are_refuse
     cluster.assert_converged().await;
 }
 
-/// Starts one of the others as it was: both sides say why they do not come together.
+/// Starts an old member with its old data. Both sides must log why the connection is refused.
 async fn an_old_member_is_refused(cluster: &mut Cluster, new: usize, ids: [&str; 2]) {
     let old = (new + 1) % 3;
     cluster[old].spawn();

@@ -376,7 +376,7 @@ async fn answered(node: &TestNode, request: Request) -> serde_json::Value {
     .await
 }
 
-/// Checks that nobody can say what became of a write, and returns the id to ask with.
+/// Checks that a write's outcome is unknown, and returns its request id.
 fn assert_unclear(answer: &Response) -> String {
     assert_problem(answer, 504, "outcome_unknown");
     let body = answer.json();

@@ -21,7 +21,7 @@ const NODES: usize = 3;
 const CLIENTS: usize = 3;
 /// Writes that must be acknowledged after each restart, beside those that were under way.
 const BETWEEN: u64 = 20 + CLIENTS as u64;
-/// Words of which a refusal has some: the directory is of another format, or peers speak another protocol.
+/// A refusal contains one of these: the directory format or the peer protocol differs.
 const REASONS: [&str; 2] = ["has format", "peer protocol"];
 
 /// Which node is restarted next.
@@ -52,7 +52,7 @@ impl RestartOrder {
     }
 }
 
-/// What came of the earlier server on a directory that the server under test has written to.
+/// Result of running the earlier server on a directory written by the server under test.
 #[derive(Debug)]
 enum Downgrade {
     Works,
@@ -86,7 +86,7 @@ async fn settle(cluster: &Cluster, writers: &Writers) {
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
 }
 
-/// Returns a line that gives a reason, of what the nodes have said since they had said so much.
+/// Returns a log line with a refusal reason, searching each node's log from its offset in `before`.
 fn refusal(cluster: &Cluster, before: &[usize]) -> Option<String> {
     let nodes = cluster.nodes().iter().zip(before);
     let mut lines = nodes.flat_map(|(node, before)| {

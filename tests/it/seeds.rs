@@ -1,4 +1,5 @@
-//! The seeds' own commands, unchanged, against nodes that are started as the seeds start theirs.
+//! Compatibility APIs: the original commands of raftdb, keyval, Tansu, consens and `YzmaDB`, run against nodes started
+//! as those projects start theirs.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Links that are slower than the cluster is fast: what is large takes its time, and gets through.
+//! Low-bandwidth links: large messages are slow but still arrive.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use serde_json::json;
 
 /// One link of 30 Mbit/s that the leader of three nodes shares between its followers, bytes per second.
 const HALF_OF_30_MBIT: u64 = 1_875_000;
-/// What a follower's own link takes, bytes per second.
+/// Bandwidth of a follower's link, in bytes per second.
 const SLOW: u64 = 1_000_000;
 /// Size of a large value, bytes.
 const MEGABYTE: usize = 1_000_000;

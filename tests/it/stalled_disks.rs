@@ -1,5 +1,5 @@
-//! Disks whose syncs do not end: what needs a sync is not given meanwhile, neither an acknowledgement
-//! nor a vote. And disks that are only slow: they cost time and no leader. Needs a C compiler, and is skipped with a counted line where there is none.
+//! While a sync hangs, a node neither acknowledges nor votes. A disk that is merely slow adds latency but causes no
+//! leader change. Needs a C compiler; without one the tests are reported as skipped.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -18,17 +18,16 @@ const CLIENTS: u64 = 8;
 /// Keys of each client: written again and again, so that the state does not grow.
 const KEYS: u64 = 50;
 const VALUE_BYTES: usize = 4_000;
-/// Changes that a stalled watcher begins with. The kernels take a part of them, the node's memory is
-/// asked for the rest; a watcher that reads has had them all.
+/// Initial backlog of a stalled watcher, in changes. Socket buffers hold only part of it.
 const BEHIND: u64 = 900;
-/// How long is written without the stalled ones, and then as long with them.
+/// Duration of the write load, first without and then with the stalled watchers.
 const LOAD: Duration = Duration::from_secs(10);
-/// 200 may cost 32 MiB, and these a tenth of that; and 1 MiB for what else the process does.
+/// The budget is 32 MiB per 200 stalled watchers, plus 1 MiB for the rest of the process.
 const MOST_GROWTH: u64 = (32 << 20) * STALLED as u64 / 200 + (1 << 20);
 /// A client that accepts no byte for 30 s is closed.
 const CLOSED_WITHIN: Duration = Duration::from_secs(30 + 5);
 const SETTLED_WITHIN: Duration = Duration::from_secs(10);
-/// Longest wait of the healthy ones for what was written last.
+/// Timeout for the healthy watchers to receive the last write.
 const TOLD_WITHIN: Duration = Duration::from_secs(10);
 const TARGET: &str = "/api/events?prefix=stalled/&types=put";
 
@@ -46,7 +45,7 @@ async fn watchers_that_never_read_cost_little_and_are_closed() {
         one.told_up_to(last).await;
     }
 
-    // Nothing is written meanwhile: what the node uses more, it uses for them.
+    // Nothing is written meanwhile, so any memory growth is due to the stalled watchers.
     let before = settled_memory(node).await;
     let stalled = stall(node, last - BEHIND).await;
     let after = settled_memory(node).await;
@@ -75,7 +74,7 @@ async fn watchers_that_never_read_cost_little_and_are_closed() {
     cluster.assert_converged().await;
 }
 
-/// Opens the stalled watchers at a place in the past.
+/// Opens the stalled watchers at an earlier revision.
 async fn stall(node: &TestNode, since: u64) -> Vec<StalledClient> {
     let target = format!("{TARGET}&since={since}");
     let mut stalled = Vec::new();
@@ -188,7 +187,7 @@ impl HealthyWatcher {
                         new.push(event.id.expect("one change in a revision"));
                     }
                 };
-                // The end of the stream shows as a write that was not told.
+                // A closed stream is detected later as a missing event.
                 let Ok(true) = feed.read(put).await else {
                     return;
                 };
@@ -198,7 +197,7 @@ impl HealthyWatcher {
         Self { told, task }
     }
 
-    /// Waits until it was told of a revision, and returns all that it was told.
+    /// Waits until the watcher has received a revision, and returns all revisions received.
     async fn told_up_to(&mut self, revision: u64) -> Vec<u64> {
         let told = self.told.wait_for(|told| told.last() >= Some(&revision));
         let told = timeout(TOLD_WITHIN, told).await;

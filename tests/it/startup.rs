@@ -1,5 +1,5 @@
-//! Starts with bad input end soon, with a status that is not zero and one line that names the
-//! thing; what was started before is never harmed by it.
+//! A start with bad input fails quickly, with a non-zero exit code and one line that names the problem. Nodes started
+//! earlier are unaffected.
 
 use std::fs;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! A node as a service of systemd: it says when it answers, what it waits for, and that it stops.
+//! A node notifies systemd when it is ready, what it is waiting for, and when it stops.
 
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The tools of the command line: what they refuse, with which exit status, and that nothing is left
-//! or changed then.
+//! Command-line tools: refused input, exit codes, and that a refused command changes no files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -104,7 +103,7 @@ async fn what_a_node_runs_on_is_not_touched() {
     );
     let kind = answer.expect_header("content-type");
     assert_eq!(kind, "application/octet-stream");
-    // It costs a node something: a page of another site may not ask for it.
+    // A snapshot is expensive, so cross-site requests for one are refused.
     let page = Request::get("/api/cluster/snapshot").header("Sec-Fetch-Site", "cross-site");
     cluster[0].send(&page).await.expect_status(403);
     assert_eq!(cluster[0].stop().await.code(), Some(0));

@@ -21,7 +21,7 @@ async fn write_through_followers(dials: DialRule) {
     let links = cluster.links();
     for &follower in &followers {
         links.dials(follower, leader, dials);
-        // Those that there are would live on.
+        // Existing connections would otherwise stay open.
         links.reset(follower, leader);
     }
     let began = Instant::now();

@@ -1,6 +1,6 @@
 //! A lock client whose host vanishes without FIN or RST: the lock goes to the next one.
 //!
-//! Needs root and `ip`, and is skipped with a counted line where one is missing.
+//! Needs root and `ip`; without them the test is reported as skipped.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 /// Longest time until the next one has the lock.
 const LOST_WITHIN: Duration = Duration::from_secs(25);
-/// Who loses its lock sooner has not lost it by silence: `TCP_USER_TIMEOUT` is 10 s.
+/// A lock lost sooner than this was not lost by timeout: `TCP_USER_TIMEOUT` is 10 s.
 const SILENCE: Duration = Duration::from_secs(5);
 const GRANTED_WITHIN: Duration = Duration::from_secs(10);
 

@@ -52,7 +52,7 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
     let mut events = open(node, &Subscription::all().request()).await;
     let mut key = open(node, &tansu).await;
     let mut holder = open(node, &claim("l")).await;
-    // What can never be answered has its status, and what is no stream as well.
+    // Invalid requests and non-stream requests still get an error status.
     let wrong = Subscription::all().after("abc");
     match EventStream::open(&node.http_address(), &wrong).await {
         Ok(SseResponse::Refused(answer)) => assert_problem(&answer, 400, "invalid_argument"),
@@ -136,7 +136,7 @@ async fn without_a_majority_locks_are_waited_for_and_who_leaves_claims_nothing()
             .ok_or_else(|| status.to_string())
     })
     .await;
-    // Who does not name event streams gets the status.
+    // A client that does not ask for an event stream gets the error status.
     let plain = Request::get("/api/locks/left").header("Accept", "*/*");
     assert_problem(&alone.send(&plain).await, 503, "no_leader");
     // A change stream needs no leader.

@@ -1,4 +1,4 @@
-//! Change streams without faults: what they bring, from where, and in which form.
+//! Change streams without faults: events, resume points and formats.
 
 use std::time::Duration;
 

@@ -178,9 +178,9 @@ async fn history_survives_the_end_of_every_node() {
 }
 
 const KEPT: usize = 100;
-/// So large that what a node has in memory is soon less than all of it.
+/// Large enough that the history soon exceeds what a node keeps in memory.
 const VALUE_BYTES: usize = 32 << 10;
-/// Looks at the oldest revision in which it does not change, when nothing more goes.
+/// Number of polls with an unchanged oldest revision after which compaction counts as finished.
 const QUIET_LOOKS: usize = 15;
 
 /// One node that keeps the changes of only a hundred revisions, with many more written, and their

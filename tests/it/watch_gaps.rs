@@ -1,5 +1,5 @@
-//! Watchers that come back too late, to nodes that keep little and that were given a snapshot: each
-//! gap is announced, and the state that comes instead of the history is the state of its revision.
+//! Watchers that resume too late, on nodes with a short history or an installed snapshot. Every gap is reported, and
+//! the state sent instead of the history matches its revision.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
 const WRITERS: usize = 4;
 const PACE: Duration = Duration::from_millis(20);
-/// So large that what a node has in memory is soon less than all of it.
+/// Large enough that the history soon exceeds what a node keeps in memory.
 const VALUE_BYTES: usize = 48 << 10;
 /// What a node keeps, and after how much a snapshot takes the place of its log.
 const KEEPS_LITTLE: [&str; 6] = [
@@ -105,7 +105,7 @@ async fn a_gap_is_always_announced() {
     assert!(is_whole(&witness), "the witness has missed something");
     let canon = ReferenceLog::of(witness.changes());
     let mut wrong = check(&witness, &canon, None).violations;
-    // The writers know of one put less, the last.
+    // The last put was not made by the writers.
     let unknown = |what: &&conclave_tests::watch::Violation| !what.what.contains("\"z\"");
     wrong.extend(canon.against(&known).iter().filter(unknown).cloned());
     let (mut gaps, mut resumes, mut states) = (0, 0, 0);
@@ -192,7 +192,7 @@ async fn purge(cluster: &Cluster, victim: usize, missed: u64, seed: u64) -> Vec<
     writers.stop().await
 }
 
-/// Nobody has told it of a gap.
+/// Returns true if no gap was reported to the watcher.
 fn is_whole(log: &WatcherLog) -> bool {
     let gone = log
         .entries

@@ -1,5 +1,4 @@
-//! Asks nodes, and keeps of each answer what a program relies on: status, headers, error code, and the
-//! shape of its JSON.
+//! Sends requests and records what clients rely on in each response: status, headers, error code and JSON shape.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -19,7 +18,7 @@ const TOLD_WITHIN: Duration = Duration::from_secs(20);
 /// Longest time until a cluster that changes has settled.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
-/// What a status says of members that have not heard of each other yet.
+/// Status fragments which show that some members have had no contact yet.
 const UNSETTLED: [&str; 5] = [
     r#""reachable":false"#,
     r#""status":null"#,
@@ -31,7 +30,7 @@ const UNSETTLED: [&str; 5] = [
 /// A request: method and target, headers, body. `{name}` stands for what an earlier answer gave.
 pub(crate) type RequestSpec = (&'static str, &'static str, &'static str);
 
-/// What answers look like, under the requests that they came to.
+/// Response shapes, keyed by request.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
     facts: RecordedFacts,

@@ -1,4 +1,4 @@
-//! Every command of the program, and how it ends.
+//! Every command of the program and its exit code.
 
 use std::fs::{self, File};
 use std::os::fd::AsFd as _;
@@ -77,7 +77,7 @@ const WHEN_IT_HAS_STOPPED: &[&str] = &[
     "recover --data-dir foreign --out other",
 ];
 
-/// The doctor sends packets to whoever listens on the network: it gets one without anybody.
+/// `doctor` sends multicast packets, so these commands run in an isolated network.
 const ALONE: &[&str] = &[
     "doctor --json -inmem -haddr localhost:{free} -raddr localhost:{other}",
     "doctor -id n -haddr localhost:{free} -raddr localhost:{other} foreign",

@@ -1,4 +1,4 @@
-//! What differs from a recording, and which of it is wanted.
+//! Finds differences from a recording and checks which of them are allowed.
 //!
 //! Facts are a tree. What was recorded must still be there: each field of an object, each element of an
 //! array, whose order does not matter, and each other value as it was. What is new is no difference.
@@ -22,7 +22,7 @@ pub(crate) struct Difference {
     pub(crate) change: String,
 }
 
-/// A difference that is wanted.
+/// A difference that `changes.toml` allows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AllowedChange {
     at: String,
@@ -152,7 +152,7 @@ fn short(fact: &Value) -> String {
 ///
 /// # Errors
 ///
-/// There is such a thing.
+/// A difference is not allowed, or an entry matches nothing.
 pub(crate) fn judge(
     recording: &str,
     differences: &[Difference],

@@ -19,7 +19,7 @@ use crate::commands::DONE_WITHIN;
 use crate::recording::{self, RecordedFacts};
 
 const NODES: usize = 3;
-/// Whoever listens here has the addresses of the cluster.
+/// Binding this address acts as a lock on the cluster's fixed addresses.
 const TURN: &str = "127.83.17.254:18317";
 /// Longest wait for another run of this test on the same machine.
 const TURN_WITHIN: Duration = Duration::from_secs(180);
@@ -122,7 +122,7 @@ async fn contents(node: &TestNode) -> Value {
     for key in ["text", "deleted", "short-lived"] {
         let mut past = get(&format!("/api/keys/{key}?history=true&level=stale")).await;
         let versions = past["versions"].as_array_mut().expect("versions");
-        // The end of the short-lived one came now.
+        // The short-lived key expired during this run.
         versions.retain(|version| version["change"] != "expire");
         let versions = named(&past["versions"], "revision");
         let versions = json!({"versions": versions, "complete": past["complete"]});
@@ -168,7 +168,7 @@ fn lasting(value: &Value) -> Value {
             });
             Value::Object(fields.collect())
         }
-        // By their place, because what is in them may get more fields.
+        // Keyed by index, because the elements may gain fields.
         Value::Array(items) => {
             let items = items.iter().enumerate();
             let items = items.map(|(index, item)| (index.to_string(), lasting(item)));

@@ -1,4 +1,4 @@
-//! Routes that need other nodes: adding and removing members, handing over, and whom a follower names.
+//! Routes that need several nodes: membership changes, leadership transfer and a follower's leader hints.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::recording::RecordedFacts;
 /// Longest wait for an event, on a busy machine.
 const SOON: Duration = Duration::from_secs(30);
 
-/// Somebody who accepts connections and closes them: a node that is to join through it waits.
+/// Accepts connections and closes them, so that a node joining through it keeps waiting.
 struct ClosingServer {
     address: SocketAddr,
     task: JoinHandle<()>,
@@ -162,7 +162,7 @@ async fn shrink(cluster: &Cluster, answers: &mut Answers) {
     answers.ask_until(&cluster[2], leave, is(2)).await;
 }
 
-/// With the class of their answers: while another change is under way, 409 comes in the place of 2xx.
+/// Removal requests with their expected status class. During another membership change, 409 replaces 2xx.
 const REMOVALS: &[(RequestSpec, u16)] = &[
     (
         (

@@ -165,8 +165,8 @@ fn effect(exit: &Exit, key: &str) -> Value {
     }
 }
 
-/// Returns each error code with its status. No program prints them, so they come from the source, when they
-/// are recorded from that of the recorded commit.
+/// Returns each error code with its status. No command prints them, so they are read from the source. Recording uses
+/// the source of the recorded commit.
 fn error_codes() -> Value {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
     let root = root.expect("the repository");

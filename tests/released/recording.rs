@@ -1,5 +1,4 @@
-//! The recorded files, and the two things that are done with them: written by a released server, or
-//! compared with the one under test.
+//! Writes the recordings from a released server, or compares them with the server under test.
 
 use std::env;
 use std::fs;
@@ -31,7 +30,7 @@ pub(crate) fn folder() -> PathBuf {
 ///
 /// # Panics
 ///
-/// It is not said which commit the recorded server is of.
+/// The commit of the recorded server is not set.
 pub(crate) fn target() -> Option<(PathBuf, String)> {
     let folder = PathBuf::from(env::var_os(RECORD)?);
     let commit = env::var(COMMIT);

@@ -36,7 +36,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     answers.into_facts()
 }
 
-/// Returns whether the node has looked at itself since it had something to do.
+/// Returns whether the node has sampled its metrics since its first commit.
 fn has_samples(response: &Response) -> bool {
     let latencies = response.json()["series"]["commit_p99_ms"].clone();
     let latencies = latencies.as_array().cloned().unwrap_or_default();
@@ -282,7 +282,7 @@ async fn streams(node: &TestNode, answers: &mut Answers) {
             .listen(node, names, &["hello", "put", "delete"])
             .await,
     );
-    // No cluster has come so far: the state instead of the changes.
+    // The revision is in the future, so the stream sends a snapshot instead of changes.
     let ahead = "GET /api/events?since=99999999&on_compacted=snapshot";
     let reset = ["reset", "put", "synced"];
     drop(answers.listen(node, (ahead, "", ""), &reset).await);
@@ -335,7 +335,7 @@ const OF_OTHERS: &[RequestSpec] = &[
     ("POST /api/cluster/transfer", "", ""),
 ];
 
-/// Each says in `Allow` what there is.
+/// Each response lists the supported methods in `Allow`.
 const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /", "", ""),
     ("PATCH /livez", "", ""),

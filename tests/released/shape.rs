@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
-/// The key of a shape that is one thing at one time and another at another.
+/// The key under which alternative shapes are recorded.
 const EITHER: &str = "either of";
 const NULL: &str = "null";
 
@@ -54,7 +54,7 @@ impl Shape {
         shapes.reduce(Self::or).unwrap_or_default()
     }
 
-    /// Returns the shape of what is the one or the other.
+    /// Returns the union of two shapes.
     fn or(mut self, other: Self) -> Self {
         self.scalars.extend(other.scalars);
         self.elements = match (self.elements, other.elements) {
