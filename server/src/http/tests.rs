@@ -264,8 +264,9 @@ async fn wrong_methods_are_405_and_name_the_right_ones() {
         ("GET", "/join", "POST"),
         ("POST", "/mykey", "GET,HEAD,PUT"),
         ("DELETE", "/my/key", "GET,HEAD,PUT"),
-        ("OPTIONS", "/livez", "GET,HEAD"),
-        ("DELETE", "/", "GET,HEAD"),
+        ("POST", "/livez", "GET,HEAD,OPTIONS"),
+        ("POST", "/ui/", "GET,HEAD"),
+        ("DELETE", "/", "GET,HEAD,OPTIONS"),
     ] {
         let answer = ask(method, target, &[], "").await;
         assert_eq!(

@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::HashMap, rc::Rc};
 use leptos::prelude::{GetUntracked, Owner, RwSignal, Set, untrack};
 use web_sys::Node;
 
-use super::{El, View, effect, index, insert_before};
+use super::{El, View, effect, insert_before, placeholder};
 
 /// Renders a keyed list. A row keeps its element while its key exists, and its signal tracks the item. Items with a
 /// duplicate key are skipped.
