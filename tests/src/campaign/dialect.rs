@@ -1,4 +1,4 @@
-//! The words in which a client asks for things of single keys, and what the answers mean.
+//! Builds single-key requests for Conclave or etcd and classifies the responses.
 
 use serde_json::Value;
 
@@ -6,12 +6,11 @@ use crate::etcd;
 use crate::history::{Call, CallEnd, CallResult};
 use crate::http::{Request, Response, SendFailure};
 
-/// The system that a client speaks to.
+/// The API that clients use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     Conclave,
-    /// etcd's JSON gateway. Its serializable reads are the level `stale`, its linearizable ones all
-    /// others.
+    /// etcd's JSON gateway. Level `stale` maps to serializable reads, all other levels to linearizable reads.
     Etcd,
 }
 
@@ -28,7 +27,7 @@ impl Dialect {
     ///
     /// # Panics
     ///
-    /// An answer lacks what it must have, or has a status that the contract does not know of such a call.
+    /// The response lacks a required field, or its status is not valid for the call.
     pub(crate) fn end(
         self,
         call: &Call,
@@ -54,12 +53,12 @@ fn request(key: &str, call: &Call, level: &str) -> Request {
     }
 }
 
-/// Returns how an operation ended: 200, 201, a 404 for the key and 412 are answers, whatever says
-/// `"applied":"no"` and what was never sent has failed, everything else is open.
+/// Classifies a response. 200, 201, 412 and a 404 for the key are results. `"applied":"no"` and unsent requests are
+/// failures. Any other outcome is unknown (open).
 ///
 /// # Panics
 ///
-/// An answer lacks what it must have.
+/// The response lacks a required field.
 #[must_use]
 pub fn classify(call: &Call, answer: &Result<Response, SendFailure>, at: u64) -> CallEnd {
     let response = match answer {

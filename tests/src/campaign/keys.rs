@@ -1,4 +1,4 @@
-//! The few keys that clients work on, each until it is used up.
+//! A small pool of keys for the clients. Each key is retired after a limited number of operations.
 
 use std::sync::Arc;
 
@@ -7,9 +7,9 @@ use crate::random::Random;
 
 /// Keys in use at a time.
 const KEYS: usize = 10;
-/// A key is given up after this many operations, so that its history stays short enough to judge.
+/// A key is retired after this many operations, to keep its history short enough to check.
 const OPERATIONS: usize = 200;
-/// And after this many that stay open, each of which doubles the orders that may explain it.
+/// A key is also retired after this many unknown outcomes, since each doubles the search space.
 const OPEN: usize = 8;
 
 /// A key that a client may use once.
@@ -61,7 +61,7 @@ impl KeyPool {
         }
     }
 
-    /// Gives one of the keys; its use counts from now.
+    /// Picks a key and counts one operation on it.
     pub(super) fn take(&mut self, random: &mut Random) -> Ticket {
         let at = random.below(self.slots.len());
         let slot = &self.slots[at];
@@ -77,7 +77,7 @@ impl KeyPool {
         }
     }
 
-    /// Notes what became of the use.
+    /// Records the outcome of the operation.
     pub(super) fn give_back(&mut self, ticket: &Ticket, end: &CallEnd) {
         let slot = &mut self.slots[ticket.slot];
         if slot.key != ticket.key {

@@ -13,23 +13,23 @@ use crate::history::{Call, CallEnd, CallHistory, Stopwatch};
 use crate::random::Random;
 use crate::wait::before_retry;
 
-/// A client turns to another node by itself after about this many operations.
+/// A client switches nodes after about this many operations, even without a failure.
 const STAY: usize = 100;
-/// Longest time until a key takes a write after everything was healed.
+/// Time allowed for a key to accept a write after all faults are healed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(20);
 
 /// What the clients do.
 #[derive(Debug, Clone)]
 pub(super) struct LoadPlan {
     pub(super) seed: u64,
-    /// What the nodes speak.
+    /// The API that clients use.
     pub(super) dialect: Dialect,
-    /// Begins all of their keys, and those of nobody else.
+    /// Key prefix used only by these clients.
     pub(super) prefix: String,
     /// Level of the reads.
     pub(super) level: &'static str,
     pub(super) clients: u32,
-    /// Answers that they need, and the time in which they are to get them.
+    /// Target number of responses, and the time in which to get them.
     pub(super) answers: usize,
     pub(super) length: Duration,
 }
@@ -43,8 +43,8 @@ pub(super) struct Load {
     tasks: Vec<JoinHandle<CallHistory>>,
 }
 
-/// Keeps clients from using the whole machine, which they share with other tests: they are at most
-/// a third ahead of what they need to get their answers in time, and catch up after a fault.
+/// Rate limit that leaves CPU for other tests. Clients run at most a third ahead of the target rate, and catch up after
+/// a fault.
 #[derive(Debug, Clone)]
 struct Pace {
     answered: Arc<AtomicUsize>,
@@ -118,7 +118,7 @@ impl Load {
         self.pace.answered()
     }
 
-    /// Lets every client end its operation and returns what they saw.
+    /// Waits for each client's current operation and returns the recorded history.
     pub(super) async fn stop(mut self) -> FinishedLoad {
         self.stop.store(true, Ordering::Relaxed);
         let history = joined(self.tasks.drain(..)).await;
@@ -135,7 +135,7 @@ impl Drop for Load {
     }
 }
 
-/// Waits for the clients and puts what they saw together.
+/// Waits for the clients and merges their histories.
 pub(super) async fn joined(
     tasks: impl IntoIterator<Item = JoinHandle<CallHistory>>,
 ) -> CallHistory {
@@ -148,12 +148,12 @@ pub(super) async fn joined(
 
 impl LoadContext {
     fn worker(&self, number: u32) -> Worker {
-        // Those that settle come after those that ran: their values differ.
+        // Clients of the settling phase are numbered after the load clients, so their values differ.
         let worker = Worker::new(number, 2 * self.clients, self.clock, &self.addresses);
         worker.speaking(self.dialect)
     }
 
-    /// Each client has numbers of its own.
+    /// Returns a separate generator for each client.
     fn random(&self, number: u32) -> Random {
         let mut random = Random::new(self.seed ^ (u64::from(number) << 32));
         Random::new(random.number())
@@ -194,7 +194,7 @@ impl LoadClient {
     }
 
     fn with_keys<T>(&mut self, call: impl FnOnce(&mut KeyPool, &mut Random) -> T) -> T {
-        // A panic elsewhere leaves the keys whole.
+        // Poisoning is harmless: a panic cannot leave this data inconsistent.
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         call(&mut keys, &mut self.random)
     }
@@ -222,11 +222,11 @@ pub(super) struct FinishedLoad {
 }
 
 impl FinishedLoad {
-    /// Reads every key, writes it and reads it again, at those nodes, and returns everything.
+    /// Reads, writes and rereads every key through `addresses`, and returns the full history.
     ///
     /// # Panics
     ///
-    /// A key does not take it within [`SETTLED_WITHIN`] although everything is healed.
+    /// This does not succeed for some key within [`SETTLED_WITHIN`].
     pub(super) async fn settle(mut self, addresses: &[String]) -> CallHistory {
         self.setting.addresses = addresses.to_vec();
         let clients = self.setting.clients;

@@ -1,9 +1,8 @@
-//! A cluster under load and faults, and what its clients saw.
+//! Campaigns: run a cluster under load and faults, and record the clients' history.
 //!
-//! Clients work on a few keys at a time while nodes are killed, frozen and cut off, one after
-//! another, by a schedule that follows from the seed. Afterwards everything is healed, and every
-//! key must take a write and be read. The history is for `history::check`. With many kinds of load
-//! and several faults at once it is [`chaos`].
+//! Clients work on a few keys while nodes are killed, paused and partitioned, one fault at a time. The schedule derives
+//! from the random seed. After healing, every key must be writable and readable. Pass the history to `history::check`.
+//! See [`chaos`] for concurrent faults and mixed workloads.
 
 pub mod chaos;
 mod dialect;
@@ -26,13 +25,13 @@ pub use paused::{Clocks, PauseReport, pause_leaders};
 pub use system::System;
 pub use worker::Worker;
 
-/// A campaign on a busy machine goes on for this many times its length to get its answers,
+/// On a busy machine a campaign may run this many times its length to reach its target of responses.
 const LONGER: u32 = 3;
-/// and a short one for this long.
+/// Lower bound of that extended time limit, for short campaigns.
 const LONGER_AT_LEAST: Duration = Duration::from_secs(60);
-/// Share of the wanted answers, as a divisor, without which a campaign on a slow machine is none.
+/// A campaign must get at least its target number of responses divided by this.
 const LEAST_SHARE: usize = 5;
-/// Campaigns in which a stale read must be seen.
+/// Maximum number of campaigns run to find a stale read.
 const STALE_WITHIN: usize = 10;
 
 /// A campaign to be run.
@@ -68,16 +67,15 @@ impl Campaign {
         self
     }
 
-    /// Sets how long clients and faults go on at least. They go on until every fault has happened
-    /// and the wanted number of operations got an answer, but not for much more than three times
-    /// as long, or a minute. A slow machine gets by with a fifth of that number.
+    /// Sets the minimum duration. The campaign continues until every fault has occurred and the response target is met,
+    /// up to about three times `length` or one minute. A fifth of the target is enough to pass.
     #[must_use]
     pub const fn length(mut self, length: Duration) -> Self {
         self.length = length;
         self
     }
 
-    /// Sets how many operations get an answer on a fast machine; clients do not do many more in their time.
+    /// Sets the target number of responses, which also limits the clients' rate.
     #[must_use]
     pub const fn answers(mut self, answers: usize) -> Self {
         self.answers = answers;
@@ -103,12 +101,12 @@ impl Campaign {
         }
     }
 
-    /// Runs its clients on a healthy cluster, which is healthy again afterwards, with `work` instead of
-    /// the faults, for as long as that takes. Returns what came of the work, and what the clients saw.
+    /// Runs the clients while `work` runs, without injecting faults. The cluster must be healthy before and after.
+    /// Returns the result of `work` and the clients' history.
     ///
     /// # Panics
     ///
-    /// A key does not take a write, the nodes differ afterwards, or an answer breaks the contract.
+    /// A key cannot be written, the nodes diverge, or a response violates the API contract.
     pub async fn during<S: System, T>(
         self,
         cluster: &mut S,
@@ -124,11 +122,11 @@ impl Campaign {
         (done, history)
     }
 
-    /// Runs it on a healthy cluster, which is healthy again afterwards.
+    /// Runs the campaign. The cluster must be healthy, and is healthy again afterwards.
     ///
     /// # Panics
     ///
-    /// A node does not come back, a key does not take a write, or an answer breaks the contract.
+    /// A node does not restart, a key cannot be written, or a response violates the API contract.
     pub async fn run<S: System>(self, cluster: &mut S) -> CampaignRecord {
         let began = Instant::now();
         let addresses = cluster.all_addresses();
@@ -165,8 +163,8 @@ impl Campaign {
     }
 }
 
-/// Runs short campaigns with reads at `stale` and frozen nodes, until the checker has found a stale read.
-/// Returns the campaign that had it, and what the checker says of it.
+/// Runs short campaigns with `stale` reads and paused nodes until the checker finds a stale read. Returns that campaign
+/// and the checker's report.
 ///
 /// # Panics
 ///
@@ -197,9 +195,9 @@ pub struct CampaignRecord {
     pub level: &'static str,
     /// How long clients and faults went on.
     pub took: Duration,
-    /// Operations of that time; `history` holds those of the settling, too.
+    /// Operations during the faults; `history` also includes the settling phase.
     pub counts: Counts,
-    /// How many of them get an answer on a fast machine.
+    /// Target number of responses.
     pub answers: usize,
     pub kinds: Vec<FaultKind>,
     pub done: Vec<InjectedFault>,
@@ -207,12 +205,11 @@ pub struct CampaignRecord {
 }
 
 impl CampaignRecord {
-    /// Checks that the campaign was one: each kind of fault happened, to the leader and to another
-    /// node, and enough operations got an answer.
+    /// Checks coverage: each kind of fault hit both the leader and another node, and enough operations completed.
     ///
     /// # Panics
     ///
-    /// It was not.
+    /// One of these checks fails.
     pub fn assert_covered(&self) {
         for kind in &self.kinds {
             for led in [true, false] {

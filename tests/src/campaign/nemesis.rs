@@ -1,4 +1,4 @@
-//! The faults of a campaign: planned from the seed, done one after another.
+//! The faults of a campaign: planned from the random seed and injected one at a time.
 
 use std::time::Duration;
 
@@ -38,11 +38,11 @@ const GAP: (usize, usize) = (200, 1_000);
 /// A planned fault.
 #[derive(Debug, Clone, Copy)]
 pub struct PlannedFault {
-    /// Time since the end of the one before.
+    /// Delay after the end of the previous fault.
     gap: Duration,
     kind: FaultKind,
     lasts: Duration,
-    /// The leader, or one of the others.
+    /// Whether the fault targets the leader.
     at_leader: bool,
     choice: usize,
     shape: CutShape,
@@ -52,11 +52,11 @@ pub struct PlannedFault {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CutShape {
     Isolated,
-    /// It hears nobody.
+    /// The node's incoming traffic is blocked.
     Deaf,
-    /// Nobody hears it.
+    /// The node's outgoing traffic is blocked.
     Mute,
-    /// One other node and it do not reach each other; both reach the third.
+    /// The link to one other node is cut; both still reach the third node.
     OneLink,
 }
 
@@ -72,12 +72,11 @@ const SHAPES: [CutShape; 4] = [
 pub struct InjectedFault {
     pub kind: FaultKind,
     pub node: usize,
-    /// Whether the node led when it began.
+    /// Whether the node was the leader when the fault began.
     pub led: bool,
 }
 
-/// The faults of a seed, without end: each kind at the leader and at another node once, in some
-/// order, and again in another.
+/// An endless fault schedule. Each round has every kind once at the leader and once at another node, shuffled.
 #[derive(Debug)]
 pub struct Schedule {
     random: Random,
@@ -106,7 +105,7 @@ impl Schedule {
 impl Iterator for Schedule {
     type Item = PlannedFault;
 
-    /// Gives none only when there are no kinds.
+    /// Returns `None` only if there are no fault kinds.
     fn next(&mut self) -> Option<PlannedFault> {
         if self.round.is_empty() {
             let kinds = self.kinds.iter();
@@ -127,7 +126,7 @@ impl Iterator for Schedule {
     }
 }
 
-/// Returns a time between two, in milliseconds.
+/// Returns a random duration in a range given in milliseconds.
 pub(super) fn within((least, most): (usize, usize), random: &mut Random) -> Duration {
     let milliseconds = least + random.below(most - least + 1);
     Duration::from_millis(u64::try_from(milliseconds).unwrap_or(u64::MAX))
@@ -139,7 +138,7 @@ pub(super) fn shuffle<T>(items: &mut [T], random: &mut Random) {
     }
 }
 
-/// What does the faults, and remembers them.
+/// Injects faults and records them.
 #[derive(Debug, Default)]
 pub struct Nemesis {
     pub done: Vec<InjectedFault>,
@@ -193,7 +192,7 @@ fn others_than(node: usize, cluster: &impl System) -> Vec<usize> {
 }
 
 impl CutShape {
-    /// Returns what is cut of a node's links: from, to.
+    /// Returns the directed links to cut, as (from, to).
     pub(super) fn cuts(self, node: usize, others: &[usize]) -> Vec<(usize, usize)> {
         let there = others.iter().map(|other| (node, *other));
         let back = others.iter().map(|other| (*other, node));

@@ -1,7 +1,7 @@
-//! Leaders that are frozen with reads waiting for them, and thawed when another one leads.
+//! Pauses a leader with reads pending, and resumes it after another leader is elected.
 //!
-//! The reads lie in the frozen process' sockets. Some were asked before the pause, some after
-//! another leader had acknowledged newer writes: none of those may get a value from before.
+//! The reads wait in the paused process's sockets. Some are sent before the pause. Late reads are sent after the new
+//! leader has acknowledged writes, and must not return an older value.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,11 +18,11 @@ use crate::history::{Call, CallEnd, CallHistory, Counts, Stopwatch};
 use crate::random::{Random, fresh_seed};
 use crate::wait::{self, before_retry, wait_for};
 
-/// Clients that read all the time, and as many that ask once, late in the pause.
+/// Number of continuous readers, and also of readers that send one late read.
 const READERS: u32 = 8;
 /// Writes of another leader before the late reads are sent.
 const NEWER_WRITES: usize = 3;
-/// Longest wait for them: an election on a busy machine.
+/// Timeout for those writes; allows for an election on a busy machine.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 /// A read must outlast the pause.
 const READ_WITHIN: Duration = Duration::from_secs(30);
@@ -31,11 +31,10 @@ const READ_WITHIN: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clocks {
     Run,
-    /// They go on where they were, as after the suspension of a virtual machine; the cluster was
-    /// built with [`Builder::clocks`](crate::cluster::Builder::clocks).
+    /// The clocks stop, as in a suspended virtual machine. Needs [`Builder::clocks`](crate::cluster::Builder::clocks).
     StandStill,
-    /// So they do, and the leader is cut off until the late reads are answered: no news from the
-    /// others can depose it meanwhile. Needs [`Builder::links`](crate::cluster::Builder::links).
+    /// The clocks stop, and the leader is isolated until the late reads return, so it cannot learn of the new term.
+    /// Needs [`Builder::links`](crate::cluster::Builder::links).
     StandStillAlone,
 }
 
@@ -44,11 +43,11 @@ pub enum Clocks {
 pub struct PauseReport {
     pub history: CallHistory,
     pub rounds: usize,
-    /// What became of the reads that were asked after newer writes were acknowledged.
+    /// Outcomes of the reads sent after newer writes were acknowledged.
     pub late: Counts,
 }
 
-/// Freezes and thaws the leader so many times, with a load of reads of the level on it.
+/// Repeatedly pauses and resumes the leader while it serves reads at the given level.
 ///
 /// # Panics
 ///
@@ -68,7 +67,7 @@ pub async fn pause_leaders(
     for number in 0..rounds {
         let leader = cluster.leader().await;
         let round = PauseRound {
-            // With the same seed a test may come here more than once.
+            // A test may call this more than once with the same random seed.
             key: format!("paused/{:x}/{number}", fresh_seed()).into(),
             level,
             leader,
@@ -132,7 +131,7 @@ impl PauseRound {
         let late: Vec<_> = (READERS + 1..=2 * READERS)
             .map(|number| tokio::spawn(self.clone().read_late(number, Arc::clone(&frozen))))
             .collect();
-        // Another moment each time; all late readers have their connections by then.
+        // The timing varies per round; all late readers are connected by then.
         frozen.wait().await;
         wait::pass(Duration::from_micros(random.number() % 60_000)).await;
 
@@ -204,7 +203,7 @@ impl PauseRound {
         worker.into_history()
     }
 
-    /// Opens a connection, waits for the late moment, and asks once.
+    /// Connects, waits until newer writes are acknowledged, and sends one read.
     async fn read_late(self, number: u32, frozen: Arc<Barrier>) -> CallHistory {
         let mut worker = self.worker(number);
         worker.set_timeout(READ_WITHIN);

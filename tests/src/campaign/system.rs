@@ -1,12 +1,12 @@
-//! What a campaign is run against: nodes that clients ask and that faults happen to.
+//! The interface between a campaign and the system under test.
 
 use super::dialect::Dialect;
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::links::Links;
 
-/// Nodes of one system, by their indexes. A node that is down stays one of them.
+/// The nodes of a system, by index. A node keeps its index while it is down.
 pub trait System {
-    /// What its clients speak.
+    /// The API that clients use.
     const DIALECT: Dialect;
 
     /// Returns the number of nodes, running or not.
@@ -19,7 +19,7 @@ pub trait System {
     ///
     /// # Panics
     ///
-    /// They do not.
+    /// The nodes do not agree in time.
     fn leader(&self) -> impl Future<Output = usize>;
 
     /// Kills a node as `kill -9` does.
@@ -35,21 +35,21 @@ pub trait System {
     /// Freezes a node (`SIGSTOP`).
     fn pause_node(&self, node: usize);
 
-    /// Lets a frozen node go on.
+    /// Resumes a paused process.
     fn resume_node(&self, node: usize);
 
     /// Returns the links between the nodes.
     ///
     /// # Panics
     ///
-    /// There are none that can be cut.
+    /// The system has no links that can be cut.
     fn links(&self) -> Links;
 
     /// Waits until all nodes have the same state, and checks that none has panicked.
     ///
     /// # Panics
     ///
-    /// They differ, or one has.
+    /// The states differ, or a node has panicked.
     fn assert_converged(&self) -> impl Future<Output = ()>;
 }
 

@@ -1,4 +1,4 @@
-//! One client that records: it asks one node for one thing at a time.
+//! A client that sends one request at a time and records its history.
 
 use std::time::Duration;
 
@@ -6,26 +6,26 @@ use super::dialect::Dialect;
 use crate::history::{Call, CallEnd, CallHistory, ClientOp, Stopwatch};
 use crate::http::{Client, Request};
 
-/// Longest wait for an answer; then the operation is open.
+/// Response timeout, after which the outcome is unknown.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// A client of all nodes, with the history of what it did.
 #[derive(Debug)]
 pub struct Worker {
     process: u32,
-    /// Added to the process number after an operation that stays open: that process never ends it.
+    /// Added to the process number after an unknown outcome: in the history, that process never returns.
     processes: u32,
     clock: Stopwatch,
     dialect: Dialect,
     clients: Vec<Client>,
-    /// The node that it asks.
+    /// The node that receives the requests.
     node: usize,
     writes: u64,
     history: CallHistory,
 }
 
 impl Worker {
-    /// Makes the `number`th of so many workers.
+    /// Creates worker `number` out of `of`.
     #[must_use]
     pub fn new(number: u32, of: u32, clock: Stopwatch, addresses: &[String]) -> Self {
         let client = |address: &String| Client::new(address).with_timeout(ANSWER_WITHIN);
@@ -42,7 +42,7 @@ impl Worker {
         }
     }
 
-    /// Sets the system that it speaks to; Conclave when not said.
+    /// Sets the API to use; Conclave's by default.
     #[must_use]
     pub const fn speaking(mut self, dialect: Dialect) -> Self {
         self.dialect = dialect;
@@ -55,21 +55,21 @@ impl Worker {
         self.clients = clients.map(|client| client.with_timeout(timeout)).collect();
     }
 
-    /// Turns to another node.
+    /// Switches to another node.
     pub fn turn_to(&mut self, node: usize) {
         self.node = node % self.clients.len();
     }
 
-    /// Returns the node that it asks.
+    /// Returns the node that receives the requests.
     #[must_use]
     pub const fn node(&self) -> usize {
         self.node
     }
 
-    /// Opens the connection to its node, which is kept for what it asks next.
+    /// Opens a connection that the next request reuses.
     pub async fn connect(&mut self) {
         let livez = Request::get("/livez");
-        // Without one, the next request opens it.
+        // If this fails, the next request connects.
         let _unneeded = self.clients[self.node].send(&livez).await;
     }
 
@@ -79,11 +79,11 @@ impl Worker {
         format!("p{}-{}", self.process, self.writes)
     }
 
-    /// Does one thing and records it.
+    /// Performs and records one operation.
     ///
     /// # Panics
     ///
-    /// The answer is none that the contract knows.
+    /// The response violates the API contract.
     pub async fn perform(&mut self, key: &str, call: Call, level: &str) -> CallEnd {
         let request = self.dialect.request(key, &call, level);
         let invoked = self.clock.now();

@@ -23,8 +23,8 @@ pub fn conclave() -> &'static Path {
     })
 }
 
-/// Returns a command of a binary, or of the one under test, on this host or another one, that
-/// inherits no setting from the environment but how much it logs and what is wrong with it on purpose.
+/// Returns a command for `binary` (default: the binary under test), optionally on another host. The only settings
+/// inherited from the environment are the log level and deliberately injected bugs.
 pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     let binary = binary.unwrap_or_else(|| conclave());
     let mut command = match host {
@@ -58,8 +58,7 @@ fn locate() -> Result<PathBuf> {
         bail!("{} is in no target folder", own.display());
     };
     let binary = profile.join("conclave");
-    // Under cargo a binary from before the last edit is brought up to date: a test must never
-    // speak for code that it did not run. Elsewhere the binary was put there on purpose.
+    // Under cargo, rebuild so that tests never run outdated code. Otherwise trust the binary that was provided.
     if !binary.is_file() || std::env::var_os("CARGO").is_some() {
         build(profile)?;
     }
@@ -71,8 +70,7 @@ fn locate() -> Result<PathBuf> {
     Ok(binary)
 }
 
-/// Builds with the profile and into the folder that the tests were built with. cargo itself keeps
-/// builds that run at the same time apart.
+/// Builds with the tests' profile and target directory. Cargo serializes concurrent builds.
 fn build(profile_dir: &Path) -> Result<()> {
     let profile = match profile_dir.file_name().and_then(|name| name.to_str()) {
         Some("debug") => "dev",

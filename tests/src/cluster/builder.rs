@@ -1,4 +1,4 @@
-//! What a cluster is started with, and the room that it waits for.
+//! Cluster options, and the limit on nodes running at once.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ const NODES_ALIVE: u32 = 12;
 
 static ALIVE: Semaphore = Semaphore::const_new(NODES_ALIVE as usize);
 
-/// Waits until there is room for so many more nodes, of whatever system.
+/// Waits until `nodes` more nodes (Conclave or etcd) fit under the limit.
 pub(crate) async fn room(nodes: u32) -> SemaphorePermit<'static> {
     let permit = ALIVE.acquire_many(nodes).await;
     permit.expect("the semaphore is never closed")
@@ -28,7 +28,7 @@ enum Share {
     Whole,
 }
 
-/// What a cluster is started with.
+/// Options for starting a cluster.
 #[derive(Debug)]
 pub struct Builder {
     nodes: usize,
@@ -49,7 +49,7 @@ enum Wiring {
 }
 
 impl Builder {
-    /// Begins with three nodes and the usual flags.
+    /// Returns a builder for three nodes with the default flags.
     pub(super) const fn new() -> Self {
         Self {
             nodes: 3,
@@ -62,7 +62,7 @@ impl Builder {
         }
     }
 
-    /// Sets the number of nodes; 3 when not said.
+    /// Sets the number of nodes; 3 by default.
     #[must_use]
     pub const fn nodes(mut self, nodes: usize) -> Self {
         self.nodes = nodes;
@@ -83,7 +83,7 @@ impl Builder {
         self
     }
 
-    /// Sets what the nodes run; the binary under test when not said, or `None`.
+    /// Sets the nodes' binary. `None`, the default, is the binary under test.
     #[must_use]
     pub fn binary(mut self, binary: Option<&Path>) -> Self {
         self.binary = binary.map(Path::to_owned);
@@ -126,7 +126,7 @@ impl Builder {
     ///
     /// # Panics
     ///
-    /// There is no room for the directories.
+    /// The directories cannot be created.
     pub async fn prepare(self) -> Cluster {
         let wanted = match self.share {
             Share::OwnNodes => u32::try_from(self.nodes)

@@ -1,4 +1,4 @@
-//! What a node says of itself before it has a cluster.
+//! The status that a node reports before it belongs to a cluster.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use serde_json::Value;
 use crate::cluster::TestNode;
 use crate::wait::wait_for;
 
-/// Longest time until a node says what it waits for.
+/// Time allowed for a node to report what it is waiting for.
 const SAID_WITHIN: Duration = Duration::from_secs(30);
 
 impl TestNode {
-    /// Returns `/api/cluster/here`, which a node answers also while it starts.
+    /// Returns `/api/cluster/here`, which is also served during startup.
     ///
     /// # Errors
     ///
-    /// It does not answer.
+    /// There is no response.
     pub async fn here(&self) -> Result<Value, String> {
         let response = self.try_get("/api/cluster/here").await;
         response
@@ -23,11 +23,11 @@ impl TestNode {
             .map_err(|failure| failure.to_string())
     }
 
-    /// Waits until the node says that it waits, in words that hold all of `words`.
+    /// Waits until the node reports a reason for waiting that contains all of `words`.
     ///
     /// # Panics
     ///
-    /// It does not.
+    /// The wait times out.
     pub async fn wait_says(&self, words: &[&str]) {
         let what = format!("{} waits: {words:?}", self.name());
         wait_for(&what, SAID_WITHIN, async || {

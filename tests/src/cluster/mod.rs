@@ -1,4 +1,4 @@
-//! Real processes of the real binary: one [`TestNode`] each, several a [`Cluster`].
+//! Runs the server binary as real processes: a [`Cluster`] of [`TestNode`]s.
 //!
 //! A cluster is killed and its directories are removed when it is dropped; when the test fails its
 //! logs are printed and the directories stay. The nodes alive at once in one test process are
@@ -35,18 +35,18 @@ pub use ports::Ports;
 
 /// Longest wait for a cluster to take writes again after a fault, on a busy machine.
 pub const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
-/// Starts tried when somebody takes a reserved port.
+/// Start attempts, in case another process takes a reserved port.
 const STARTS: usize = 5;
 /// Longest time for an election, or for equal states after the last write.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
-/// The nodes of one test. A test has one cluster at a time: two would wait for each other's room.
+/// The nodes of one test. Use one cluster at a time: two could deadlock on the limit of running nodes.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<TestNode>,
     args: Vec<String>,
     env: Vec<(String, String)>,
-    /// What the nodes run, when that is not the binary under test.
+    /// Overrides the binary under test.
     binary: Option<PathBuf>,
     links: Option<Links>,
     root: TempDir,
@@ -54,7 +54,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Begins with three nodes and the usual flags.
+    /// Returns a builder for three nodes with the default flags.
     #[must_use]
     pub const fn builder() -> Builder {
         Builder::new()
@@ -79,7 +79,7 @@ impl Cluster {
         self.form_of(self.nodes.len()).await;
     }
 
-    /// Does the same with the first `wanted` of the nodes; the others stay down.
+    /// Like [`Self::form`] for the first `wanted` nodes; the others stay down.
     ///
     /// # Panics
     ///
@@ -123,7 +123,7 @@ impl Cluster {
         node
     }
 
-    /// Kills a node, takes its data away, and lets it join through those addresses when it is started.
+    /// Kills a node and deletes its data. At its next start the node joins through `join`.
     ///
     /// # Panics
     ///
@@ -188,7 +188,7 @@ impl Cluster {
         &mut self.nodes
     }
 
-    /// Returns the folder of this test; `path` below it belongs to nobody else.
+    /// Returns this test's private directory.
     #[must_use]
     pub fn folder(&self) -> &Path {
         self.root.path()
@@ -200,7 +200,7 @@ impl Cluster {
         self.running().map(TestNode::http_address).collect()
     }
 
-    /// Returns where clients reach some of the nodes.
+    /// Returns the API addresses of the given nodes.
     #[must_use]
     pub fn addresses_of(&self, nodes: &[usize]) -> Vec<String> {
         nodes
@@ -213,12 +213,11 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.is_started())
     }
 
-    /// Waits until some nodes are exactly the voters of one cluster that takes writes, whatever
-    /// their names are, and returns its id.
+    /// Waits until `nodes` are exactly the voters of one writable cluster, and returns the cluster id.
     ///
     /// # Panics
     ///
-    /// They are not.
+    /// The wait times out.
     pub async fn wait_formed(&self, nodes: &[usize], deadline: Duration) -> Value {
         let what = format!("nodes {nodes:?} are one cluster");
         let id = wait_for(&what, deadline, async || {
@@ -256,7 +255,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// They do not.
+    /// The nodes do not agree in time.
     pub async fn leader(&self) -> usize {
         wait_for("the nodes agree on a leader", SETTLED_WITHIN, async || {
             let statuses = self.statuses().await?;
@@ -294,7 +293,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// One does not.
+    /// The wait times out.
     pub async fn wait_voters(&self, wanted: usize) {
         let what = format!("{wanted} voters on every node");
         wait_for(&what, SETTLED_WITHIN, async || {
@@ -306,7 +305,7 @@ impl Cluster {
                     .filter(|member| member["voter"] == true)
                     .count()
             };
-            // In a joint configuration the voters before must agree as well: one of two would be missed.
+            // A joint configuration still needs a majority of the old voters, so wait until it ends.
             let settled = |status: &Value| status["joint"] == false && voters(status) == wanted;
             let all = statuses.iter().all(settled);
             if all { Ok(()) } else { Err(summary(&statuses)) }
@@ -373,7 +372,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// One does not.
+    /// The wait times out.
     pub async fn wait_applied(&self, index: u64) {
         let what = format!("index {index} applied on every node");
         wait_for(&what, READY_WITHIN, async || {
@@ -401,7 +400,7 @@ impl Cluster {
     }
 }
 
-/// Returns what matters of each status, one node per line.
+/// Summarizes the statuses, one node per line.
 fn summary(statuses: &[Value]) -> String {
     let fields = [
         "role",

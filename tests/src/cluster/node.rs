@@ -16,15 +16,15 @@ use crate::faults::loop_disk::LoopDisk;
 use crate::http::{Client, Request, Response, SendFailure};
 use crate::wait::wait_for;
 
-/// Longest time from the start of a process until it is ready, an election included: nine nodes that start
-/// at once on two slow cores take half a minute.
+/// Timeout from process start to readiness, including an election. It allows for many nodes starting at once on a slow
+/// machine.
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Longest time a clean stop may take.
 pub const STOP_WITHIN: Duration = Duration::from_secs(20);
-/// Longest wait for `/api/status`, which never waits for anybody itself.
+/// Timeout for `/api/status`, which never waits for other nodes.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
-/// A node of a test: present in the test while its process is down.
+/// A test node. It outlives its process and can be restarted.
 #[derive(Debug)]
 pub struct TestNode {
     name: String,
@@ -33,12 +33,12 @@ pub struct TestNode {
     root: PathBuf,
     args: Vec<String>,
     env: Vec<(String, String)>,
-    /// What it runs, when that is not the binary under test.
+    /// Overrides the binary under test.
     binary: Option<PathBuf>,
     child: Process,
-    /// Holds `data` instead. Unmounted after the process is killed.
+    /// If set, holds `data`. Unmounted after the process is killed.
     disk: Option<LoopDisk>,
-    /// What the links know the process by.
+    /// Lets the link proxies identify the process.
     process: ProcessId,
     /// The host that the process runs on, when that is not this one.
     host: Option<Host>,
@@ -73,7 +73,7 @@ impl TestNode {
         node
     }
 
-    /// Puts the node behind its cluster's links: they know its process by `process`.
+    /// Registers the node with the link proxies, which identify it by `process`.
     pub(crate) fn behind_links(mut self, process: ProcessId) -> Self {
         self.process = process;
         self
@@ -94,7 +94,7 @@ impl TestNode {
         args
     }
 
-    /// Takes what a node that could not have its ports was given: flags, variables, binary and disk.
+    /// Takes the flags, environment, binary and disk of a node that could not bind its ports.
     pub(crate) fn take_over(&mut self, old: &mut Self) {
         let usual = old.usual_args().len();
         self.args.extend(old.args.iter().skip(usual).cloned());
@@ -118,7 +118,7 @@ impl TestNode {
         self.disk.as_ref()
     }
 
-    /// Adds flags, here and at every later start.
+    /// Adds flags for all later starts.
     pub fn add_args<S: Into<String>>(&mut self, args: impl IntoIterator<Item = S>) {
         self.args.extend(args.into_iter().map(Into::into));
     }
@@ -128,7 +128,7 @@ impl TestNode {
         self.args = args.into_iter().map(Into::into).collect();
     }
 
-    /// Replaces the variables that the process gets; of the test's own it gets none that matters.
+    /// Replaces the process's environment variables. The test's own settings are not inherited.
     pub fn set_env(&mut self, env: &[(&str, &str)]) {
         self.env = env
             .iter()
@@ -199,7 +199,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// It runs already, or cannot be started.
+    /// The process is already running or cannot be started.
     pub fn spawn(&mut self) {
         let mut command = binary::command(self.binary.as_deref(), self.host.as_ref());
         command
@@ -276,7 +276,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// The kernel refuses.
+    /// The system call fails.
     pub fn kill(&mut self) {
         self.process.set(0);
         self.child.kill();
@@ -319,7 +319,7 @@ impl TestNode {
         self.child.signal(Signal::STOP);
     }
 
-    /// Lets a frozen process go on.
+    /// Resumes a paused process.
     ///
     /// # Panics
     ///
@@ -344,7 +344,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// There is no answer.
+    /// There is no response.
     pub async fn send(&self, request: &Request) -> Response {
         match self.client().send(request).await {
             Ok(response) => response,
@@ -376,7 +376,7 @@ impl TestNode {
     ///
     /// # Errors
     ///
-    /// There is no answer.
+    /// There is no response.
     pub async fn try_get(&self, target: &str) -> Result<Response, SendFailure> {
         let mut client = self.client().with_timeout(STATUS_WITHIN);
         client.send(&Request::get(target)).await
@@ -386,7 +386,7 @@ impl TestNode {
     ///
     /// # Errors
     ///
-    /// What came instead.
+    /// The request fails; the error describes the failure or the unexpected response.
     pub async fn try_status(&self) -> Result<Value, String> {
         match self.try_get("/api/status").await {
             Ok(response) if response.status == 200 => Ok(response.json()),
@@ -399,7 +399,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// The node does not answer.
+    /// There is no response.
     pub async fn status(&self) -> Value {
         self.try_status()
             .await
@@ -410,7 +410,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// The node does not answer, or there is no such number.
+    /// There is no response, or no such numeric field.
     pub async fn status_number(&self, field: &str) -> u64 {
         let status = self.status().await;
         status[field]
@@ -429,7 +429,7 @@ impl TestNode {
         bytes.unwrap_or_else(|| panic!("no VmRSS of {}", self.name))
     }
 
-    /// Returns the number of the process.
+    /// Returns the process id.
     ///
     /// # Panics
     ///
@@ -450,7 +450,7 @@ impl TestNode {
         // A thread that has ended meanwhile has no state.
         let states = tasks.flatten().filter_map(|task| {
             let text = fs::read_to_string(task.path().join("stat")).ok()?;
-            // The name before it may hold anything.
+            // The thread name before the state may contain any character.
             text.rsplit_once(") ")?.1.chars().next()
         });
         states.collect()

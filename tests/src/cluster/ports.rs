@@ -26,7 +26,7 @@ pub struct Ports {
     pub http: u16,
     /// What other nodes dial.
     pub raft: u16,
-    /// Where the node listens for them: `raft`, unless a proxy has that one.
+    /// Where the node listens for peers: `raft`, unless a proxy uses that port.
     pub listen: u16,
 }
 

@@ -1,4 +1,4 @@
-//! One process of a test: how it is started, stopped for a while, killed, and what it wrote.
+//! A child process of a test: start, pause, kill and captured output.
 
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 /// Lines of each output that a report shows.
 const TAIL_LINES: usize = 60;
 
-/// A process, or the place of one that is down. It is killed when it is dropped.
+/// A restartable process, running or down. Dropping it kills the process.
 #[derive(Debug)]
 pub(crate) struct Process {
     name: String,
@@ -19,7 +19,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Makes the place of a process whose outputs go to a folder.
+    /// Prepares a process whose output goes to `folder`, without starting it.
     pub(crate) fn new(name: &str, folder: &Path) -> Self {
         Self {
             name: name.to_owned(),
@@ -32,7 +32,7 @@ impl Process {
     ///
     /// # Panics
     ///
-    /// It runs already, or cannot be started.
+    /// The process is already running or cannot be started.
     pub(crate) fn spawn(&mut self, command: &mut Command) {
         assert!(self.child.is_none(), "{} runs already", self.name);
         command
@@ -63,7 +63,7 @@ impl Process {
     ///
     /// # Panics
     ///
-    /// The kernel refuses.
+    /// The system call fails.
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let killed = child.kill().and_then(|()| child.wait());
@@ -81,7 +81,7 @@ impl Process {
         assert!(sent.is_ok(), "signal {signal:?} to {}: {sent:?}", self.name);
     }
 
-    /// Returns the number of the process.
+    /// Returns the process id.
     ///
     /// # Panics
     ///

@@ -1,4 +1,4 @@
-//! Starts that are expected to fail: run the binary to its end and keep what it said.
+//! Runs the binary until it exits and captures its output, for starts that are expected to fail.
 
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::cluster::binary::command;
 
-/// What became of a process.
+/// The exit status and output of a process.
 #[derive(Debug)]
 pub struct Exit {
     pub status: ExitStatus,
@@ -25,7 +25,7 @@ impl Exit {
     ///
     /// # Panics
     ///
-    /// It did not.
+    /// One of these checks fails.
     pub fn assert_refused(&self, names: &[&str]) {
         assert!(!self.status.success(), "the start succeeded: {self:#?}");
         assert!(

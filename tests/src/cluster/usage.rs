@@ -1,4 +1,4 @@
-//! What processes use: memory and processor time, as the kernel counts them.
+//! Memory and CPU usage of processes, as reported by the kernel.
 
 use std::collections::HashSet;
 use std::fs;
@@ -41,7 +41,7 @@ impl Times {
         self.user.saturating_add(self.kernel)
     }
 
-    /// Returns what came after `before`.
+    /// Returns the time used since `before`.
     #[must_use]
     pub const fn since(self, before: Self) -> Self {
         Self {
@@ -82,8 +82,7 @@ pub fn threads(process: u32) -> Vec<(String, Times)> {
         .collect()
 }
 
-/// Returns the time in which the machine's processors had nothing to do, all together; `None` where the
-/// kernel does not say.
+/// Returns the total idle time of all CPUs; `None` if the kernel does not report it.
 #[must_use]
 pub fn idle_time() -> Option<Duration> {
     let stat = fs::read_to_string("/proc/stat").ok()?;
@@ -101,8 +100,8 @@ pub fn own_cpu_time() -> Duration {
     )
 }
 
-/// Returns the ports of the clients whose connections to a port of this machine are open on the server's
-/// side. A connection that the server has closed is not, whatever of it is still to be sent.
+/// Returns the client ports of the established connections to local port `server`. Excludes connections that the server
+/// has closed, even if they still have unsent data.
 #[must_use]
 pub fn open_connections(server: u16) -> HashSet<u16> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
@@ -119,7 +118,7 @@ fn client_of(row: &str, server: u16) -> Option<u16> {
     (local == server && fields.next()? == "01").then_some(remote)
 }
 
-/// Returns a thread's name; it may hold anything.
+/// Returns a thread's name, which may contain any character.
 fn name(stat: &str) -> Option<&str> {
     let (begin, _) = stat.rsplit_once(") ")?;
     Some(begin.split_once('(')?.1)

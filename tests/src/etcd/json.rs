@@ -1,16 +1,15 @@
-//! How protobuf stands in JSON: bytes are base64, 64-bit numbers are strings, and what has its default
-//! value is left out.
+//! Protobuf's JSON mapping: bytes are base64, 64-bit numbers are strings, and default values are omitted.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-/// Returns bytes as the gateway wants them.
+/// Encodes bytes as base64.
 pub(super) fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// Returns the text of bytes; empty when they were left out.
+/// Decodes a base64 field as text; empty if the field is omitted.
 ///
 /// # Errors
 ///
@@ -22,7 +21,7 @@ pub(super) fn text(value: &Value) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Returns a number of whatever size; nothing when it was left out or is none.
+/// Parses a number or numeric string; `None` if the field is omitted or invalid.
 pub(super) fn number(value: &Value) -> Option<u64> {
     match value {
         Value::String(digits) => digits.parse().ok(),

@@ -1,4 +1,4 @@
-//! A client's calls as requests to the gateway, and what its answers mean.
+//! Builds requests for etcd's gateway and classifies the responses.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use super::json::{encode, number, text};
 use crate::history::{Call, CallEnd, CallResult};
 use crate::http::{Request, Response, SendFailure};
 
-/// What a member without a leader says: it has given the proposal to nobody.
+/// The error of a member without a leader. The proposal was not forwarded, so it cannot be applied.
 const DROPPED: &str = "raft proposal dropped";
 
 /// Returns the request of a call. A conditional write compares the revision of the key's last change,
@@ -40,12 +40,12 @@ fn put(key: &str, value: &str) -> Value {
     json!({"key": key, "value": encode(value.as_bytes())})
 }
 
-/// Returns how an operation ended: 200 is an answer, a dropped proposal and what was never sent has
-/// failed, everything else is open.
+/// Classifies a response. 200 is a result; dropped proposals and unsent requests are failures. Any other outcome is
+/// unknown (open).
 ///
 /// # Panics
 ///
-/// An answer lacks what it must have.
+/// The response lacks a required field.
 pub(crate) fn classify(call: &Call, answer: &Result<Response, SendFailure>, at: u64) -> CallEnd {
     let response = match answer {
         Ok(response) => response,

@@ -1,5 +1,4 @@
-//! Three members of etcd on this machine: processes with etcd's own settings, so that they sync their
-//! log as Conclave does.
+//! Three local etcd members with default settings, so they sync their log as Conclave does.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +20,7 @@ pub(super) const MEMBERS: usize = 3;
 pub struct Members {
     members: Vec<EtcdMember>,
     binary: PathBuf,
-    /// As `--initial-cluster` has it.
+    /// The value of `--initial-cluster`.
     peers: String,
     root: TempDir,
 }
@@ -71,7 +70,7 @@ impl Members {
     ///
     /// # Panics
     ///
-    /// It runs, or cannot be started.
+    /// The process is already running or cannot be started.
     pub fn spawn(&mut self, index: usize) {
         let mut command = self.command(&self.members[index]);
         self.members[index].process.spawn(&mut command);
@@ -94,7 +93,7 @@ impl Members {
             .args(["--listen-peer-urls", &peer])
             .args(["--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &self.peers])
-            // It counts only for a member without data.
+            // Only applies to a member without data.
             .args(["--initial-cluster-state", "new"])
             .args(["--log-level", "error"])
             .current_dir(folder)
@@ -116,7 +115,7 @@ impl Members {
         self.members[index].process.signal(Signal::STOP);
     }
 
-    /// Lets a frozen member go on.
+    /// Resumes a paused process.
     ///
     /// # Panics
     ///
@@ -129,7 +128,7 @@ impl Members {
     ///
     /// # Errors
     ///
-    /// One has, with what it said.
+    /// A member has exited. The error includes its output.
     pub fn check_alive(&mut self) -> Result<()> {
         for member in &mut self.members {
             if let Some(status) = member.process.exited() {

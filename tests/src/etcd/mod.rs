@@ -1,5 +1,4 @@
-//! etcd under the same harness: what judges Conclave must find nothing in it that is not there, and
-//! must see what is.
+//! Runs etcd under the same harness, to validate the checkers against false alarms and missed violations.
 //!
 //! [`Members`] are its processes, [`EtcdCluster`] makes them a [`System`] of campaigns. Clients and
 //! watchers speak to the JSON gateway of each member (`/v3/…`), in which keys and values are base64
@@ -33,7 +32,7 @@ pub(crate) use watch::{WatchStream, watch_request};
 const READY_WITHIN: Duration = Duration::from_secs(30);
 /// Longest time for an election, or for equal states after the last write.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
-/// Longest wait for one answer of those that are asked again and again.
+/// Timeout for one polling request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Returns the etcd server that is on PATH.
@@ -54,7 +53,7 @@ impl EtcdCluster {
     ///
     /// # Panics
     ///
-    /// One is not within thirty seconds.
+    /// A member is not healthy within thirty seconds.
     pub async fn start(binary: &Path) -> Self {
         let permit = room(u32::try_from(MEMBERS).unwrap_or(u32::MAX)).await;
         let mut cluster = Self {
@@ -83,7 +82,7 @@ impl EtcdCluster {
         .await;
     }
 
-    /// Asks every running member for the same and returns what they say.
+    /// Sends the same request to every running member and returns the responses.
     async fn ask_all(&self, target: &str, body: &Value) -> Result<Vec<(usize, Value)>, String> {
         let addresses = self.members.addresses();
         let request = Request::post(target, body.to_string());
@@ -95,7 +94,7 @@ impl EtcdCluster {
     }
 }
 
-/// Returns what a member answers, when that is 200.
+/// Returns the response body if the status is 200.
 async fn ask(address: &str, request: &Request) -> Result<Value, String> {
     let mut client = Client::new(address).with_timeout(ANSWER_WITHIN);
     match client.send(request).await {
@@ -105,7 +104,7 @@ async fn ask(address: &str, request: &Request) -> Result<Value, String> {
     }
 }
 
-/// Returns the body of an answer; null when it is no JSON.
+/// Returns the response body; null if it is not JSON.
 fn body_of(response: &Response) -> Value {
     serde_json::from_slice(&response.body).unwrap_or_default()
 }

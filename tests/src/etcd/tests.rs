@@ -1,4 +1,4 @@
-//! What etcd 3.4's gateway says, and what is made of it.
+//! Tests for parsing the responses of etcd 3.4's gateway.
 
 use serde_json::{Value, json};
 
@@ -156,7 +156,7 @@ fn a_response_becomes_messages_with_an_id_at_the_end_of_each_revision() {
     let messages = watch::messages(&response).unwrap();
     let marks: Vec<_> = messages.iter().map(Message::mark).collect();
     assert_eq!(marks, [Some(2), None, Some(3), Some(4)]);
-    // The changes say the records before, and add up.
+    // The changes carry their previous records and are consistent with each other.
     let changes = messages.into_iter().filter_map(|message| match message {
         Message::Change { change, .. } => Some(change),
         _ => None,
@@ -165,7 +165,7 @@ fn a_response_becomes_messages_with_an_id_at_the_end_of_each_revision() {
     let state = canon.state_at(4);
     assert_eq!(state.keys().collect::<Vec<_>>(), [&"b"]);
     assert_eq!(state["b"]["value"], "");
-    // Nobody is known to have written them; nothing else is wrong.
+    // The only violations are that no recorded write explains the changes.
     let wrong = canon.against(&[]);
     let unknown = wrong.iter().all(|one| one.what.starts_with("nobody wrote"));
     assert!(unknown && wrong.len() == 4, "{wrong:#?}");

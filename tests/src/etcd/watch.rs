@@ -1,8 +1,8 @@
-//! `/v3/watch`: one JSON object a line, as messages that a watcher of Conclave would get.
+//! Translates etcd's `/v3/watch` (one JSON object per line) into Conclave watch messages.
 //!
-//! A created watch is a `hello`; the changes of one response are messages of their own, the last of
-//! each revision with the id. Where etcd splits a revision over two responses, both parts have it: the
-//! checker then finds the revision incomplete, and twice.
+//! Watch creation becomes `hello`. Each change becomes a message, and the last of a revision carries the id. If etcd
+//! splits a revision over two responses, both parts get the id. The checker then reports the revision as incomplete and
+//! duplicated.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::http::body::{BodyItem, StreamResponse, StreamedBody};
 use crate::sse::Subscription;
 use crate::watch::{Message, ReferenceLog, WatchChange, WatchItem};
 
-/// Longest wait for a message of a history that is there.
+/// Timeout for one message while replaying existing history.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
 /// All keys, as begin and end of a range.
 const EVERYTHING: &[u8] = &[0];
@@ -25,7 +25,7 @@ const EVERYTHING: &[u8] = &[0];
 ///
 /// # Panics
 ///
-/// etcd has nothing of the kind: more than one prefix or kind, names only, or the state.
+/// etcd does not support the subscription: several prefixes or kinds, names only, or a snapshot.
 pub(crate) fn watch_request(asked: &Subscription, after: u64) -> Request {
     assert!(!asked.names_only && !asked.snapshot, "{asked:?} of etcd");
     let (key, end) = match asked.prefixes.as_slice() {
@@ -50,7 +50,7 @@ pub(crate) fn watch_request(asked: &Subscription, after: u64) -> Request {
     Request::post("/v3/watch", json!({"create_request": create}).to_string())
 }
 
-/// Returns the first key behind all that begin with a prefix, which is not empty and of ASCII.
+/// Returns the exclusive range end for a non-empty ASCII prefix.
 fn behind(prefix: &str) -> Vec<u8> {
     let mut bytes = prefix.as_bytes().to_vec();
     if let Some(last) = bytes.last_mut() {
@@ -63,9 +63,9 @@ fn behind(prefix: &str) -> Vec<u8> {
 #[derive(Debug)]
 pub(crate) struct WatchStream {
     body: StreamedBody,
-    /// The beginning of a line.
+    /// An incomplete line.
     unread: Vec<u8>,
-    /// Read and not yet given.
+    /// Parsed but not yet returned.
     heard: VecDeque<WatchItem>,
 }
 
@@ -78,12 +78,12 @@ impl WatchStream {
         }
     }
 
-    /// Breaks off after so many further bytes, wherever that is.
+    /// Disconnects after `bytes` more bytes, even in the middle of a message.
     pub(crate) const fn cut_after(&mut self, bytes: usize) {
         self.body.cut_after(bytes);
     }
 
-    /// Waits for the next message. May be dropped at any time, nothing is lost by that.
+    /// Waits for the next message. Cancel safe.
     pub(crate) async fn next(&mut self, bound: Duration) -> WatchItem {
         let deadline = Instant::now() + bound;
         loop {
@@ -116,7 +116,7 @@ fn heard(line: &[u8]) -> Vec<WatchItem> {
         Ok(body) => body,
         Err(error) => return vec![WatchItem::Malformed(format!("{error}: {line}"))],
     };
-    // A member that goes down, or that has lost its leader, ends its watches so.
+    // A member that shuts down or loses its leader ends its watches with an error.
     if let Some(error) = body["error"]["message"].as_str() {
         return vec![WatchItem::End(error.to_owned())];
     }
@@ -130,7 +130,7 @@ fn heard(line: &[u8]) -> Vec<WatchItem> {
 ///
 /// # Errors
 ///
-/// It is none of a watch that goes on.
+/// The response is not that of an active watch.
 pub(super) fn messages(response: &Value) -> Result<Vec<Message>, String> {
     let revision = number(&response["header"]["revision"]).ok_or("no revision")?;
     if response["canceled"] == true {
@@ -196,11 +196,11 @@ fn record(pair: &Value) -> Result<Value, String> {
     }))
 }
 
-/// Reads all changes of a member up to and with a revision that changed something.
+/// Reads a member's changes up to and including `until`, which must be a revision with a change.
 ///
 /// # Panics
 ///
-/// The watch ends or stops before, or its revisions fall.
+/// The watch ends or stalls early, or its revisions decrease.
 pub async fn canon(address: &str, until: u64) -> ReferenceLog {
     let request = watch_request(&Subscription::all(), 0);
     let opened = StreamedBody::open(address, &request, "application/json").await;

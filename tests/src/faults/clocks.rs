@@ -103,7 +103,7 @@ impl WallClock {
     ///
     /// # Panics
     ///
-    /// It does not.
+    /// The wait times out.
     pub async fn jump(&self, node: &TestNode, seconds: i64) {
         self.set(seconds);
         let what = format!("{} at {seconds:+} s", node.name());

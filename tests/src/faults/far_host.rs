@@ -149,7 +149,7 @@ impl FarHost {
     ///
     /// # Panics
     ///
-    /// The kernel refuses.
+    /// The system call fails.
     pub fn vanish(&self) {
         let cut = ip(&format!("-n {} link set far nomaster", self.middle));
         cut.unwrap_or_else(|error| panic!("{error}"));

@@ -22,7 +22,7 @@ const LOSS: f64 = 0.1;
 /// What is done to a cluster for a while.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// A node can reach nobody, and nobody it.
+    /// A node is cut off in both directions.
     Isolate(usize),
     /// What one sends to the other is held.
     CutOneWay(usize, usize),

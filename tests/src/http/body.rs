@@ -89,7 +89,7 @@ impl StreamedBody {
         &self.head
     }
 
-    /// Breaks off after so many further bytes.
+    /// Disconnects after `bytes` more bytes, even in the middle of a message.
     pub(crate) const fn cut_after(&mut self, bytes: usize) {
         self.left = Some(bytes);
     }

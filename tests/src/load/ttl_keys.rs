@@ -341,7 +341,7 @@ impl TtlClient {
     }
 }
 
-/// A panic elsewhere leaves nothing half changed here.
+/// Poisoning is harmless: a panic cannot leave this data inconsistent.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -41,7 +41,7 @@ pub struct EventStream {
     address: String,
     body: StreamedBody,
     parser: EventParser,
-    /// Read and not yet given.
+    /// Parsed but not yet returned.
     events: VecDeque<Event>,
     last_id: String,
 }
@@ -104,7 +104,7 @@ impl EventStream {
         self.parser.without_data()
     }
 
-    /// Breaks off after so many further bytes, wherever that is: in the middle of an event too.
+    /// Disconnects after `bytes` more bytes, even in the middle of a message.
     pub const fn cut_after(&mut self, bytes: usize) {
         self.body.cut_after(bytes);
     }

@@ -10,7 +10,7 @@ use super::{Guarantee, Message, Violation, Violations, WatchChange};
 use crate::history::{Call, CallEnd, CallHistory, CallResult};
 use crate::sse::{EventStream, Subscription};
 
-/// Longest wait for a message of a history that is there.
+/// Timeout for one message while replaying existing history.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
 
 /// What a writer wanted to change, and what it knows of it.

@@ -62,7 +62,7 @@ impl ChangeStream {
         Ok(opened.map_or_else(WatchResponse::Refused, WatchResponse::Stream))
     }
 
-    /// Breaks off after so many further bytes, wherever that is: in the middle of a message too.
+    /// Disconnects after `bytes` more bytes, even in the middle of a message.
     pub(super) fn cut_after(&mut self, bytes: usize) {
         match self {
             Self::Conclave(stream) => stream.cut_after(bytes),
@@ -70,7 +70,7 @@ impl ChangeStream {
         }
     }
 
-    /// Waits for the next message. May be dropped at any time, nothing is lost by that.
+    /// Waits for the next message. Cancel safe.
     pub(super) async fn next(&mut self, bound: Duration) -> WatchItem {
         match self {
             Self::Conclave(stream) => match stream.next(bound).await {

@@ -1,4 +1,4 @@
-//! All that clients do in a leg at the same time; [`super::verdict`] judges it.
+//! The workloads that run concurrently during a leg; [`super::verdict`] checks their results.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,11 +15,10 @@ use crate::load::writers::{WriteLog, Writers};
 use crate::sse::Subscription;
 use crate::watch::{self, Break, Watcher, WriteIntent};
 
-/// Clients with a history, and the answers that they get in a second when all is well: no more, because
-/// the others want something of the machine, too.
+/// Clients that record a history, and their target responses per second. The rate leaves CPU for other workloads.
 const REGISTERS: u32 = 10;
 const ANSWERS_PER_SECOND: u64 = 300;
-/// Clients that write keys of their own, that count, and that write what is watched.
+/// Client counts for unique-key writes, counter increments and watched writes.
 const WRITERS: usize = 3;
 const COUNTING: usize = 3;
 const COUNTERS: usize = 6;
@@ -27,14 +26,14 @@ const WATCHED: usize = 5;
 /// Clients that write multi-master keys.
 const MULTI_MASTER: usize = 3;
 const WATCHED_PACE: Duration = Duration::from_millis(12);
-/// Contenders for the lock, and those that are processes.
+/// Number of lock contenders, and how many of them are separate processes.
 const CONTENDERS: usize = 6;
 const PROCESSES: usize = 2;
 const LOCK_TTL: Duration = Duration::from_secs(1);
-/// Longest time until clients have ended what they have begun, with everything healed.
+/// Time allowed for clients to finish their operations after all faults are healed.
 const ENDED_WITHIN: Duration = Duration::from_secs(60);
 
-/// Running clients of a leg. Their keys and their lock are the leg's own.
+/// The running clients of a leg. Each leg uses its own keys and lock.
 #[derive(Debug)]
 pub(super) struct Loads {
     leg: Leg,
@@ -48,30 +47,30 @@ pub(super) struct Loads {
     watchers: Vec<Watcher>,
 }
 
-/// What a leg is known by.
+/// The parameters of one leg (round) of a chaos campaign.
 #[derive(Debug, Clone)]
 pub(super) struct Leg {
     pub(super) number: usize,
     pub(super) seed: u64,
-    /// The revision before it.
+    /// The revision before the leg began.
     pub(super) start: u64,
     pub(super) length: Duration,
-    /// What contenders run.
+    /// The program that contender processes run.
     pub(super) contender: PathBuf,
 }
 
 impl Leg {
-    /// Begins all of its keys but the guarded one.
+    /// Returns the prefix of all keys of the leg, except the guarded key.
     pub(super) fn folder(&self) -> String {
         format!("leg-{}/", self.number)
     }
 
-    /// Begins those that are watched.
+    /// Returns the prefix of the watched keys.
     pub(super) fn watched(&self) -> String {
         format!("{}watched/", self.folder())
     }
 
-    /// Begins the names of its lock and of what that guards.
+    /// Returns the prefix of the lock name and the guarded key.
     pub(super) fn fence(&self) -> String {
         format!("fence-{}.", self.number)
     }
@@ -90,7 +89,7 @@ impl Leg {
         }
     }
 
-    /// Returns what the watchers ask for, and how they break off.
+    /// Returns each watcher's subscription and disconnect pattern.
     fn plans(&self) -> Vec<watch::WatcherPlan> {
         let base = self.watched();
         let below = |rest: &str| Subscription::all().prefix(&format!("{base}{rest}"));
@@ -114,7 +113,7 @@ impl Leg {
 }
 
 impl Loads {
-    /// Starts all of them.
+    /// Starts all workloads.
     pub(super) fn start(leg: Leg, cluster: &Cluster) -> Self {
         let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
         let folder = leg.folder();
@@ -141,7 +140,7 @@ impl Loads {
             writers: Writers::start_below(&folder, &addresses, WRITERS),
             increments: Increments::start(&addresses, counting),
             contenders: Contenders::start(&leg.contest(&addresses, cluster)),
-            // Who loses its disk loses what only it has.
+            // Avoid nodes that may be wiped: they would lose writes that are not yet replicated.
             multi: MultiValues::start(&folder, &addresses[..KEEPERS], MULTI_MASTER, seed),
             watched: WatchedWrites::start_below(&watched, &addresses, WATCHED, WATCHED_PACE, seed),
             watchers: plans.map(|plan| Watcher::start(&addresses, plan)).collect(),
@@ -150,12 +149,12 @@ impl Loads {
         }
     }
 
-    /// Returns the answers to the clients with a history so far.
+    /// Returns the number of responses that the history-recording clients have received.
     pub(super) fn answered(&self) -> usize {
         self.registers.answered()
     }
 
-    /// Lets everybody but the watchers end.
+    /// Stops all clients except the watchers.
     pub(super) async fn stop(self) -> LoadReports {
         let resumes = self.watchers.iter().map(Watcher::resumes).sum();
         let (registers, writers, tally, (entries, stops), watched, multi) = tokio::join!(
@@ -182,7 +181,7 @@ impl Loads {
     }
 }
 
-/// What the clients have seen, and the watchers, which go on.
+/// The results of the stopped clients, and the watchers, which are still running.
 #[derive(Debug)]
 pub(super) struct LoadReports {
     pub(super) leg: Leg,

@@ -1,6 +1,6 @@
-//! Changes of the members while other faults go on: each is insisted on until it is done.
+//! Membership changes during other faults. Each change is retried until it succeeds.
 //!
-//! The first two nodes are never wiped, so that somebody has the whole history of a leg.
+//! The first two nodes are never wiped, so that some node has the whole history of a leg.
 
 use std::time::{Duration, Instant};
 
@@ -15,20 +15,20 @@ use crate::wait::{self, before_retry};
 
 /// Nodes that keep their disks.
 pub(super) const KEEPERS: usize = 2;
-/// Longest time until a change is done: quorums are lost and come back meanwhile.
+/// Timeout for a membership change. The quorum may be lost and regained meanwhile.
 const CHANGED_WITHIN: Duration = Duration::from_secs(120);
-/// Longest wait for one answer of a change.
+/// Timeout for one membership request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// Longest wait for a transfer, which has no sense later.
+/// Timeout for a leadership transfer.
 const TRANSFERRED_WITHIN: Duration = Duration::from_secs(20);
 const PROBED_WITHIN: Duration = Duration::from_secs(2);
-/// What a node says that ends because leaders did not reach it for long: that looks like a wrong address.
-/// Somebody has to start it again, and how often is told.
+/// Messages of a joining node that exits because no leader reached it, which looks like a wrong address. The harness
+/// restarts the node and reports the number of restarts.
 const GAVE_UP: [&str; 2] = [
     "is not waiting to join a cluster: cannot connect",
     "is not waiting to join a cluster: it did not accept the invitation",
 ];
-/// Nodes that one joins through.
+/// Number of addresses given to a joining node.
 const THROUGH: usize = 3;
 
 impl ChaosRig<'_> {
@@ -43,7 +43,7 @@ impl ChaosRig<'_> {
         true
     }
 
-    /// Removes a member, and lets it join again with nothing.
+    /// Removes a member and rejoins it with an empty data directory.
     pub(super) async fn remove(&self, event: &ChaosFault) -> bool {
         let Some(node) = self.one_to_lose(event).await else {
             return false;
@@ -55,7 +55,7 @@ impl ChaosRig<'_> {
         true
     }
 
-    /// Takes a member's disk away and replaces it at once, because somebody who knows says so.
+    /// Wipes a member's data and replaces the member at once, as an operator would.
     pub(super) async fn wipe(&self, event: &ChaosFault) -> bool {
         let Some(node) = self.one_to_lose(event).await else {
             return false;
@@ -89,7 +89,7 @@ impl ChaosRig<'_> {
         true
     }
 
-    /// Asks for another leader.
+    /// Requests a leadership transfer.
     pub(super) async fn transfer(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         let began = Instant::now();
@@ -111,7 +111,7 @@ impl ChaosRig<'_> {
         false
     }
 
-    /// Returns a member that may lose its disk: every other time the leader, when it may.
+    /// Picks a member that may be wiped: the leader half of the time, if it is eligible.
     async fn one_to_lose(&self, event: &ChaosFault) -> Option<usize> {
         let mut random = Random::new(event.choice);
         let leader = self.leader().await.filter(|_| random.one_in(2));
@@ -121,8 +121,7 @@ impl ChaosRig<'_> {
         leader.filter(may).or(one)
     }
 
-    /// Insists that nobody has a member's name any more: while it takes over from an older one, that one
-    /// is removed first.
+    /// Repeats the removal until no member has the node's name. During a replacement the old member is removed first.
     async fn take_out(&self, node: usize, event: &ChaosFault) {
         let name = self.node(node).name().to_owned();
         let target = format!("/api/cluster/members/{name}");
@@ -155,8 +154,8 @@ impl ChaosRig<'_> {
         self.set_back(node);
     }
 
-    /// Returns whether a node votes. One that is ready may still be a learner that takes over from the
-    /// member whose disk was lost: until it does, that one counts among the voters and is missing.
+    /// Returns whether a node is a voter. A ready node may still be a learner that is replacing a wiped member. Until
+    /// then the wiped member counts as an unreachable voter.
     async fn is_voter(&self, node: usize) -> bool {
         let exited = self.cluster_mut()[node].exited();
         if let Some(status) = exited {
@@ -181,7 +180,7 @@ impl ChaosRig<'_> {
         matches!(status["role"].as_str(), Some("leader" | "follower"))
     }
 
-    /// Asks one of the members; returns the status, 0 without one, and the answer.
+    /// Sends a request to a random member. Returns the status (0 for no response) and the body.
     async fn ask(&self, request: &Request, random: &mut Random) -> (u16, String) {
         let members = self.members();
         let member = members[random.below(members.len())];

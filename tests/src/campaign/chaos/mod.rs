@@ -1,11 +1,10 @@
-//! Several faults at once, under all kinds of load at once, for as long as one likes.
+//! Chaos campaigns: concurrent faults under all workloads, for a configurable time.
 //!
-//! Five nodes, and a sixth that comes and goes. Streams of faults run side by side: kills, pauses, cuts,
-//! bad links, clocks an hour off, changes of the members; a quorum is lost now and then and comes back,
-//! because every fault ends and is undone. The campaign goes on in legs. Each has a seed, which plans it,
-//! and begins with a quiet time; at its end everything is healed, everything that clients saw is judged,
-//! and what they wrote is removed, so that a long campaign takes no more memory than a short one. A
-//! leg's seed is the one after that of the leg before: it repeats the leg on its own.
+//! The cluster has five nodes and a spare that joins and leaves. Tracks of faults run in parallel: kills, pauses,
+//! partitions, degraded links, clock offsets and membership changes. The quorum may be lost, but every fault is
+//! eventually undone. A campaign runs in rounds called legs. Each leg is planned from its own random seed and begins
+//! without faults. At its end all faults are healed, the results are checked, and the keys are deleted to bound memory
+//! use. Legs use consecutive seeds, so a leg can be rerun alone.
 
 mod loads;
 mod members;
@@ -27,11 +26,11 @@ pub use record::ChaosRecord;
 use stage::ChaosRig;
 pub use stage::FaultPeriod;
 
-/// Members; the node after them is one only for a time.
+/// Number of permanent members, not counting the spare node.
 const NODES: usize = 5;
 /// Every revision of a leg must be in the history at its end, and a join may take long.
 const FLAGS: [&str; 4] = ["-history-revisions", "1000000", "-join-timeout", "10m"];
-/// Time of a leg before its faults.
+/// Fault-free time at the start of a leg.
 const QUIET: Duration = Duration::from_secs(5);
 /// Longest and shortest time of a leg.
 const LEG: Duration = Duration::from_secs(180);
@@ -56,18 +55,18 @@ impl Chaos {
         }
     }
 
-    /// Sets how long its legs are together, their checks included; there is at least one.
+    /// Sets the total duration of all legs, including their checks. At least one leg runs.
     #[must_use]
     pub const fn length(mut self, length: Duration) -> Self {
         self.length = length;
         self
     }
 
-    /// Runs it on a cluster of its own.
+    /// Runs the campaign on a new cluster.
     ///
     /// # Panics
     ///
-    /// A promise is broken, or a node ends by itself; the message has the seed of the leg.
+    /// A guarantee is violated or a node exits unexpectedly. The message includes the leg's random seed.
     pub async fn run(self) -> ChaosRecord {
         let cluster = Cluster::builder().nodes(NODES + 1).args(&FLAGS).links();
         let mut cluster = cluster.prepare().await;

@@ -1,4 +1,4 @@
-//! The faults of a leg: several streams of them, each planned from the seed, that run at once.
+//! The fault plan of a leg: parallel tracks of faults, each derived from the random seed.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,20 +12,20 @@ pub enum Class {
     /// `kill -9` of the leader, and a start some time later.
     KillLeader,
     KillOther,
-    /// Of all nodes at one moment.
+    /// `kill -9` of all nodes at once.
     KillAll,
     /// `SIGSTOP`, and `SIGCONT` some time later.
     PauseLeader,
     PauseOther,
-    /// A node reaches nobody, and nobody it.
+    /// A node is cut off in both directions.
     Isolate,
-    /// A node hears nobody.
+    /// The node's incoming traffic is blocked.
     Deaf,
-    /// Nobody hears a node.
+    /// The node's outgoing traffic is blocked.
     Mute,
     /// Two nodes do not reach each other.
     OneLink,
-    /// Every node reaches a majority, each another one.
+    /// Every node reaches a different majority.
     Ring,
     /// The leader and fewer than half of the others are cut off.
     LeaderInMinority,
@@ -33,13 +33,13 @@ pub enum Class {
     LastLink,
     /// All links are slow.
     Slow,
-    /// All links lose something now and then.
+    /// All links lose packets at random.
     Flaky,
     /// All connections break, again and again.
     Reset,
     /// All links have a limited rate.
     Narrow,
-    /// What the leader sends is lost when it is large.
+    /// Large packets from the leader are lost.
     LostLarge,
     /// A firewall forgets all connections: their packets are dropped without an error.
     Forgotten,
@@ -58,7 +58,7 @@ pub enum Class {
 }
 
 impl Class {
-    /// Returns the shortest and the longest time that it lasts, milliseconds.
+    /// Returns the minimum and maximum duration, in milliseconds.
     const fn lasts(self) -> (usize, usize) {
         match self {
             Self::KillLeader | Self::KillOther | Self::KillAll => (200, 1_500),
@@ -73,7 +73,7 @@ impl Class {
         }
     }
 
-    /// Returns what it takes beside that, about, milliseconds: elections and catching up.
+    /// Returns the estimated extra time for elections and catching up, in milliseconds.
     const fn takes(self) -> u64 {
         match self {
             Self::Add | Self::Remove | Self::Wipe => 3_000,
@@ -86,23 +86,23 @@ impl Class {
 /// A fault that is planned.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ChaosFault {
-    /// Time since the end of the one before in its stream.
+    /// Delay after the end of the previous fault in the track.
     pub(super) gap: Duration,
     pub(super) class: Class,
     pub(super) lasts: Duration,
-    /// Chooses the node and what else there is to choose.
+    /// Random value that selects the node and the fault's other parameters.
     pub(super) choice: u64,
 }
 
-/// Faults that come one after another, while those of other streams go on.
+/// A sequence of faults that runs in parallel with the other tracks.
 #[derive(Debug)]
 pub(super) struct FaultTrack {
     name: &'static str,
     pub(super) events: Vec<ChaosFault>,
 }
 
-/// A stream's name, the time between two of its faults in milliseconds, and each of its classes as often
-/// as it comes before all come again in another order.
+/// A track's name, the range of gaps between faults in milliseconds, and the classes of one round. Each round is
+/// shuffled; a class may be listed more than once.
 type TrackSpec = (&'static str, (usize, usize), &'static [Class]);
 
 const KINDS: [TrackSpec; 6] = [
@@ -156,7 +156,7 @@ const KINDS: [TrackSpec; 6] = [
     ),
 ];
 
-/// All streams of a leg.
+/// All fault tracks of a leg.
 #[derive(Debug)]
 pub(super) struct ChaosPlan {
     pub(super) seed: u64,
@@ -164,12 +164,12 @@ pub(super) struct ChaosPlan {
 }
 
 impl ChaosPlan {
-    /// Plans about so much time, with clocks that can be set or without.
+    /// Plans faults for about `length`. Clock faults need `has_clocks`.
     pub(super) fn new(seed: u64, length: Duration, has_clocks: bool) -> Self {
         let mut random = Random::new(seed);
         let mut streams = Vec::new();
         for kind in KINDS {
-            // A stream is the same whatever the others are.
+            // A separate generator keeps each track independent of the others.
             let own = Random::new(random.number());
             if has_clocks || kind.0 != "clocks" {
                 streams.push(FaultTrack::new(kind, length, own));

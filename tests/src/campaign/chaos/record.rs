@@ -1,4 +1,4 @@
-//! What a chaotic campaign did and what its clients saw, all legs together.
+//! Statistics of a chaos campaign, summed over all legs.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use crate::load::lock_contenders::Fence;
 use crate::load::writers::WriteLog;
 use crate::spread::Spread;
 
-/// Answers in a second that clients with a history must get while nothing is wrong.
+/// Minimum responses per second for the history-recording clients while there is no fault.
 const QUIET_ANSWERS: usize = 50;
 
 /// What the watchers of a leg got.
@@ -20,29 +20,29 @@ pub(super) struct Streams {
     pub(super) changes: usize,
     pub(super) delivered: usize,
     pub(super) gaps: usize,
-    /// Acknowledged writes of what they watched.
+    /// Acknowledged writes to watched keys.
     pub(super) writes: usize,
 }
 
-/// The sums. Nothing in it was wrong: that would have ended the campaign.
+/// Totals of a campaign that passed; a violation would have aborted it.
 #[derive(Debug, Default)]
 pub struct ChaosRecord {
     pub seed: u64,
     pub legs: usize,
     pub took: Duration,
-    /// Operations of the clients with a history while faults went on.
+    /// Operations of the history-recording clients during the faults.
     pub operations: Counts,
-    /// Of all operations that were judged, those after the faults too.
+    /// Number of operations checked, including those after the faults.
     pub checked: usize,
     pub keys: usize,
     /// Acknowledged writes of all clients.
     pub writes: u64,
-    /// Those of them to a key of their own.
+    /// Acknowledged writes to unique keys.
     pub unique: usize,
     pub increments: u64,
     /// Acknowledged writes of multi-master keys.
     pub multi_writes: u64,
-    /// Answers that were those of an earlier attempt, and attempts without a clear one.
+    /// Replayed responses, and attempts with an unknown outcome.
     pub replays: u64,
     pub unclear: u64,
     pub fence: Fence,
@@ -54,7 +54,7 @@ pub struct ChaosRecord {
     pub gaps: usize,
     /// How often each class was planned, and how often it happened.
     pub faults: BTreeMap<Class, (usize, usize)>,
-    /// Joining nodes that ended because an answer was unknown, and were started again.
+    /// Restarts of joining nodes that exited because the outcome of the join was unknown.
     pub gave_up: usize,
     /// Time with a fault, and with two or more.
     pub faulty: Duration,
@@ -64,7 +64,7 @@ pub struct ChaosRecord {
     pub longest_pause: Duration,
     /// Time from the end of the last fault to equal states, of each leg.
     pub converged: Vec<Duration>,
-    /// The fewest answers in a second to the clients with a history, before the faults of a leg.
+    /// Lowest responses per second of the history-recording clients before a leg's faults.
     pub quiet: Option<usize>,
 }
 
@@ -124,12 +124,11 @@ impl ChaosRecord {
         self.stops += stops;
     }
 
-    /// Checks that every class that was planned has happened, that faults have overlapped, and that the
-    /// clients got answers while nothing was wrong.
+    /// Checks that every planned class occurred, that faults overlapped, and that clients made progress without faults.
     ///
     /// # Panics
     ///
-    /// It is not so.
+    /// One of these checks fails.
     pub fn assert_covered(&self) {
         let told = self.lines().join("\n");
         for (class, (planned, done)) in &self.faults {

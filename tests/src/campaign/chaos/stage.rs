@@ -1,8 +1,7 @@
-//! A cluster that several faults are done to at once: each does and undoes its own part.
+//! Injects concurrent faults into a cluster. Each fault undoes only its own changes.
 //!
-//! All streams take turns in one task, so that what happens between two awaits happens at once for the
-//! others. A fault that meets another at its node gives way: who was killed meanwhile is not thawed, and
-//! who runs again is not started twice.
+//! All tracks run in one task, so the code between two awaits is atomic for the other tracks. Faults may overlap on a
+//! node: a node killed while paused is not resumed, and a running node is not started again.
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeSet;
@@ -20,7 +19,7 @@ use crate::http::{Client, Request};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
-/// Longest wait for a node that leads: an election while other faults go on.
+/// Timeout for finding a leader; allows for an election during other faults.
 const LED_WITHIN: Duration = Duration::from_secs(10);
 /// Longest wait for a status; a frozen node gives none.
 const STATUS_WITHIN: Duration = Duration::from_millis(400);
@@ -47,23 +46,23 @@ pub struct FaultPeriod {
     pub ended: Instant,
 }
 
-/// The cluster and what is being done to it.
+/// The cluster and the state of its faults.
 #[derive(Debug)]
 pub(super) struct ChaosRig<'a> {
     cluster: RefCell<&'a mut Cluster>,
     links: Links,
     clocks: &'a [WallClock],
-    /// Nodes that are no members now, by their index: nobody kills, freezes or starts them.
+    /// Indexes of nodes that are currently not members. Faults do not kill, pause or start them.
     away: RefCell<BTreeSet<usize>>,
     happened: RefCell<Vec<FaultPeriod>>,
-    /// How often a joining node has ended without a clear answer and was started again.
+    /// Restarts of joining nodes that exited because the outcome of the join was unknown.
     pub(super) gave_up: Cell<usize>,
-    /// The node that is a member only for a time.
+    /// The node that joins only temporarily.
     pub(super) spare: usize,
 }
 
 impl<'a> ChaosRig<'a> {
-    /// Puts a cluster whose last node is no member on the stage.
+    /// Wraps a cluster whose last node is the spare and not a member.
     pub(super) fn new(cluster: &'a mut Cluster, clocks: &'a [WallClock]) -> Self {
         let links = cluster.links();
         let spare = cluster.nodes().len() - 1;
@@ -78,12 +77,11 @@ impl<'a> ChaosRig<'a> {
         }
     }
 
-    /// Does all that is planned, and undoes it; returns what has happened, and how often a node gave a
-    /// join up.
+    /// Injects and undoes all planned faults. Returns the faults that occurred and the number of abandoned joins.
     ///
     /// # Panics
     ///
-    /// A node ends by itself, or the members do not change although everything is undone in time.
+    /// A node exits unexpectedly, or a membership change times out.
     pub(super) async fn perform(self, plan: &ChaosPlan) -> (Vec<FaultPeriod>, usize) {
         self.links.seed(plan.seed);
         let streams = plan.streams.iter().map(|stream| self.stream(stream));
@@ -117,7 +115,7 @@ impl<'a> ChaosRig<'a> {
         }
     }
 
-    /// Does one fault and undoes it; returns whether it has happened.
+    /// Injects one fault and undoes it. Returns false if it did not take effect.
     async fn event(&self, event: &ChaosFault) -> bool {
         match event.class {
             Class::KillLeader | Class::KillOther => self.kill_one(event).await,
@@ -202,7 +200,7 @@ impl<'a> ChaosRig<'a> {
         let mut members = self.members();
         crate::campaign::nemesis::shuffle(&mut members, &mut Random::new(event.choice));
         let majority = members.len() / 2 + 1;
-        // So many neighbours on each side make a majority with the node itself.
+        // This many neighbours on each side form a majority with the node.
         let reach = (majority - 1).div_ceil(2);
         let far = |one: usize, other: usize| {
             let apart = one.abs_diff(other);
@@ -244,7 +242,7 @@ impl<'a> ChaosRig<'a> {
         self.cut(event, &pairs.collect::<Vec<_>>()).await
     }
 
-    /// Cuts links for a while; only one stream does, so that nobody else has cut the same.
+    /// Cuts links for a while. Only one track cuts links, so cuts never overlap.
     async fn cut(&self, event: &ChaosFault, pairs: &[(usize, usize)]) -> bool {
         pairs
             .iter()
@@ -341,7 +339,7 @@ impl<'a> ChaosRig<'a> {
         true
     }
 
-    /// Sets a node's clock off; it has happened when the node has shown that time.
+    /// Offsets a node's clock. Returns whether the node reported the changed time.
     async fn clock(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         let members = self.members();
@@ -362,7 +360,7 @@ impl<'a> ChaosRig<'a> {
         is_shown
     }
 
-    /// Returns the node that an event is for; `None` when it is for the leader and nobody leads.
+    /// Returns the target of a fault; `None` if the target is the leader and there is none.
     async fn choose(&self, event: &ChaosFault) -> Option<usize> {
         let leader = self.leader().await;
         if matches!(event.class, Class::KillLeader | Class::PauseLeader) {
@@ -392,7 +390,7 @@ impl<'a> ChaosRig<'a> {
         None
     }
 
-    /// Asks all nodes for their statuses at once, and returns those that came soon.
+    /// Requests all statuses in parallel and returns those that arrive in time.
     async fn statuses(&self) -> Vec<(usize, Value)> {
         let mut asked = JoinSet::new();
         for (index, node) in self.cluster.borrow().nodes().iter().enumerate() {
@@ -441,11 +439,11 @@ impl<'a> ChaosRig<'a> {
         self.cluster.borrow_mut()
     }
 
-    /// Returns whether a node's process is down because somebody here has killed it.
+    /// Returns whether a node is down because the harness killed it.
     ///
     /// # Panics
     ///
-    /// It has ended by itself.
+    /// The node exited unexpectedly.
     fn has_ended(&self, node: usize) -> bool {
         let mut cluster = self.cluster.borrow_mut();
         let node = &mut cluster[node];

@@ -1,4 +1,4 @@
-//! The check of a leg on the healed cluster: every kind of load by its own checker.
+//! Checks a leg on the healed cluster, running the checker of each workload.
 
 use super::NODES;
 use super::loads::{Leg, LoadReports};
@@ -22,7 +22,7 @@ impl LoadReports {
     ///
     /// # Panics
     ///
-    /// Something is wrong. The message has the leg's seed and its plan.
+    /// A check fails. The message includes the leg's random seed and plan.
     pub(super) async fn check(
         self,
         plan: &ChaosPlan,
@@ -78,7 +78,7 @@ impl LoadReports {
     }
 }
 
-/// Says which faults the longest time without an acknowledged write has met.
+/// Describes the faults that overlapped the longest gap between acknowledged writes.
 fn at_longest_pause(log: &WriteLog, happened: &[FaultPeriod]) -> String {
     let times: Vec<_> = happened.iter().map(|one| (one.began, one.ended)).collect();
     let pauses = log.longest_pauses(&times);
@@ -94,7 +94,7 @@ fn at_longest_pause(log: &WriteLog, happened: &[FaultPeriod]) -> String {
     )
 }
 
-/// What watchers were told, and what was written for them.
+/// The events that watchers received, and the writes to the watched keys.
 struct WatchEvidence<'a> {
     leg: &'a Leg,
     addresses: &'a [String],
@@ -103,7 +103,7 @@ struct WatchEvidence<'a> {
 }
 
 impl WatchEvidence<'_> {
-    /// Compares it with the history of the nodes, and the contenders' entries with that of their lock.
+    /// Checks the watchers against the nodes' history, and the contenders against the lock's history.
     async fn check(
         mut self,
         entries: &[ContenderEntry],
@@ -151,7 +151,7 @@ impl WatchEvidence<'_> {
     }
 }
 
-/// Reads the history of every node that has all of it; they must be the same.
+/// Reads the history from every node that has all of it. The histories must be equal.
 async fn histories(
     leg: &Leg,
     addresses: &[String],

@@ -270,7 +270,7 @@ impl Links {
     }
 }
 
-/// A panic elsewhere leaves nothing half changed here.
+/// Poisoning is harmless: a panic cannot leave this data inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
