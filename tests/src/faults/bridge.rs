@@ -1,5 +1,5 @@
-//! Several hosts on one bridge: a network namespace each, where nodes can run. They see each other's
-//! multicast, and this host reaches them all. It needs root and `ip`, as `far_host` does.
+//! Several hosts on one bridge, each a network namespace in which nodes can run. The hosts receive each other's
+//! multicast and are reachable from this host. Needs root and `ip`, like `far_host`.
 //!
 //! ```text
 //! this host ── veth ── [bridge, in a namespace of its own] ── veth ── [host 0], [host 1], …
@@ -12,13 +12,13 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::faults::far_host::{ip, remove_leftovers};
 
-/// Begins every name; the number of the process that made it follows.
+/// Prefix of the namespace names, followed by the id of the creating process.
 const PREFIX: &str = "bridge-";
 
-/// Bridges of this process so far: each has a network of its own.
+/// Number of bridges created by this process; each gets its own subnet.
 static COUNT: AtomicU8 = AtomicU8::new(0);
 
-/// A host on a bridge; it is there as long as the bridge is.
+/// A host on a bridge. It exists as long as the bridge does.
 #[derive(Debug, Clone)]
 pub struct Host {
     name: String,
@@ -26,17 +26,17 @@ pub struct Host {
 }
 
 impl Host {
-    /// Returns the address that everybody reaches it under.
+    /// Returns the host's IP address.
     #[must_use]
     pub const fn address(&self) -> Ipv4Addr {
         self.address
     }
 
-    /// Takes the address from the host, whose network is not up then, or gives it back.
+    /// Removes or restores the host's address, to simulate a network that is not up yet.
     ///
     /// # Panics
     ///
-    /// It cannot be done.
+    /// An `ip` command fails.
     pub fn set_online(&self, is_online: bool) {
         let (name, address) = (&self.name, self.address);
         let change = if is_online { "add" } else { "del" };
@@ -44,10 +44,10 @@ impl Host {
         ip(&line).unwrap_or_else(|error| panic!("{error}"));
     }
 
-    /// Returns a command that runs a program there.
+    /// Returns a command that runs a program on this host.
     pub(crate) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("ip");
-        // `ip` becomes the program: signals reach it under the same number.
+        // `ip` execs the program, so the process id stays valid for signals.
         command.args(["netns", "exec", &self.name]).arg(program);
         command
     }
@@ -65,14 +65,14 @@ impl Bridge {
     ///
     /// # Panics
     ///
-    /// It cannot be done.
+    /// An `ip` command fails.
     #[must_use]
     pub fn create(count: u8) -> Self {
         remove_leftovers(PREFIX);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let process = id();
         let [.., high, low] = process.to_be_bytes();
-        // Of 10.0.0.0/8, and hardly anybody's; `far_host` has the second half of it.
+        // A rarely used part of 10.0.0.0/8; `far_host` uses the upper half.
         let (a, b, c) = (10, low & 0x7f, number ^ high);
         let name = format!("{PREFIX}{process}-{number}");
         let near = format!("br{high:02x}{low:02x}{number:02x}");

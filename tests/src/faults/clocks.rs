@@ -1,9 +1,8 @@
-//! Clocks of nodes that a test sets, by libfaketime: all of them held back, or the wall clock alone.
+//! Fakes the clocks of nodes with libfaketime: either all clocks or only the wall clock.
 //!
-//! Held back are the clocks of a suspended virtual machine, which `SIGSTOP` does not stop: see
-//! [`hold_back`]. A wall clock alone jumps when an operator or a time server sets it, and the
-//! monotonic one stays as it is: see [`WallClock`]. The library stands between a process and its
-//! clocks, and reads a file for every look at one, which says by how much they differ.
+//! [`hold_back`] simulates a suspended virtual machine, which `SIGSTOP` alone cannot do. [`WallClock`] simulates an
+//! operator or time server setting the time, and leaves the monotonic clock alone. The library intercepts every clock
+//! read and takes the offset from a file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,9 +13,9 @@ use serde_json::Value;
 use crate::cluster::TestNode;
 use crate::wait::wait_for;
 
-/// Holds back all clocks; relative to the working directory that each node has for itself.
+/// The offset file for all clocks, relative to each node's working directory.
 const FILE: &str = "clock";
-/// The library is in one of them, or in a folder of it for each architecture.
+/// Directories searched for the library, along with their per-architecture subdirectories.
 const FOLDERS: [&str; 3] = ["/usr/lib", "/usr/lib64", "/usr/local/lib"];
 /// Longest time until a node shows the time that it was set to.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
@@ -30,7 +29,7 @@ pub enum FakedClocks {
     Wall,
 }
 
-/// Returns libfaketime in its build for these clocks; not every machine has it.
+/// Returns the libfaketime variant for these clocks, if it is installed.
 #[must_use]
 pub fn library(faked: FakedClocks) -> Option<PathBuf> {
     let file = match faked {
@@ -47,7 +46,7 @@ pub fn library(faked: FakedClocks) -> Option<PathBuf> {
     paths.find(|path| path.is_file())
 }
 
-/// Returns the environment of nodes all of whose clocks can be held back; they run as usual at first.
+/// Returns the environment that enables [`hold_back`] for a node. The offset starts at zero.
 pub(crate) fn environment(library: &Path) -> Vec<(String, String)> {
     let library = library.to_string_lossy();
     let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
@@ -58,12 +57,12 @@ fn common<'a>(library: &'a str, file: &'a str) -> [(&'static str, &'a str); 3] {
     [
         ("LD_PRELOAD", library),
         ("FAKETIME_TIMESTAMP_FILE", file),
-        // The file is read again for every look at a clock.
+        // Reread the file on every clock read.
         ("FAKETIME_NO_CACHE", "1"),
     ]
 }
 
-/// Sets all clocks of a node back by so much in all, compared with those of the machine.
+/// Sets all clocks of a node to `by` behind the machine's clocks.
 ///
 /// # Panics
 ///
@@ -81,11 +80,11 @@ pub struct WallClock {
 }
 
 impl WallClock {
-    /// Puts a node that is started later under a wall clock that can be set.
+    /// Gives a node an adjustable wall clock from its next start.
     ///
     /// # Panics
     ///
-    /// `folder` takes no file.
+    /// The offset file cannot be written in `folder`.
     #[must_use]
     pub fn of(node: &mut TestNode, library: &Path, folder: &Path) -> Self {
         let file = folder.join(format!("clock-of-{}", node.name()));
@@ -99,7 +98,7 @@ impl WallClock {
         clock
     }
 
-    /// Sets the clock to the real time and so many seconds, and waits until the node shows it.
+    /// Offsets the clock by `seconds` from real time and waits until the node reports it.
     ///
     /// # Panics
     ///
@@ -117,7 +116,7 @@ impl WallClock {
         .await;
     }
 
-    /// Sets the clock to the real time and so many seconds, whether the node runs or not.
+    /// Offsets the clock by `seconds` from real time, whether or not the node is running.
     ///
     /// # Panics
     ///
@@ -127,14 +126,14 @@ impl WallClock {
     }
 }
 
-/// Returns whether a node's status has the real time and so many seconds.
+/// Returns whether the time in a node's status is about `seconds` off real time.
 pub(crate) fn shows(status: &Value, seconds: i64) -> bool {
     let wanted = now_ms().saturating_add_signed(seconds * 1_000);
     let shown = status["now_ms"].as_u64();
     shown.is_some_and(|shown| shown.abs_diff(wanted) < NEAR_MS)
 }
 
-/// Writes a file that the library reads; by a rename, so that it never reads half of it.
+/// Writes an offset file by renaming, so the library never reads a partial file.
 fn write(file: &Path, text: &str) {
     let new = file.with_extension("new");
     let written = fs::write(&new, text).and_then(|()| fs::rename(&new, file));

@@ -4,9 +4,8 @@
 //! this host ── veth ── [bridge, in a namespace of its own] ── veth ── [far host]
 //! ```
 //!
-//! Taken off the bridge, the far host neither gets nor sends a packet any more, and nobody is told: this
-//! host's link stays up, no FIN and no RST ever comes. The far host's half of a connection is an
-//! ordinary socket of this process.
+//! Once detached from the bridge, the far host silently stops sending and receiving. This host's link stays up, and no
+//! FIN or RST arrives. The far end of a connection is an ordinary socket of this process.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,11 +21,11 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 /// Where `ip netns` keeps the names.
 const NAMES: &str = "/var/run/netns";
-/// Begins every name; the number of the process that made it follows.
+/// Prefix of the namespace names, followed by the id of the creating process.
 const PREFIX: &str = "far-";
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// Hosts of this process so far: each has a network of its own.
+/// Number of hosts created by this process; each gets its own subnet.
 static COUNT: AtomicU8 = AtomicU8::new(0);
 
 /// A host on the other side of a bridge. It is removed when it is dropped.
@@ -38,7 +37,7 @@ pub struct FarHost {
     network: [u8; 3],
 }
 
-/// Returns what is missing for hosts that vanish.
+/// Returns the prerequisite that this machine lacks, if any.
 #[must_use]
 pub fn missing() -> Option<&'static str> {
     static MISSING: OnceLock<Option<&'static str>> = OnceLock::new();
@@ -61,7 +60,7 @@ impl FarHost {
     ///
     /// # Panics
     ///
-    /// It cannot be done; [`missing`] would have said so.
+    /// The setup fails; check [`missing`] first.
     #[must_use]
     pub fn create() -> Self {
         Self::try_create().unwrap_or_else(|error| panic!("{error}"))
@@ -74,9 +73,9 @@ impl FarHost {
         let host = Self {
             name: format!("{PREFIX}{process}-{number}"),
             middle: format!("{PREFIX}{process}-{number}m"),
-            // The kernel takes 15 characters.
+            // Interface names are limited to 15 characters.
             near: format!("far{high:02x}{low:02x}{number:02x}"),
-            // Of 10.0.0.0/8, and hardly anybody's: tests of one process differ, and so do most processes.
+            // A rarely used part of 10.0.0.0/8, distinct within a process and between most processes.
             network: [10, 128 | (low & 0x7f), number ^ high],
         };
         host.wire()?;
@@ -104,7 +103,7 @@ impl FarHost {
         ] {
             ip(&line)?;
         }
-        // A router's address would not vanish along with the host behind it.
+        // Pin the neighbour entry: a real router would still answer ARP after the host behind it vanished.
         let link = ip(&format!("-n {name} -br link show eth0"))?;
         let link = link.split_whitespace().nth(2).unwrap_or_default();
         ip(&format!(
@@ -129,7 +128,7 @@ impl FarHost {
     ///
     /// # Errors
     ///
-    /// Nobody listens there.
+    /// The connection fails.
     ///
     /// # Panics
     ///
@@ -158,7 +157,7 @@ impl FarHost {
 
 impl Drop for FarHost {
     fn drop(&mut self) {
-        // Its links go with it, and this host's end with them. What was never made is not there.
+        // Deleting a namespace also deletes both ends of its links. It may never have been created.
         for name in [&self.middle, &self.name] {
             drop(ip(&format!("netns del {name}")));
         }
@@ -179,7 +178,7 @@ pub(super) fn remove_leftovers(prefix: &str) {
     }
 }
 
-/// Runs `ip` with the words of a line, and returns what it prints.
+/// Runs `ip` with space-separated arguments and returns its output.
 pub(super) fn ip(line: &str) -> Result<String, String> {
     let output = Command::new("ip").args(line.split(' ')).output();
     let output = output.map_err(|error| format!("ip {line}: {error}"))?;

@@ -1,4 +1,4 @@
-//! Somebody else who fills the disk of a node, and makes room again.
+//! Fills a node's disk, as another program might, and frees the space again.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,7 +10,7 @@ use crate::cluster::TestNode;
 /// What is written at once, bytes.
 const BLOCK: usize = 1 << 20;
 
-/// A file that takes all there is left of a disk until this is dropped.
+/// A file that occupies all free space on a disk until it is dropped.
 #[derive(Debug)]
 pub struct Filler(PathBuf);
 

@@ -1,4 +1,4 @@
-//! Whether clients of a node can write again.
+//! Waits until a node accepts writes again.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use crate::cluster::TestNode;
 use crate::http::Request;
 use crate::wait::wait_for;
 
-/// Longest wait for one answer: a request that hangs must not hide that the next one would not.
+/// Timeout for one request; short, so a hanging request does not hide a recovery.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
 
 /// Writes small values through a node until one is acknowledged.
 ///
 /// # Panics
 ///
-/// None is within `deadline`.
+/// No write is acknowledged within `deadline`.
 pub async fn wait_written(node: &TestNode, deadline: Duration) {
     let what = format!("a write through {}", node.name());
     wait_for(&what, deadline, async || {

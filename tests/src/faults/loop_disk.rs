@@ -13,9 +13,9 @@ use tempfile::TempDir;
 use crate::faults::native::{has_compiler, works};
 use crate::wait::wait_for;
 
-/// Longest time until the kernel lets go of a disk whose process is dead.
+/// Time allowed for the kernel to release a disk after its process has died.
 const FREE_WITHIN: Duration = Duration::from_secs(20);
-/// Folders that disks are mounted on are named for the process that did it.
+/// Prefix of mount points, followed by the id of the mounting process.
 const PREFIX: &str = "disk-of-";
 const MIB: u64 = 1 << 20;
 
@@ -26,7 +26,7 @@ pub struct LoopDisk {
     folder: PathBuf,
 }
 
-/// Returns what is missing for disks whose power can be cut.
+/// Returns the prerequisite that this machine lacks, if any.
 #[must_use]
 pub fn missing() -> Option<&'static str> {
     static MISSING: OnceLock<Option<&'static str>> = OnceLock::new();
@@ -53,7 +53,7 @@ impl LoopDisk {
     ///
     /// # Panics
     ///
-    /// It cannot be done; [`missing`] would have said so.
+    /// The setup fails; check [`missing`] first.
     #[must_use]
     pub fn create(folder: &Path, mib: u64) -> Self {
         let disk = Self::prepare(folder, mib);
@@ -109,7 +109,7 @@ impl LoopDisk {
 
 impl Drop for LoopDisk {
     fn drop(&mut self) {
-        // The second way never fails: what is still open keeps only itself alive.
+        // Fall back to a lazy unmount, which works even with open files.
         if run(Command::new("umount").arg(&self.folder)).is_err() {
             works(Command::new("umount").arg("--lazy").arg(&self.folder));
         }

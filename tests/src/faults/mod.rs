@@ -1,7 +1,7 @@
-//! What a test does to a cluster: links cut, clocks set, disks that stand still or lose their power.
+//! Fault injection: cut links, faked clocks, stalled disks and power cuts.
 //!
-//! Kills and pauses are methods of a [`Node`](crate::Node). [`Faults`] makes short faults at random and
-//! knows what it did when; a [`campaign`](crate::campaign) has faults of its own, kills among them.
+//! Kills and pauses are methods of [`TestNode`](crate::TestNode). [`Faults`] injects and records short random faults. A
+//! [`campaign`](crate::campaign) schedules its own faults, including kills.
 
 pub mod bridge;
 pub mod clocks;

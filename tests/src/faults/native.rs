@@ -1,5 +1,4 @@
-//! Small C programs of the tests, for what Rust without `unsafe` cannot say. They are compiled when a
-//! test runs, into the folder of that test.
+//! Small C programs for faults that safe Rust cannot inject. Each is compiled at run time into the test's directory.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -19,14 +18,14 @@ pub(crate) const CUT_POWER: NativeProgram = NativeProgram {
     flags: &[],
 };
 
-/// Lets two sockets receive nothing more.
+/// Makes two sockets drop all incoming packets.
 pub(crate) const DEAFEN: NativeProgram = NativeProgram {
     name: "deafen",
     source: include_str!("native/deafen.c"),
     flags: &[],
 };
 
-/// Makes `fsync` and its kin do nothing in a process that loads it (`LD_PRELOAD`).
+/// Turns `fsync` and related calls into no-ops (`LD_PRELOAD`).
 pub const NO_SYNC: NativeProgram = NativeProgram {
     name: "no_sync.so",
     source: include_str!("native/no_sync.c"),
@@ -40,7 +39,7 @@ pub const LATE_SYNC: NativeProgram = NativeProgram {
     flags: &["-shared", "-fPIC", "-pthread"],
 };
 
-/// Lets no `fsync` and no `fdatasync` end while the file that `STALLED_SYNC` names exists.
+/// Blocks `fsync` and `fdatasync` while the file named by `STALLED_SYNC` exists.
 pub(crate) const STALLED_SYNC: NativeProgram = NativeProgram {
     name: "stalled_sync.so",
     source: include_str!("native/stalled_sync.c"),
@@ -63,7 +62,7 @@ impl NativeProgram {
     ///
     /// # Panics
     ///
-    /// The compiler refuses; whether there is one says [`has_compiler`].
+    /// Compilation fails; check [`has_compiler`] first.
     #[must_use]
     pub fn compile(&self, folder: &Path) -> PathBuf {
         let source = folder.join(format!("{}.c", self.name));
@@ -89,7 +88,7 @@ pub fn has_compiler() -> bool {
     works(Command::new("cc").arg("--version"))
 }
 
-/// Returns whether a program starts and ends well.
+/// Returns whether a command runs and exits successfully.
 pub(crate) fn works(command: &mut Command) -> bool {
     let quiet = command
         .stdin(Stdio::null())

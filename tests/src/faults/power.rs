@@ -1,10 +1,9 @@
 //! Power cuts of nodes that keep their data on a [`LoopDisk`](crate::faults::loop_disk::LoopDisk).
 //!
-//! The kernel shuts the file systems down without a flush of their journals: what was not synced is
-//! gone. A sync that is under way at that moment would still return 0, which no process lives to see
-//! when the power fails, so the processes are frozen first: threads in the middle of a sync stay in
-//! the kernel, are cut there, and never come back to say that it is done. Every acknowledgement that
-//! a client has got therefore counts, and all nodes are cut at one moment of their common history.
+//! The kernel shuts the file systems down without flushing their journals, so unsynced data is lost. A sync in progress
+//! would still return 0, which cannot happen in a real power failure. The processes are therefore paused first, so such
+//! a sync never returns to the node. Thus every acknowledged write must survive, and all nodes lose power at the same
+//! logical moment.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -18,16 +17,16 @@ use std::time::{Duration, Instant};
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::native::CUT_POWER;
 
-/// Longest time until all threads of a process stand still; a thread that syncs counts as such.
+/// Time allowed for all threads of a process to stop. A thread inside a sync counts as stopped.
 const FROZEN_WITHIN: Duration = Duration::from_secs(10);
 
-/// The tool that cuts.
+/// The compiled power-cut program.
 #[derive(Debug)]
 pub struct PowerSwitch {
     tool: PathBuf,
 }
 
-/// What a cut met.
+/// The circumstances of a power cut.
 #[derive(Debug, Clone, Copy)]
 pub struct Cut {
     /// When it began.
@@ -76,8 +75,8 @@ impl PowerSwitch {
     }
 }
 
-/// Another program on the disk of a node: it syncs a file of its own all the time, so that the journal
-/// is committed at any moment of what the node does. It ends with the disk.
+/// Simulates another program on a node's disk. It syncs its own file continuously, which forces journal commits at
+/// arbitrary moments. It ends when the disk fails.
 #[derive(Debug)]
 pub struct Neighbour(Option<JoinHandle<()>>, Arc<AtomicBool>);
 
@@ -155,8 +154,8 @@ impl Trigger {
     }
 }
 
-/// Waits until no thread of a paused node runs outside of the kernel, and returns how many are inside
-/// of a disk operation. It does not sleep, so that such a thread is met in the middle of it.
+/// Waits until no thread of a paused node runs in user space, and returns how many are in disk I/O. It spins instead of
+/// sleeping, so that the cut hits those threads mid-operation.
 fn frozen(cluster: &Cluster, node: usize) -> usize {
     let end = Instant::now() + FROZEN_WITHIN;
     loop {

@@ -1,4 +1,4 @@
-//! Random faults of a cluster with links, one after the other, by a seed.
+//! Sequential random faults for a cluster with links, derived from a random seed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,14 +9,14 @@ use crate::faults::links::Links;
 use crate::random::Random;
 use crate::wait::pass;
 
-/// How long a fault lasts, and the calm after it, in milliseconds: from, and up to that much more.
+/// Duration of a fault and of the pause after it, in milliseconds: (minimum, maximum extra).
 const FAULT_MS: (u64, usize) = (300, 1_700);
 const CALM_MS: (u64, usize) = (100, 700);
-/// What most easily goes wrong does so that soon after the end of a fault.
+/// The period just after a fault, in which bugs are most likely to show.
 const UNSETTLED: Duration = Duration::from_millis(80);
 /// Longest delay of a slow link, per direction.
 const DELAY_MS: usize = 20;
-/// Probability that a lossy link loses a piece.
+/// Probability that a lossy link loses a chunk.
 const LOSS: f64 = 0.1;
 
 /// What is done to a cluster for a while.
@@ -34,7 +34,7 @@ pub enum Fault {
     Loss(usize, usize),
     /// The connections between two nodes break.
     Reset(usize, usize),
-    /// The process of a node stands still.
+    /// A node's process is paused.
     Freeze(usize),
 }
 
@@ -45,7 +45,7 @@ struct FaultEvent {
     what: String,
 }
 
-/// Does things to a cluster, and knows what it did when.
+/// Injects faults into a cluster and records when.
 #[derive(Debug)]
 pub struct Faults<'a> {
     cluster: &'a Cluster,
@@ -70,13 +70,13 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Returns what is true for a moment after each fault: the time to look closely.
+    /// Returns a flag that is set briefly after each fault, when readers should poll fastest.
     #[must_use]
     pub fn unsettled(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.unsettled)
     }
 
-    /// Does one or two things at once, waits, undoes them and waits again.
+    /// Injects one or two faults, waits, undoes them and waits again.
     pub async fn one(&mut self) {
         let mut faults = vec![self.pick()];
         if self.random.one_in(3) {
@@ -141,7 +141,7 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Waits for a time of the range, more often a short one: most goes wrong at the changes.
+    /// Waits a random time in the range. Short waits are favoured, because most bugs show at transitions.
     async fn wait(&mut self, (least, more): (u64, usize)) {
         let more = self.random.below(more).min(self.random.below(more));
         let more = u64::try_from(more).unwrap_or(0);
@@ -153,13 +153,13 @@ impl<'a> Faults<'a> {
         self.events.push(FaultEvent { at, what });
     }
 
-    /// Returns how often it was done.
+    /// Returns the number of fault rounds so far.
     #[must_use]
     pub const fn count(&self) -> usize {
         self.events.len() / 2
     }
 
-    /// Returns the last things that happened before that moment, newest first, and how long before.
+    /// Describes the last events before `moment`, newest first, with their ages.
     #[must_use]
     pub fn before(&self, moment: Instant) -> String {
         const LAST: usize = 3;

@@ -1,5 +1,5 @@
-//! A disk that stands still or is slow: syncs of one node do not end, or take their time, for as long as a
-//! test wants. What is acknowledged while one stands still was acknowledged without it.
+//! A stalled or slow disk: blocks or delays one node's syncs. A write acknowledged during a stall did not depend on
+//! that disk.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -8,15 +8,15 @@ use std::time::Duration;
 use crate::cluster::TestNode;
 use crate::faults::native::STALLED_SYNC;
 
-/// The disk of one node. It goes on when this is dropped.
+/// The disk of one node. Dropping it ends the stall.
 #[derive(Debug)]
 pub struct StalledDisk {
-    /// While it is there and empty, no sync ends.
+    /// Syncs block while this file exists and is empty.
     file: PathBuf,
 }
 
 impl StalledDisk {
-    /// Gives a node that is started later a disk that can stand still; at first it does not.
+    /// Gives a node a disk that can be stalled, from its next start.
     ///
     /// # Panics
     ///
@@ -32,30 +32,30 @@ impl StalledDisk {
         Self { file }
     }
 
-    /// Lets it stand still.
+    /// Blocks all syncs.
     ///
     /// # Panics
     ///
-    /// There is no room for an empty file.
+    /// The control file cannot be written.
     pub fn stop(&self) {
         File::create(&self.file).expect("room for an empty file");
     }
 
-    /// Lets each sync take so long.
+    /// Makes each sync take `sync`.
     ///
     /// # Panics
     ///
-    /// There is no room for a small file.
+    /// The control file cannot be written.
     pub fn slow_down(&self, sync: Duration) {
-        // Never empty, which would let it stand still.
+        // Write and rename: a briefly empty file would stall the disk.
         let new = self.file.with_extension("new");
         fs::write(&new, sync.as_millis().to_string()).expect("room for a small file");
         fs::rename(new, &self.file).expect("a file gets its name");
     }
 
-    /// Lets it go on; does nothing when it does.
+    /// Ends the stall or slowdown, if any.
     pub fn go_on(&self) {
-        // It may never have stood still.
+        // The file may not exist.
         drop(fs::remove_file(&self.file));
     }
 }

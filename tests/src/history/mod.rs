@@ -1,10 +1,9 @@
-//! What clients asked and were told, and the check that it could have happened one at a time.
+//! Client histories and the linearizability checker.
 //!
-//! A [`CallHistory`] holds operations on single keys with the instants between which they ran, all of
-//! one clock. [`check`] decides for every key whether some order that respects these instants
-//! explains all answers (Herlihy and Wing 1990: linearizable). An operation without an answer is
-//! open: it may have taken effect at any later instant, or never. A search that is given up is
-//! neither good nor bad, and such a history is not accepted.
+//! A [`CallHistory`] holds single-key operations with start and end times from one clock. For each key, [`check`]
+//! searches for an order that respects those times and explains all results (Herlihy and Wing 1990). An operation with
+//! an unknown outcome is open: it may take effect at any later time, or never. If a search reaches its limit, the key
+//! is undecided and the history is not accepted.
 
 mod model;
 mod precheck;
@@ -23,7 +22,7 @@ pub use search::SearchLimits;
 /// Violations that are shown in full; the others are counted.
 const SHOWN: usize = 3;
 
-/// What a client asks of one key. The values of one key's writes differ.
+/// A request on one key. Every write to a key has a distinct value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Call {
     Get,
@@ -38,7 +37,7 @@ pub enum Call {
     Delete,
 }
 
-/// What a client was told. Revisions are those of the one key's record.
+/// The result of a call. Revisions are those of the key's record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallResult {
     Found {
@@ -68,7 +67,7 @@ pub enum CallEnd {
     },
     /// It certainly had no effect.
     Failed,
-    /// Nobody knows whether and when it took effect.
+    /// The outcome is unknown.
     Open,
 }
 
@@ -115,7 +114,7 @@ impl ClientOp {
         }
     }
 
-    /// Returns whether the operation tells anything: a failed one and an open read do not.
+    /// Returns whether the operation constrains the order. Failed operations and open reads do not.
     const fn counts(&self) -> bool {
         match self.end {
             CallEnd::Answered { .. } => true,
@@ -143,7 +142,7 @@ impl Stopwatch {
     }
 }
 
-/// How many operations ended how.
+/// Numbers of operations by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     pub answered: usize,
@@ -226,7 +225,7 @@ impl CallHistory {
     }
 }
 
-/// What is known of one key, or of a whole history.
+/// The result of checking one key or a whole history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
@@ -244,18 +243,18 @@ pub struct CheckSummary {
     /// Operations tried in all searches together.
     pub steps: u64,
     pub took: Duration,
-    /// One text for each thing that is wrong.
+    /// One message per violation.
     pub violations: Vec<String>,
-    /// One text for each key whose search was given up.
+    /// One message per key whose search reached its limit.
     pub undecided: Vec<String>,
 }
 
 impl CheckSummary {
-    /// Checks that every key is decided and good.
+    /// Asserts that every key is linearizable.
     ///
     /// # Panics
     ///
-    /// One is not; the first ones are shown.
+    /// A key has a violation or is undecided. The first few are shown.
     pub fn assert_linearizable(&self) {
         let wrong: Vec<_> = self.violations.iter().chain(&self.undecided).collect();
         let shown: Vec<_> = wrong.iter().take(SHOWN).map(|text| text.as_str()).collect();
@@ -282,8 +281,8 @@ impl fmt::Display for CheckSummary {
     }
 }
 
-/// Decides for every key whether its operations are linearizable, and for all keys together whether
-/// acknowledged writes have revisions of their own that rise in real time.
+/// Checks that each key is linearizable, and that acknowledged writes across all keys have unique revisions that
+/// increase in real time.
 ///
 /// # Panics
 ///
@@ -314,7 +313,7 @@ pub fn check(history: &CallHistory, limits: SearchLimits) -> CheckSummary {
     checked
 }
 
-/// Judges the operations of one key: what is plainly wrong first, with the better messages.
+/// Checks one key. The pre-checks run first because their messages are clearer.
 fn judge(operations: &[&ClientOp], limits: SearchLimits) -> (Verdict, u64) {
     match precheck::one_key(operations) {
         Some(wrong) => (Verdict::Violated(wrong), 0),

@@ -1,8 +1,7 @@
-//! A register with revisions: what one key of the store does when asked one thing at a time.
+//! The sequential model of one key: a register with revisions.
 //!
-//! Pure. A write's revision is above that of every change before it. The revision of a write whose
-//! answer is missing is unknown until something observes it; until then only its lowest possible
-//! value is known, and two unknown ones still take two revisions.
+//! The model is pure. Each write has a higher revision than all earlier changes. For a write without a response, only a
+//! lower bound is known until another operation observes the revision. Two such writes still use two revisions.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,9 +10,9 @@ use super::{Call, CallResult, ClientOp};
 /// One key's record, or its absence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct ModelState {
-    /// The position of the write whose value is there.
+    /// The position of the write that set the current value.
     pub(super) content: Option<usize>,
-    /// Revision of the last change; the lowest that it can have while it is not known.
+    /// Revision of the last change, or its lower bound if unknown.
     pub(super) newest: u64,
     pub(super) known: bool,
 }
@@ -25,19 +24,19 @@ impl ModelState {
         known: true,
     };
 
-    /// Makes this the state after a change with the revision, or with an unknown one.
+    /// Returns the state after a change at `revision`; `None` is an unknown revision.
     fn changed(self, content: Option<usize>, revision: Option<u64>) -> Option<Self> {
         let newest = revision.unwrap_or(self.newest + 1);
         let after = Self {
             content,
             newest,
-            // Nobody sees the revision of an absence: its lowest value is all that matters.
+            // The revision of an absent record cannot be observed, so the lower bound suffices.
             known: revision.is_some() || content.is_none(),
         };
         (newest > self.newest).then_some(after)
     }
 
-    /// Makes this the state in which the record is seen to have the revision.
+    /// Returns the state after observing the record at `revision`, if that is possible.
     const fn seen(self, revision: u64) -> Option<Self> {
         let possible = if self.known {
             revision == self.newest
@@ -54,7 +53,7 @@ impl ModelState {
         })
     }
 
-    /// Makes this the state in which the record is seen to have the revision, 0 for no record.
+    /// Like [`Self::seen`], with 0 meaning no record.
     const fn seen_or_absent(self, revision: u64) -> Option<Self> {
         match (revision, self.content) {
             (0, None) => Some(self),
@@ -85,7 +84,7 @@ pub(super) enum Assertion {
     Removed {
         revision: Option<u64>,
     },
-    /// An answer that the call cannot have.
+    /// A result that is impossible for the call.
     Nonsense,
 }
 
@@ -107,7 +106,7 @@ pub(super) fn claims(operations: &[&ClientOp]) -> Vec<Assertion> {
     operations.iter().map(claim).collect()
 }
 
-/// Returns the revisions of values that reads agree on: they are those of open writes as well.
+/// Returns each value's revision where all reads agree. This reveals the revisions of open writes.
 fn revealed<'a>(operations: &[&'a ClientOp]) -> HashMap<&'a str, u64> {
     let mut revealed = HashMap::new();
     let mut disputed = HashSet::new();
@@ -164,7 +163,7 @@ fn claim(
 
 /// Returns the state after the operation at `position`, or nothing when its claim does not fit.
 ///
-/// An open operation that would change nothing does not fit: leaving it out says the same.
+/// An open operation without effect is rejected, because omitting it is equivalent.
 pub(super) fn step(state: ModelState, position: usize, claim: Assertion) -> Option<ModelState> {
     match claim {
         Assertion::Found { write, revision } => {

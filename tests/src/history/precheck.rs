@@ -1,14 +1,14 @@
-//! What is wrong whatever the order, found by sorting, with messages that name the two operations.
+//! Cheap checks that find violations by sorting instead of searching, and name the two conflicting operations.
 //!
-//! Each rule follows from the model: what breaks one is never linearizable.
+//! Each rule follows from the model: a history that breaks one is never linearizable.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::report::line;
 use super::{CallResult, ClientOp};
 
-/// Returns what is wrong with acknowledged writes of all keys together: a revision is the place of
-/// a write in the one log, so it belongs to one write and rises in real time.
+/// Checks acknowledged writes across all keys. Revisions follow log order, so they must be unique and increase in real
+/// time.
 pub(super) fn across_keys(keys: &BTreeMap<String, Vec<ClientOp>>) -> Vec<String> {
     let all = keys
         .iter()
@@ -38,7 +38,7 @@ pub(super) fn across_keys(keys: &BTreeMap<String, Vec<ClientOp>>) -> Vec<String>
     wrong
 }
 
-/// Returns the first thing that is plainly wrong with one key's operations.
+/// Returns the first violation of one key that can be found without a search.
 pub(super) fn one_key(operations: &[&ClientOp]) -> Option<String> {
     let mut writes = HashMap::new();
     for operation in operations {

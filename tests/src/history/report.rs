@@ -1,4 +1,4 @@
-//! Histories as people read them: one line per operation, and the place where an order gets stuck.
+//! Formats histories: one line per operation, and the point where the search got stuck.
 
 use std::fmt::Write as _;
 

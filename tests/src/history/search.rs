@@ -1,8 +1,7 @@
-//! The search for an order: Wing and Gong's algorithm (1993) with Lowe's memory (2017).
+//! The search for a linearization: Wing and Gong's algorithm (1993) with Lowe's memoization (2017).
 //!
-//! Calls and returns of one key stand in a linked list in the order of their instants. An operation
-//! whose call stands before the first return may be next; it and its return are then lifted out.
-//! A pair of a set of operations and a state that was once a dead end is never entered again.
+//! One key's calls and returns form a linked list in time order. Any operation called before the first return may come
+//! next; its call and return are then lifted out of the list. No (set of operations, state) pair is explored twice.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -10,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::model::{self, Assertion, ModelState};
 use super::{ClientOp, Verdict, report};
 
-/// Steps between two looks at the clock.
+/// Steps between checks of the time limit.
 const CLOCK_STEPS: u64 = 4_096;
 
 /// How much a search of one key may cost; above it the key is undecided.
@@ -137,7 +136,7 @@ impl<'a> OrderSearch<'a> {
                 return SearchResult::Limit;
             }
             let entry = self.entries[place];
-            // The end of the list is as good as a return: nothing behind it can be next.
+            // Treat the end of the list like a return: there are no more candidates.
             if place == HEAD || entry.is_return {
                 let Some((operation, before)) = self.order.pop() else {
                     return SearchResult::Nothing;

@@ -175,7 +175,7 @@ fn conditions_are_judged_against_the_state() {
         &[a.clone(), refused((2, 3), 0, "b", 9)],
         "no order explains",
     );
-    // Both got the same condition through.
+    // Both writes succeeded on the same condition.
     assert_bad(
         &[a, cas((2, 9), 1, "b", 2), cas((2, 9), 1, "c", 3)],
         "no order explains",
@@ -207,7 +207,7 @@ fn an_open_write_takes_effect_later_or_never() {
         get((3, 4), "a", 1),
         get((50, 51), "b", 7),
     ]);
-    // Once there it does not go away, and it has one revision, above those before.
+    // Once observed, the write must stay, with one revision above all earlier ones.
     assert_bad(
         &[
             a.clone(),
@@ -302,7 +302,7 @@ fn a_counterexample_shows_the_order_and_what_does_not_fit() {
 
 #[test]
 fn a_long_history_of_open_and_concurrent_operations_is_decided() {
-    // What a campaign makes of one key: 200 operations, 8 of them open, 5 at a time.
+    // A typical key of a campaign: 200 operations, 8 of them open, 5 at a time.
     let mut operations = Vec::new();
     for number in 0..200u64 {
         let (from, value) = (number * 10, format!("v{number}"));
@@ -324,10 +324,10 @@ fn a_long_history_of_open_and_concurrent_operations_is_decided() {
     assert!(good.steps < 500_000, "{good}");
 }
 
-/// Tries every order, and asks the equations between revisions last.
+/// Tries every order by brute force, then checks the constraints on revisions.
 ///
-/// It shares nothing with the model: an order is a list of changes with unknown revisions, answers
-/// fix some of them, and in the end numbers must exist that rise.
+/// Independent of the model: an order is a list of changes, results fix some of their revisions, and an increasing
+/// assignment must exist for the rest.
 fn oracle(operations: &[ClientOp]) -> bool {
     let operations: Vec<_> = operations.iter().filter(|op| op.counts()).collect();
     every_order(&operations, &mut Vec::new())
@@ -357,7 +357,7 @@ fn every_order(operations: &[&ClientOp], order: &mut Vec<usize>) -> bool {
 }
 
 fn explains(operations: &[&ClientOp], order: &[usize]) -> bool {
-    // The revision of each change, as far as an answer says it.
+    // The revisions that results report for each change.
     let mut changes: Vec<Vec<u64>> = Vec::new();
     // The value that is there and the change that put it there.
     let mut record: Option<(&str, usize)> = None;
@@ -416,9 +416,8 @@ fn explains(operations: &[&ClientOp], order: &[usize]) -> bool {
     true
 }
 
-/// Makes a history by letting two to `most` operations happen at instants of their own, each begun
-/// and ended up to `spread` around it, and then spoils some of it, so that both verdicts are
-/// frequent.
+/// Generates 2 to `most` operations, each starting and ending within `spread` of its linearization point. Some are then
+/// corrupted, so that both verdicts are frequent.
 fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<ClientOp> {
     let mut operations = Vec::new();
     let (mut record, mut revision) = (None::<(String, u64)>, 0);
@@ -520,8 +519,8 @@ fn the_verdicts_are_those_of_an_oracle_that_tries_every_order() {
     assert!(share.contains(&good), "seed {seed}: {good} are good");
 }
 
-/// One key for the other checker, which knows complete operations only: an operation and its
-/// answer, and as the state the record and the newest revision.
+/// The model of one key for the second checker, which supports only completed operations. The state is the record and
+/// the newest revision.
 struct Register;
 
 impl Specification for Register {

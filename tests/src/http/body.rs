@@ -1,4 +1,4 @@
-//! A body that has no end yet: its bytes as they come, and a client that can break off anywhere.
+//! A streamed response body, read incrementally by a client that can disconnect at any byte.
 
 use std::time::Duration;
 
@@ -8,24 +8,24 @@ use tokio::time::{Instant, timeout_at};
 use super::chunks::Chunks;
 use super::{ClientSocket, Request, Response, SendFailure};
 
-/// Longest wait for the head of an answer: a stream begins at once.
+/// Timeout for the response headers; a stream starts immediately.
 const HEAD_WITHIN: Duration = Duration::from_secs(10);
 
-/// What a server answers to somebody who asks for a stream.
+/// The response to a stream request.
 #[derive(Debug)]
 pub(crate) enum StreamResponse {
     Body(Box<StreamedBody>),
-    /// Any other answer.
+    /// A response that is not a stream.
     Refused(Response),
 }
 
-/// What comes next.
+/// The result of one read from a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum BodyItem {
     Bytes(Vec<u8>),
-    /// Nothing, all the time.
+    /// Nothing arrived before the timeout.
     Silence,
-    /// The body is over: how.
+    /// The stream ended, for this reason.
     End(String),
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct StreamedBody {
     head: Response,
     connection: ClientSocket,
     chunks: Chunks,
-    /// Bytes after which the client breaks off.
+    /// Bytes left until the client disconnects.
     left: Option<usize>,
     end: Option<String>,
 }
@@ -45,7 +45,7 @@ impl StreamedBody {
     ///
     /// # Errors
     ///
-    /// There is no answer within ten seconds, or none that is HTTP.
+    /// No valid HTTP response arrives within ten seconds.
     pub(crate) async fn open(
         address: &str,
         request: &Request,
@@ -94,7 +94,7 @@ impl StreamedBody {
         self.left = Some(bytes);
     }
 
-    /// Waits for the next bytes. May be dropped at any time, nothing is lost by that.
+    /// Waits for the next bytes. Cancel safe.
     pub(crate) async fn next(&mut self, deadline: Instant) -> BodyItem {
         loop {
             if let Some(end) = &self.end {

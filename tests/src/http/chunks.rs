@@ -1,13 +1,13 @@
-//! The bytes of a body that has no end yet, out of the chunks that carry them (RFC 9112 §7.1).
+//! An incremental decoder for chunked transfer coding (RFC 9112 §7.1).
 //!
-//! Gives every byte as soon as it is there, whole chunk or not: a browser does so too.
+//! Like a browser, it yields bytes without waiting for the end of their chunk.
 
 use anyhow::{Context, Result, ensure};
 
 /// Longest line with the size of a chunk.
 const SIZE_LINE: usize = 256;
 
-/// What comes next.
+/// What the decoder expects next.
 #[derive(Debug, Default)]
 enum ChunkState {
     #[default]
@@ -19,7 +19,7 @@ enum ChunkState {
     Ended,
 }
 
-/// Takes the bytes of a connection and gives those of the body.
+/// Decodes connection bytes into body bytes.
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     part: ChunkState,
@@ -36,7 +36,7 @@ impl Chunks {
     ///
     /// # Errors
     ///
-    /// They are not chunks.
+    /// The chunked encoding is invalid.
     pub(super) fn push(&mut self, mut bytes: &[u8]) -> Result<Vec<u8>> {
         let mut body = Vec::new();
         while let Some((&first, rest)) = bytes.split_first() {

@@ -1,4 +1,4 @@
-//! One connection: bytes out, responses in, and raw access for requests that are not whole.
+//! One HTTP connection, with raw access for sending incomplete requests.
 
 use std::io;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::{Request, Response};
 /// Longest head accepted.
 const HEAD_BYTES: usize = 64 << 10;
 
-/// A TCP connection with what was read of it and not yet used.
+/// A TCP connection and its read buffer.
 #[derive(Debug)]
 pub struct ClientSocket {
     stream: TcpStream,
@@ -25,7 +25,7 @@ impl ClientSocket {
     ///
     /// # Errors
     ///
-    /// Nobody listens.
+    /// The connection fails.
     pub async fn open(address: &str) -> Result<Self> {
         let stream = TcpStream::connect(address)
             .await
@@ -37,7 +37,7 @@ impl ClientSocket {
         })
     }
 
-    /// Returns false when the server has closed an idle connection, or has said something unasked.
+    /// Returns false if the server closed the idle connection or sent unsolicited data.
     #[must_use]
     pub fn is_open(&self) -> bool {
         let mut byte = [0];
@@ -119,8 +119,7 @@ impl ClientSocket {
         Ok(response)
     }
 
-    /// Waits for bytes and returns all that are there; none when the server has closed the
-    /// connection. May be dropped while it waits.
+    /// Waits for data and returns all available bytes; empty at EOF. Cancel safe.
     ///
     /// # Errors
     ///
@@ -133,18 +132,18 @@ impl ClientSocket {
         Ok(std::mem::take(&mut self.unread))
     }
 
-    /// Waits until the server closes the connection; returns what it said before.
+    /// Waits until the server closes the connection, and returns the bytes received until then.
     ///
     /// # Errors
     ///
-    /// It does not within `bound`.
+    /// The connection is still open after `bound`.
     pub async fn closed_within(&mut self, bound: Duration) -> Result<Vec<u8>> {
         timeout(bound, self.read_to_end())
             .await
             .with_context(|| format!("connection still open after {bound:?}"))?
     }
 
-    /// Returns a body and what follows it.
+    /// Returns a chunked body and its trailers.
     async fn read_chunks(&mut self) -> Result<(Vec<u8>, Vec<(String, String)>)> {
         let mut body = Vec::new();
         loop {
@@ -171,7 +170,7 @@ impl ClientSocket {
         }
     }
 
-    /// Returns everything up to and with `end`.
+    /// Returns everything up to and including `end`.
     async fn read_until(&mut self, end: &[u8]) -> Result<Vec<u8>> {
         let mut searched = 0;
         loop {
@@ -202,7 +201,7 @@ impl ClientSocket {
     async fn read_to_end(&mut self) -> Result<Vec<u8>> {
         match self.stream.read_to_end(&mut self.unread).await {
             Ok(_) => {}
-            // A reset closes a connection as well as an end does.
+            // Treat a reset like EOF.
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
             Err(error) => return Err(error.into()),
         }

@@ -92,7 +92,7 @@ impl fmt::Display for Request {
     }
 }
 
-/// One answer.
+/// One response.
 #[derive(Clone)]
 pub struct Response {
     pub status: u16,
@@ -126,7 +126,7 @@ impl Response {
     ///
     /// # Panics
     ///
-    /// It is absent or no number.
+    /// The header is missing or not a number.
     pub fn expect_number(&self, name: &str) -> u64 {
         let text = self.expect_header(name);
         text.parse()
@@ -143,18 +143,18 @@ impl Response {
     ///
     /// # Panics
     ///
-    /// It is none.
+    /// It is not valid JSON.
     #[must_use]
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|error| panic!("body is not JSON ({error}): {self:?}"))
     }
 
-    /// Returns the response when it has the status, and shows it when it has not.
+    /// Asserts the status and returns the response.
     ///
     /// # Panics
     ///
-    /// The status is another.
+    /// The status differs. The message shows the response.
     pub fn expect_status(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{self:?}");
         self

@@ -1,4 +1,4 @@
-//! A small HTTP/1.1 client that shows everything: status, headers and body as they came.
+//! A small HTTP/1.1 client that exposes status, headers and body exactly as received.
 //!
 //! It keeps its connection, never repeats a request and follows no redirect unless asked, so that a
 //! test knows what the server got. Failures say whether the request can have reached the server.
@@ -24,7 +24,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 /// Redirects followed by [`Client::send_following`].
 const REDIRECTS: usize = 5;
 
-/// Why there is no answer.
+/// Why a request got no response.
 #[derive(Debug)]
 pub enum SendFailure {
     /// No connection was made: the server never saw the request.

@@ -1,5 +1,4 @@
-//! A strict reader of the text format of `OpenMetrics` 1.0: it panics at whatever a scraper could
-//! stumble over.
+//! A strict parser for the `OpenMetrics` 1.0 text format. It panics on anything that could break a scraper.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,7 +109,7 @@ impl MetricsPage {
         );
     }
 
-    /// Buckets do not fall, and the last one is the count.
+    /// Checks that buckets are cumulative and that the last equals the count.
     fn check_histograms(&self) {
         let mut buckets: BTreeMap<String, Vec<(f64, f64)>> = BTreeMap::new();
         for (key, value) in &self.samples {
@@ -158,7 +157,7 @@ impl MetricsPage {
         self.families.iter().map(String::as_str)
     }
 
-    /// Returns what grew since an earlier page and begins with `prefix`, with by how much.
+    /// Returns the increase since `earlier` of each sample that starts with `prefix` and has grown.
     #[must_use]
     pub fn grown(&self, earlier: &Self, prefix: &str) -> BTreeMap<String, f64> {
         let grown = self.samples.iter().map(|(name, value)| {

@@ -1,4 +1,4 @@
-//! The shape of every error answer (RFC 9457).
+//! Assertions for error responses (RFC 9457).
 
 use crate::Response;
 
@@ -6,7 +6,7 @@ use crate::Response;
 ///
 /// # Panics
 ///
-/// It is not, or a member that every error has is missing.
+/// The response does not match, or lacks a required field.
 pub fn assert_problem(response: &Response, status: u16, code: &str) {
     assert_eq!(response.status, status, "{response:?}");
     assert_is_problem(response);
@@ -17,7 +17,7 @@ pub fn assert_problem(response: &Response, status: u16, code: &str) {
 ///
 /// # Panics
 ///
-/// It is no error answer, or a member that every one has is missing.
+/// The response is not an error, or lacks a required field.
 pub fn assert_is_problem(response: &Response) {
     let content_type = response.header("content-type").unwrap_or_default();
     assert!(

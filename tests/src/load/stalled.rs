@@ -29,7 +29,7 @@ impl StalledClient {
     ///
     /// # Errors
     ///
-    /// Nobody is there.
+    /// The connection fails.
     pub async fn open(address: &str, target: &str) -> io::Result<Self> {
         let mut failure = io::ErrorKind::NotFound.into();
         for server in lookup_host(address).await? {

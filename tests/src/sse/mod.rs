@@ -17,21 +17,21 @@ use crate::http::{Request, Response, SendFailure};
 pub use parser::{Event, EventParser};
 pub use subscription::Subscription;
 
-/// What a server answers to somebody who asks for a stream.
+/// The response to a stream request.
 #[derive(Debug)]
 pub enum SseResponse {
     Stream(Box<EventStream>),
-    /// Any other answer.
+    /// A response that is not a stream.
     Refused(Response),
 }
 
-/// What comes next on a stream.
+/// The result of one read from a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SseItem {
     Event(Event),
-    /// Nothing, all the time.
+    /// Nothing arrived before the timeout.
     Silence,
-    /// The stream is over: how.
+    /// The stream ended, for this reason.
     End(String),
 }
 
@@ -51,7 +51,7 @@ impl EventStream {
     ///
     /// # Errors
     ///
-    /// There is no answer within ten seconds, or none that is HTTP.
+    /// No valid HTTP response arrives within ten seconds.
     pub async fn open(address: &str, request: &Request) -> Result<SseResponse, SendFailure> {
         let body = match StreamedBody::open(address, request, "text/event-stream").await? {
             StreamResponse::Body(body) => *body,
@@ -212,7 +212,7 @@ impl Event {
     ///
     /// # Panics
     ///
-    /// It is none.
+    /// It is not valid JSON.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.data)

@@ -9,23 +9,23 @@ use crate::http::body::{StreamResponse, StreamedBody};
 use crate::http::{Request, Response, SendFailure};
 use crate::sse::{EventStream, SseItem, SseResponse};
 
-/// What comes next on a stream.
+/// The result of one read from a stream.
 #[derive(Debug)]
 pub(crate) enum WatchItem {
     Message(Message),
     /// Something that breaks the contract.
     Malformed(String),
-    /// Nothing, all the time.
+    /// Nothing arrived before the timeout.
     Silence,
-    /// The stream is over: how.
+    /// The stream ended, for this reason.
     End(String),
 }
 
-/// What a server answers to somebody who asks for a stream.
+/// The response to a stream request.
 #[derive(Debug)]
 pub(super) enum WatchResponse {
     Stream(ChangeStream),
-    /// Any other answer.
+    /// A response that is not a stream.
     Refused(Response),
 }
 
@@ -41,7 +41,7 @@ impl ChangeStream {
     ///
     /// # Errors
     ///
-    /// There is no answer within ten seconds, or none that is HTTP.
+    /// No valid HTTP response arrives within ten seconds.
     pub(super) async fn open(
         dialect: Dialect,
         address: &str,

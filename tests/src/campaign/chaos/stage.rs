@@ -25,12 +25,12 @@ const LED_WITHIN: Duration = Duration::from_secs(10);
 const STATUS_WITHIN: Duration = Duration::from_millis(400);
 /// Longest delay of a slow link, milliseconds per direction.
 const DELAY_MS: usize = 150;
-/// Probability that a lossy link loses a piece.
+/// Probability that a lossy link loses a chunk.
 const LOSS: f64 = 0.2;
 /// Slowest rate of a link and how much more it may be, bytes per second.
 const LEAST_RATE: u64 = 125_000;
 const MORE_RATE: usize = 1_000_000;
-/// Largest piece that passes where large ones are lost, bytes.
+/// Largest chunk that passes when large packets are lost, in bytes.
 const LARGEST: usize = 1_400;
 /// Between two resets of all connections.
 const RESET_EVERY: Duration = Duration::from_millis(700);
@@ -189,7 +189,7 @@ impl<'a> ChaosRig<'a> {
         let (mut others, spare): (Vec<_>, Vec<_>) = (0..self.node_count())
             .filter(|other| *other != node)
             .partition(|other| members.contains(other));
-        // The first of them is the one when one link is cut: no node that is down.
+        // A single-link cut uses the first node in the list, so that must be a member.
         let first = random.below(others.len());
         others.rotate_left(first);
         others.extend(spare);

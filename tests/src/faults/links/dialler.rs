@@ -1,8 +1,7 @@
-//! Which node's process holds the other end of a connection: the kernel knows.
+//! Finds which node's process owns the other end of a connection.
 //!
-//! It is asked for the socket's inode with `sock_diag` , which takes a fraction
-//! of a millisecond; its table in `/proc/net`, which has every closed connection of the last
-//! minute, takes 20 ms to read on a busy machine, and is what is left where that is not allowed.
+//! The socket's inode comes from `sock_diag`. Where that is not permitted, the fallback is the table in `/proc/net`,
+//! which is much slower because it also lists recently closed connections.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -21,7 +20,7 @@ pub(super) fn dialler(client: SocketAddr, proxy: SocketAddr, pids: &[u32]) -> Op
     pids.iter().position(|&pid| pid != 0 && holds(pid, &link))
 }
 
-/// Asks the kernel for one socket; `None` when it has none or does not say.
+/// Looks up a socket's inode with `sock_diag`; `None` if there is no such socket or the query fails.
 fn asked_inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
     const REQUEST: u16 = 1;
@@ -63,7 +62,7 @@ fn asked_inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     is_found.then_some(inode.into())
 }
 
-/// Returns an address in the sixteen bytes that both families have.
+/// Returns an address in the 16-byte form used for both IPv4 and IPv6.
 fn address(ip: IpAddr) -> [u8; 16] {
     let mut bytes = [0; 16];
     match ip {
@@ -73,8 +72,7 @@ fn address(ip: IpAddr) -> [u8; 16] {
     bytes
 }
 
-/// Returns the inode of the socket with these ports. The two together are one client's: whoever
-/// dials the proxy from the same port uses the other address family.
+/// Returns the inode of the socket with these ports. The port pair identifies the client within an address family.
 fn listed_inode(client: SocketAddr, port: u16) -> Option<u64> {
     let name = if client.is_ipv4() { "tcp" } else { "tcp6" };
     let table = fs::read_to_string(format!("/proc/net/{name}")).ok()?;

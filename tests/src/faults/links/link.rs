@@ -1,7 +1,6 @@
-//! What all connections of one direction share: the queue of a link with a limited rate, and the count of
-//! what has passed.
+//! State shared by all connections in one direction: the rate limiter's queue and a byte counter.
 //!
-//! The queue is short, and what does not fit stays with its sender: TCP's back pressure is felt there.
+//! The queue is short, so a fast sender experiences TCP back pressure.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,17 +12,17 @@ use tokio::time::{Instant, sleep_until};
 
 use super::lock;
 
-/// Time that the link needs for a full queue.
+/// Time to drain a full queue.
 const QUEUE: Duration = Duration::from_millis(25);
-/// Pieces of a connection that the link takes in a second: the others wait for one at most each.
+/// Chunks sent per second. A connection waits for at most one chunk from each other connection.
 const PIECES_PER_SECOND: u64 = 200;
-/// Smallest piece, bytes.
+/// Smallest chunk, in bytes.
 const LEAST_PIECE: u64 = 512;
 
 /// From, to.
 type Directions = HashMap<(usize, usize), Arc<Link>>;
 
-/// What there is of all directions.
+/// The shared state of every direction.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shares(Arc<Mutex<Directions>>);
 
@@ -42,7 +41,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Waits until there is room for a piece. Connections have their turns in the order of their calls.
+    /// Waits for queue space for one chunk. Connections are served in FIFO order.
     pub(super) async fn turn(&self) -> LinkPermit<'_> {
         let empty_at = self.empty_at.lock().await;
         if let Some(empty_at) = *empty_at {
@@ -61,11 +60,11 @@ impl Link {
     }
 }
 
-/// Room for one piece.
+/// Queue space for one chunk.
 pub(super) struct LinkPermit<'a>(MutexGuard<'a, Option<Instant>>);
 
 impl LinkPermit<'_> {
-    /// Puts a piece into the queue and returns when its last byte has left.
+    /// Queues a chunk and returns the time at which its last byte will have left.
     pub(super) fn put(mut self, bytes: usize, rate: u64) -> Instant {
         let now = Instant::now();
         let begins = self.0.map_or(now, |empty_at| empty_at.max(now));
@@ -75,7 +74,7 @@ impl LinkPermit<'_> {
     }
 }
 
-/// Returns the size of a connection's piece at that rate.
+/// Returns the chunk size for a rate.
 pub(super) fn piece(rate: u64) -> usize {
     usize::try_from((rate / PIECES_PER_SECOND).max(LEAST_PIECE)).unwrap_or(usize::MAX)
 }

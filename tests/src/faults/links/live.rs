@@ -1,5 +1,5 @@
-//! The connections that there are now, and how they are forgotten: the kernel drops whatever comes from
-//! either node before TCP sees it, so that nothing is acknowledged, and the proxy writes nothing more.
+//! Tracks open connections and simulates a firewall that forgets them. The kernel drops packets from both nodes before
+//! TCP can acknowledge them, and the proxy stops writing.
 
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::faults::native::{DEAFEN, has_compiler};
 /// A connection between two nodes.
 #[derive(Debug)]
 pub(super) struct LiveConnection {
-    /// Who has dialled, and whom.
+    /// The dialling node and the target node.
     nodes: (usize, usize),
     /// The proxy's sockets. They close when the connection ends.
     sockets: [Weak<TcpStream>; 2],
@@ -28,12 +28,12 @@ impl LiveConnection {
         self.is_forgotten.load(Ordering::Relaxed)
     }
 
-    /// To be called under the lock of the rules: then nothing passes later.
+    /// Call with the rules locked, so that no data passes afterwards.
     pub(super) fn forget(&self) {
         self.is_forgotten.store(true, Ordering::Relaxed);
     }
 
-    /// Starts what makes its sockets deaf; `None` when it has ended.
+    /// Starts the program that makes the sockets drop incoming packets; `None` if the connection has ended.
     fn deafen(&self, program: &Path) -> Option<std::process::Child> {
         let [one, other] = self.sockets.each_ref().map(|socket| {
             let socket = socket.upgrade()?;
@@ -48,12 +48,12 @@ impl LiveConnection {
 #[derive(Debug, Clone, Default)]
 pub(super) struct LiveConnections {
     connections: Arc<Mutex<Vec<Weak<LiveConnection>>>>,
-    /// The program that makes sockets deaf and its folder; `None` without a compiler.
+    /// The packet-dropping program and its directory; `None` without a compiler.
     program: Arc<Mutex<Option<(TempDir, PathBuf)>>>,
 }
 
 impl LiveConnections {
-    /// Adds a connection for as long as somebody has what this returns.
+    /// Tracks a connection for as long as the returned value is alive.
     pub(super) fn add(
         &self,
         nodes: (usize, usize),
@@ -70,11 +70,11 @@ impl LiveConnections {
         live
     }
 
-    /// Makes the connections between such nodes deaf, and returns them.
+    /// Makes the connections between matching nodes drop incoming packets, and returns them.
     ///
     /// # Panics
     ///
-    /// The kernel refuses.
+    /// The socket filter cannot be attached.
     pub(super) fn deafen(
         &self,
         is_meant: impl Fn(usize, usize) -> bool,

@@ -1,10 +1,9 @@
 //! Faults between the nodes of a cluster: cuts, one way or both, delays, losses, limited rates, resets,
 //! large packets that vanish, connections that a firewall forgets, ports that cannot be dialled.
 //!
-//! One TCP proxy stands in front of each node's peer port and knows which node dials it (see
-//! `dialler`), so that it needs to know nothing of the protocol. Everything is as TCP has it: a
-//! loss is a later delivery, and what a cut holds back flows on, in order, when it is healed, so
-//! that old bytes do arrive late. The proxies run on a thread of their own.
+//! A TCP proxy sits in front of each node's peer port. It identifies the dialling node through the kernel (see
+//! `dialler`), so it need not parse the protocol. Faults follow TCP semantics: a loss is a delay, and bytes held by a
+//! cut arrive in order after healing. The proxies run on their own thread.
 
 mod dialler;
 mod link;
@@ -28,7 +27,7 @@ use proxy::Proxy;
 pub use rules::DialRule;
 use rules::{Rule, Rules};
 
-/// Ports tried for a proxy before it is said that there are none.
+/// Number of ports tried for a proxy before giving up.
 const PORTS_TRIED: usize = 50;
 
 /// The process id of a node now; 0 while it is down. Clones are the same node.
@@ -48,8 +47,7 @@ impl ProcessId {
 /// The links between the nodes of one cluster, by the nodes' indexes. Clones are cheap and mean
 /// the same links.
 ///
-/// Every call takes effect before it returns: no byte that a rule stops passes later. Rules are
-/// kept per direction, and stay over a node's end and restart.
+/// Every call takes effect before it returns. Rules are per direction and survive a node's restart.
 #[derive(Debug, Clone)]
 pub struct Links(Arc<LinksInner>);
 
@@ -85,7 +83,7 @@ impl Links {
     ///
     /// # Panics
     ///
-    /// There is no thread to be had.
+    /// The thread cannot be started.
     pub(crate) fn start() -> Self {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
@@ -106,7 +104,7 @@ impl Links {
         }))
     }
 
-    /// Reserves ports for a node and starts its proxy; one that it had before ends.
+    /// Reserves ports for a node and starts its proxy, replacing any earlier one.
     ///
     /// # Panics
     ///
@@ -164,14 +162,14 @@ impl Links {
         self.change(&pairs.collect::<Vec<_>>(), |rule| rule.cut = true);
     }
 
-    /// Delivers what one node sends to another that much later, in the same order. A new connection takes
-    /// the time there and back once more, for TCP's handshake.
+    /// Delays traffic from one node to another, preserving order. A new connection takes an extra round trip for the
+    /// TCP handshake.
     pub fn delay(&self, from: usize, to: usize, by: Duration) {
         self.change(&[(from, to)], |rule| rule.delay = by);
     }
 
-    /// Loses each piece that one node sends to another with that probability: it, and so all
-    /// behind it, comes 200 ms later, as TCP would send it again.
+    /// Loses each chunk from one node to another with `probability`. The chunk and everything after it arrive 200 ms
+    /// later, as after a TCP retransmission.
     pub fn loss(&self, from: usize, to: usize, probability: f64) {
         self.change(&[(from, to)], |rule| rule.loss = probability);
     }
@@ -187,9 +185,8 @@ impl Links {
         self.change(&[(from, to)], |rule| rule.rate = rate);
     }
 
-    /// Holds back every piece above so many bytes that one node sends to another, and all behind it on the
-    /// same connection, as where a path takes only smaller packets than the nodes believe; `None` is no
-    /// limit. What was sent in several small pieces and meets here may count as one.
+    /// Simulates an MTU black hole: holds back any chunk larger than `bytes`, and all later data on its connection.
+    /// `None` removes the limit. Small writes that arrive together may count as one chunk.
     ///
     /// # Panics
     ///
@@ -199,28 +196,27 @@ impl Links {
         self.change(&[(from, to)], |rule| rule.largest = bytes);
     }
 
-    /// Decides about the connections that one node dials to another from now on. Those that there are,
-    /// and those that the other dials, pass.
+    /// Sets the rule for new connections from one node to another. Existing connections and those dialled in the other
+    /// direction are unaffected.
     pub fn dials(&self, from: usize, to: usize, dials: DialRule) {
         self.change(&[(from, to)], |rule| rule.dials = dials);
     }
 
-    /// Lets nothing pass any more, in either direction, on the connections that there are between two
-    /// nodes, as a firewall that was restarted: nothing is acknowledged, neither side is told, and healing
-    /// does not bring them back. New ones pass. Without a C compiler the proxy acknowledges what it takes.
+    /// Silently drops all traffic on the existing connections between two nodes, like a restarted firewall. Healing
+    /// does not restore them; new connections work. Nothing is acknowledged, unless the machine has no C compiler.
     ///
     /// # Panics
     ///
-    /// The kernel refuses to drop what comes.
+    /// The socket filter cannot be attached.
     pub fn forget(&self, one: usize, other: usize) {
         self.forget_each(|from, to| (from, to) == (one, other) || (from, to) == (other, one));
     }
 
-    /// Does the same to the connections between all nodes.
+    /// Like [`Self::forget`] for all pairs of nodes.
     ///
     /// # Panics
     ///
-    /// The kernel refuses to drop what comes.
+    /// The socket filter cannot be attached.
     pub fn forget_all(&self) {
         self.forget_each(|_, _| true);
     }
@@ -238,8 +234,7 @@ impl Links {
         self.0.shared.shares.of(from, to).carried()
     }
 
-    /// Breaks all connections that there are between two nodes, cut or not, at once; both sides
-    /// see a reset, and what was under way is gone.
+    /// Resets all connections between two nodes, cut or not. Both sides see the reset, and data in flight is lost.
     pub fn reset(&self, one: usize, other: usize) {
         self.0
             .shared
@@ -247,12 +242,12 @@ impl Links {
             .send_modify(|rules| rules.reset(one, other));
     }
 
-    /// Takes a cut away: what one node sends to another flows on. Delays and losses stay.
+    /// Removes the cut in one direction. Delays and losses remain.
     pub fn mend(&self, from: usize, to: usize) {
         self.change(&[(from, to)], |rule| rule.cut = false);
     }
 
-    /// Takes all rules away: what was held back flows on. Forgotten connections stay so.
+    /// Removes all rules and delivers held data. Forgotten connections are not restored.
     pub fn heal(&self) {
         self.0.shared.rules.send_modify(Rules::heal);
     }

@@ -21,16 +21,15 @@ use crate::cluster::Ports;
 
 /// Bytes moved at once.
 pub(super) const PIECE: usize = 16 << 10;
-/// Pieces held per direction of a connection, at most 4 MiB; then its sender cannot write.
+/// Chunks buffered per direction of a connection (at most 4 MiB) before the sender blocks.
 const PIECES: usize = 256;
 /// Bytes that a dialler can send before it is connected; then it cannot write.
 const EARLY_BYTES: usize = 64 << 10;
-/// What the kernel holds per direction of a connection before the proxy has read it. A sender that does
-/// not get through a slow link must feel it soon.
+/// Kernel receive buffer per direction. It is small, so a slow link soon causes back pressure.
 const RECEIVE_BUFFER: u32 = 64 << 10;
 /// Connections of one proxy; further ones are not accepted.
 const CONNECTIONS: usize = 1_024;
-/// How long the sockets of a forgotten connection stay open: by then nodes have given it up.
+/// How long the sockets of a forgotten connection stay open; long enough for the nodes to abandon it.
 const FORGOTTEN_FOR: Duration = Duration::from_secs(60);
 /// When TCP sends a lost segment again.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
@@ -54,7 +53,7 @@ impl Proxy {
         }
         for listener in &listeners {
             listener.set_nonblocking(true)?;
-            // What it accepts inherits the size.
+            // Accepted sockets inherit the size.
             sockopt::set_socket_recv_buffer_size(listener, RECEIVE_BUFFER as usize)?;
         }
         Ok(Self {
@@ -65,7 +64,7 @@ impl Proxy {
         })
     }
 
-    /// Accepts until it is aborted. The connections go on after it.
+    /// Accepts connections until aborted. Accepted connections outlive this task.
     pub(super) async fn run(self) {
         let room = Arc::new(Semaphore::new(CONNECTIONS));
         let listeners = self.listeners.into_iter().map(|listener| {
@@ -93,7 +92,7 @@ impl Proxy {
             let Ok((stream, client)) = accepted else {
                 continue;
             };
-            // Without it the proxy would add delays of its own.
+            // Nagle's algorithm would add delays.
             drop(stream.set_nodelay(true));
             let connection = serve(self.shared.clone(), self.node, self.ports, stream, client);
             tokio::spawn(async move {
@@ -106,11 +105,11 @@ impl Proxy {
 
 /// How a connection ended.
 enum CloseKind {
-    /// Both sides have seen the other's end, or there were never two.
+    /// Both sides closed, or the connection was never established.
     Orderly,
-    /// What is left of it is reset.
+    /// The remaining sockets are reset.
     Broken,
-    /// Nothing passes any more, and nobody is told.
+    /// All traffic is silently dropped.
     Forgotten,
 }
 
@@ -163,8 +162,8 @@ async fn serve(
     }
 }
 
-/// Waits until the two nodes can connect, and as long as it takes there and back; returns what the dialler
-/// has sent meanwhile, or how the connection ended before it was there.
+/// Waits until the nodes may connect, plus one round trip. Returns the bytes that the dialler sent meanwhile, or how
+/// the connection ended.
 async fn handshake(
     shared: &ProxyContext,
     from: usize,
@@ -266,7 +265,7 @@ enum Packet {
     Reset,
 }
 
-/// A piece on its way.
+/// A chunk in flight.
 struct DelayedPacket {
     piece: Packet,
     /// When it arrives, unless it is held by a cut then.
@@ -287,7 +286,7 @@ struct Direction<'a> {
 }
 
 impl Direction<'_> {
-    /// Takes what the source writes, as fast as the link does, until it ends; then waits for ever.
+    /// Reads from the source at the link's rate until it closes. Never returns.
     async fn take(&self, early: Vec<u8>, sender: mpsc::Sender<DelayedPacket>) -> Infallible {
         let mut due = Instant::now();
         let mut buffer = vec![0; PIECE];
@@ -323,8 +322,8 @@ impl Direction<'_> {
         }
     }
 
-    /// Waits until the source has something that may pass, and returns the rule that lets it and the size
-    /// of the piece. What may not pass stays with the source, as what TCP sends again.
+    /// Waits until the source has data that may pass, and returns the rule and the chunk size. Blocked data stays
+    /// unread, as if awaiting retransmission.
     async fn admission(&self, early: &[u8], buffer: &mut [u8]) -> (Rule, usize) {
         let (from, to) = self.nodes;
         let mut rules = self.shared.rules.subscribe();
@@ -337,18 +336,18 @@ impl Direction<'_> {
             let size = match rule.largest {
                 None => PIECE,
                 Some(_) if !early.is_empty() => early.len(),
-                // The end and an error have a size as well.
+                // EOF and errors count as one byte.
                 Some(_) => self.source.peek(buffer).await.unwrap_or(0).max(1),
             };
             if !rule.cut && rule.largest.is_none_or(|largest| size <= largest) {
                 return (rule, size);
             }
-            // The sender is in `shared`: it does not go away.
+            // Cannot fail: `shared` keeps the sender alive.
             drop(rules.changed().await);
         }
     }
 
-    /// Reads what there is; `None` when that is nothing yet.
+    /// Reads without blocking; `None` if nothing is available.
     fn read(&self, buffer: &mut [u8]) -> Option<Packet> {
         match self.source.try_read(buffer) {
             Ok(0) => Some(Packet::End),
@@ -386,7 +385,7 @@ impl Direction<'_> {
                         is_gone = true;
                         let piece = Packet::Reset;
                         let due = Instant::now();
-                        // Its receiver is there as long as this future is.
+                        // The receiver lives as long as this future.
                         drop(reverse.send(DelayedPacket { piece, due }).await);
                     }
                 }
@@ -405,7 +404,7 @@ impl Direction<'_> {
     /// Waits until this direction is not cut.
     async fn passable(&self) {
         let mut rules = self.shared.rules.subscribe();
-        // The sender is in `shared`: it does not go away.
+        // Cannot fail: `shared` keeps the sender alive.
         drop(rules.wait_for(|rules| self.passes(rules)).await);
     }
 

@@ -1,9 +1,9 @@
-//! What happens now to the bytes between two nodes, per direction.
+//! The current fault rules between nodes, per direction.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// What becomes of the connections that one node dials to another.
+/// How new connections from one node to another are handled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum DialRule {
     #[default]
@@ -19,11 +19,11 @@ pub enum DialRule {
 pub(super) struct Rule {
     pub(super) cut: bool,
     pub(super) delay: Duration,
-    /// Probability that a piece is lost and sent again.
+    /// Probability that a chunk is lost and retransmitted.
     pub(super) loss: f64,
     /// Bytes per second of all connections together.
     pub(super) rate: Option<u64>,
-    /// Size of the largest piece that passes.
+    /// Size of the largest chunk that passes.
     pub(super) largest: Option<usize>,
     pub(super) dials: DialRule,
 }
@@ -60,7 +60,7 @@ impl Rules {
         }
     }
 
-    /// Returns the time that a handshake takes there and back.
+    /// Returns the round-trip time between two nodes.
     pub(super) fn round_trip(&self, one: usize, other: usize) -> Duration {
         self.rule(one, other).delay + self.rule(other, one).delay
     }

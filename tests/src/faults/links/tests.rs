@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::*;
 use crate::faults::native::has_compiler;
 
-/// Nothing came for so long: it is held.
+/// Data counts as held if nothing arrives for this long.
 const QUIET: Duration = Duration::from_millis(300);
 const SOON: Duration = Duration::from_secs(10);
 
@@ -275,7 +275,7 @@ async fn a_large_piece_and_all_behind_it_wait_while_small_ones_pass_elsewhere() 
     expect(&mut stream, b"behind").await;
 }
 
-/// Returns how many bytes that were written the other side's kernel has not taken.
+/// Returns the number of written bytes that the peer has not acknowledged.
 fn unacknowledged(stream: &TcpStream) -> u64 {
     let port = |address: std::io::Result<SocketAddr>| format!(":{:04X}", address.unwrap().port());
     let (local, remote) = (port(stream.local_addr()), port(stream.peer_addr()));

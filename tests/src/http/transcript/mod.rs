@@ -1,4 +1,4 @@
-//! Golden transcripts: the seeds' own `curl` commands with what they must print.
+//! Golden transcripts: `curl` commands from the projects behind the compatibility APIs, with their expected output.
 //!
 //! ```text
 //! # a comment
@@ -8,15 +8,13 @@
 //! {"foo":"bar"}
 //! ```
 //!
-//! A command is followed by the status and the body, up to an empty line or the next command. In a
-//! command `{name}` is an address that the test gives, and `{any}` one of them, by chance. In a
-//! body `{number}` stands for digits, and the line `...` for any body. The body's last line break
-//! is not compared.
+//! A command is followed by the status and the body, up to an empty line or the next command. In a command, `{name}` is
+//! an address supplied by the test, and `{any}` is a random one. In a body, `{number}` matches digits, and the line
+//! `...` matches any body. The body's last line break is not compared.
 //!
-//! `~ curl …` is a command that goes on, a stream of events, while the others run; below its status
-//! are the events that it must have brought at the end of the section, each from its `id:` line on.
-//! `data:` is JSON, to which fields may be added. Commands are run by the harness' own client, which knows just the flags that
-//! the seeds use, or by the real `curl`.
+//! `~ curl …` reads an event stream in the background. Below its status are the events expected by the end of the
+//! section, each starting with its `id:` line. `data:` is JSON and may have extra fields. Commands run with real `curl`
+//! or with the harness client, which supports only the flags that those projects use.
 
 mod streaming;
 
@@ -34,7 +32,7 @@ pub use streaming::Streaming;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
-/// Who runs the commands.
+/// The client that runs the commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Engine {
     Own,
@@ -62,7 +60,7 @@ impl Engine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CommandKind {
     ByItself,
-    /// With the section.
+    /// Runs until the end of the section.
     Stream,
 }
 
@@ -320,7 +318,7 @@ async fn run_curl(args: &[String]) -> Result<(u16, String)> {
     let (printed, status) = text.rsplit_once(MARK).context("no status from curl")?;
     let mut body = printed;
     if args.iter().any(|arg| arg == "-i") {
-        // One head for each answer on the way.
+        // Each response in a redirect chain prints its own headers.
         while body.starts_with("HTTP/") {
             body = body.split_once("\r\n\r\n").context("end of the head")?.1;
         }

@@ -1,4 +1,4 @@
-//! Commands that go on: a stream of events read by `curl` or by the harness' own client.
+//! Background transcript commands: event streams read by `curl` or by the harness client.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl Streaming {
     ///
     /// # Panics
     ///
-    /// It is no `curl` with `-i` and `-s`, or there is no stream.
+    /// The command is not `curl` with `-i` and `-s`, or the response is not a stream.
     pub async fn start(command: &str, engine: Engine) -> Self {
         let words = words(command).unwrap_or_else(|error| panic!("{error:#}"));
         let args = &words[1..];
@@ -119,7 +119,7 @@ impl Streaming {
         if let StreamSource::Curl(curl) = self.source {
             let pid = curl.child.id().and_then(|id| i32::try_from(id).ok());
             if let Some(pid) = pid.and_then(Pid::from_raw) {
-                // A process that has ended meanwhile is as good.
+                // The process may already have exited.
                 let _sent = kill_process(pid, Signal::INT);
             }
         }
@@ -129,7 +129,7 @@ impl Streaming {
     ///
     /// # Panics
     ///
-    /// They are not.
+    /// The events differ.
     pub(super) async fn expect_events(&mut self, lines: &[String], line: usize) {
         for expected in expected(lines) {
             let event = self.next(EVENT_WITHIN).await;
