@@ -1,16 +1,16 @@
-//! What a test says although it passes.
+//! Output from passing tests: skip notices and measurements.
 //!
-//! The test runner keeps what passing tests print to itself, so these lines go to the process' own
-//! output, each in one write that begins and ends a line. The gate runner counts the skipped ones.
+//! The test runner captures the output of passing tests, so these lines bypass it. Each is one write of a whole line.
+//! The gate runner counts the skip notices.
 
 use std::io::Write;
 
-/// Says that the test checks nothing here, and what is missing; the test then returns.
+/// Reports that the test is skipped, and why. The caller should then return.
 pub fn skipped(why: &str) {
     line("skipped", why);
 }
 
-/// Says what a test has measured.
+/// Reports a measurement.
 pub fn measured(what: &str) {
     line("measured", what);
 }
@@ -20,6 +20,6 @@ fn line(kind: &str, text: &str) {
     let written = std::io::stdout()
         .lock()
         .write_all(format!("\n{kind}: {text}\n").as_bytes());
-    // Nobody reads it: then nobody misses it.
+    // A closed output is not a test failure.
     drop(written);
 }

@@ -1,5 +1,4 @@
-//! The environment variables of the tests: the only place that reads them. The crate's own page says
-//! what each is for.
+//! Reads the tests' environment variables. The crate documentation describes each one.
 
 use std::env;
 use std::path::PathBuf;
@@ -18,11 +17,11 @@ pub const CHAOS_SECONDS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 
-/// Returns the seed that is asked for, else a new one, and says which: it repeats a failed run.
+/// Returns the configured random seed or a new one, and prints it so that a failed run can be repeated.
 ///
 /// # Panics
 ///
-/// The variable is set and is no number.
+/// The variable is set but is not a valid number.
 #[must_use]
 #[expect(clippy::print_stdout, reason = "what repeats a failed run")]
 pub fn seed() -> u64 {
@@ -31,17 +30,17 @@ pub fn seed() -> u64 {
     seed
 }
 
-/// Returns the number in a variable, else the usual one.
+/// Returns the number in a variable, or `usual` if it is unset.
 ///
 /// # Panics
 ///
-/// The variable is set and is no number of this kind.
+/// The variable is set but is not a valid number.
 #[must_use]
 pub fn number<T: FromStr>(variable: &str, usual: T) -> T {
     set(variable).unwrap_or(usual)
 }
 
-/// Returns `usual`, or `full` when the larger numbers are asked for. A test names both where it asks.
+/// Returns `full` if `CONCLAVE_TEST_FULL` is enabled, else `usual`.
 #[must_use]
 pub fn rounds(usual: usize, full: usize) -> usize {
     match env::var(FULL) {
@@ -50,7 +49,7 @@ pub fn rounds(usual: usize, full: usize) -> usize {
     }
 }
 
-/// Returns the program of a name that is on PATH.
+/// Finds a program on PATH.
 pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH")?;
     let mut files = env::split_paths(&path).map(|folder| folder.join(program));

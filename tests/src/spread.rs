@@ -1,9 +1,9 @@
-//! How times of one kind are spread, for what a test says that it has measured.
+//! Percentiles of durations, for reporting measurements.
 
 use std::fmt;
 use std::time::Duration;
 
-/// Times of one kind, shortest first.
+/// Durations in ascending order.
 #[derive(Debug, Clone, Default)]
 pub struct Spread(Vec<Duration>);
 
@@ -22,7 +22,7 @@ impl Spread {
         self.0.len()
     }
 
-    /// Returns the shortest time that so many of a hundred do not exceed; zero when there is none.
+    /// Returns the nearest-rank percentile; zero if there are no samples.
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Duration {
         let place = (self.0.len() * percent).div_ceil(100).max(1) - 1;

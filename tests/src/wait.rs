@@ -1,21 +1,20 @@
 //! Waiting on conditions.
 //!
-//! Level-triggered: the condition is asked again and again, so that a state which came and stayed
-//! is always seen. A wait that ends without success says what it last saw. This is the only file
-//! of the tests that sleeps, but for the delays that `links` makes.
+//! Conditions are polled, so a lasting state is never missed. A timeout reports the last observed state. This is the
+//! only test file that sleeps, apart from the delays in `links`.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-/// Time between two looks at a condition.
+/// Polling interval.
 const POLL: Duration = Duration::from_millis(20);
-/// Time between two looks for a moment that is over soon.
+/// Polling interval for short-lived states.
 const CLOSE_POLL: Duration = Duration::from_millis(1);
 
 /// Waits until `condition` gives a value, and returns it.
 ///
-/// The condition's error says what it saw instead. It is dropped at the deadline wherever it is.
+/// The condition's error describes the observed state. Its future is cancelled at the deadline.
 ///
 /// # Panics
 ///
@@ -28,7 +27,7 @@ pub async fn wait_for<T>(
     look_for(what, deadline, POLL, condition).await
 }
 
-/// Waits as [`wait_for`] does for a moment that is over soon, and looks every millisecond.
+/// Like [`wait_for`], but polls every millisecond to catch a short-lived state.
 ///
 /// # Panics
 ///
@@ -54,7 +53,7 @@ async fn look_for<T>(
         match timeout(left.max(poll), condition()).await {
             Ok(Ok(value)) => return value,
             Ok(Err(seen)) => last_seen = seen,
-            // The last look hung; what the one before it saw is the better report.
+            // The last poll timed out; report the result of the previous one.
             Err(_) => {}
         }
         assert!(
@@ -70,7 +69,7 @@ pub async fn before_retry() {
     sleep(POLL).await;
 }
 
-/// Lets a fault last: the one place where time itself is waited for.
+/// Sleeps for a fixed time, such as the duration of a fault.
 pub(crate) async fn pass(time: Duration) {
     sleep(time).await;
 }

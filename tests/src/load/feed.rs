@@ -1,5 +1,5 @@
-//! A change stream read as cheaply as it can be: for many readers at once, of which each wants the
-//! ids and a few bytes of the data. What is not an event of ours is an error.
+//! A low-overhead event stream reader, for many concurrent watchers that need only ids and a little data. Anything
+//! other than a Conclave event is an error.
 
 use std::io;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 32 << 10;
-/// Longest head of an answer, and longest event.
+/// Maximum size of the response headers and of one event.
 const MOST_BYTES: usize = 16 << 20;
 
 /// One event.
@@ -27,13 +27,13 @@ pub struct FeedEvent<'a> {
 #[derive(Debug)]
 pub struct RawFeed {
     stream: TcpStream,
-    /// As it came: chunks with their sizes.
+    /// Received bytes, still chunk-encoded.
     raw: Vec<u8>,
     /// Bytes of the body up to the next chunk's size; the line end after a chunk is part of that.
     left: usize,
-    /// The body that is not used yet.
+    /// Decoded body bytes not yet parsed.
     text: Vec<u8>,
-    /// What came along with the head has not been looked at.
+    /// The bytes that arrived with the headers are not parsed yet.
     is_new: bool,
 }
 
@@ -42,7 +42,7 @@ impl RawFeed {
     ///
     /// # Errors
     ///
-    /// Nobody is there, or the answer is not 200 and chunked.
+    /// The connection fails, or the response is not a chunked 200.
     pub async fn open(address: &str, target: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         Self::over(stream, address, target).await
@@ -121,7 +121,7 @@ impl RawFeed {
         }
     }
 
-    /// Takes the body out of its chunks; returns false after the last one.
+    /// Decodes buffered chunks; returns false after the last chunk.
     fn unchunk(&mut self) -> io::Result<bool> {
         let mut at = 0;
         let mut goes_on = true;
@@ -152,7 +152,7 @@ impl RawFeed {
     }
 }
 
-/// Returns what asks `host` for a stream.
+/// Returns the raw request for a stream.
 #[must_use]
 pub fn request(host: &str, target: &str) -> String {
     format!("GET {target} HTTP/1.1\r\nHost: {host}\r\nAccept: text/event-stream\r\n\r\n")

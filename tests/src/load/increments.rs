@@ -1,8 +1,8 @@
-//! Clients that count by compare-and-set under an `Idempotency-Key`, and never give a write up.
+//! Clients that increment counters by compare-and-set with an `Idempotency-Key`, and resolve every unknown outcome.
 //!
-//! An increment reads a counter and writes the next value on the condition that nobody else did. A
-//! write without a clear answer is repeated, the same one under the same id, through another node,
-//! or is settled there. So each increment counts exactly once, whatever happens between the nodes.
+//! An increment reads a counter and conditionally writes the next value. If the outcome is unknown, the client retries
+//! with the same id through another node, or settles the id there. Each increment must count exactly once under any
+//! fault.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,17 +18,16 @@ use crate::load::repeats::under;
 use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
 
-/// Longest wait of a client for one answer; shorter than a node's own, so that a client gives up
-/// while its write is under way.
+/// Client timeout. It is shorter than the node's, so clients time out while their writes are in flight.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
-/// One unclear write in so many is settled, the others are repeated.
+/// One in this many unknown outcomes is settled; the rest are retried.
 const SETTLED_ONE_IN: usize = 4;
 
-/// How much is counted, and by whom.
+/// Parameters of the counter workload.
 #[derive(Debug, Clone)]
 pub struct CounterPlan {
     pub seed: u64,
-    /// Begins the names of the counters.
+    /// Key prefix of the counters.
     pub prefix: String,
     pub clients: usize,
     pub counters: usize,
@@ -40,14 +39,14 @@ pub struct CounterPlan {
 #[derive(Debug)]
 pub struct Increments {
     plan: CounterPlan,
-    /// Increments that nobody has begun.
+    /// Increments not yet started.
     tickets: Arc<AtomicU64>,
     done: Arc<AtomicU64>,
     tasks: Vec<JoinHandle<CounterTally>>,
 }
 
 impl Increments {
-    /// Starts the clients; each increment begins at a node of its own choice.
+    /// Starts the clients. Each increment begins at a random node.
     #[must_use]
     pub fn start(addresses: &[String], plan: CounterPlan) -> Self {
         let tickets = Arc::new(AtomicU64::new(plan.increments));
@@ -77,11 +76,11 @@ impl Increments {
         }
     }
 
-    /// Lets nobody begin another increment, and returns what the clients saw.
+    /// Stops starting increments and returns the clients' results.
     ///
     /// # Panics
     ///
-    /// What was begun is not done within `deadline`, or a client has panicked.
+    /// Running increments do not finish within `deadline`, or a client has panicked.
     pub async fn stop(self, deadline: Duration) -> CounterTally {
         self.tickets.store(0, Ordering::Relaxed);
         self.finish(deadline).await
@@ -91,7 +90,7 @@ impl Increments {
     ///
     /// # Panics
     ///
-    /// They are not within `deadline`, or a client has panicked.
+    /// `deadline` passes, or a client has panicked.
     pub async fn wait_done(&self, increments: u64, deadline: Duration) {
         let goal = increments.min(self.plan.increments);
         wait_for(&format!("{goal} increments"), deadline, async || {
@@ -110,7 +109,7 @@ impl Increments {
     ///
     /// # Panics
     ///
-    /// They are not within `deadline`, or a client has panicked.
+    /// `deadline` passes, or a client has panicked.
     pub async fn finish(mut self, deadline: Duration) -> CounterTally {
         self.wait_done(self.plan.increments, deadline).await;
         let mut all = CounterTally::default();
@@ -129,23 +128,23 @@ impl Drop for Increments {
     }
 }
 
-/// What the clients saw.
+/// The clients' results.
 #[derive(Debug, Default)]
 pub struct CounterTally {
     /// Values that were counted, with their revisions, by counter.
     counted: BTreeMap<String, Vec<(u64, u64)>>,
-    /// Answers that were those of an earlier attempt.
+    /// Responses replayed from an earlier attempt.
     pub replays: u64,
-    /// Attempts of which the client did not learn whether they were applied.
+    /// Attempts with an unknown outcome.
     pub unclear: u64,
-    /// Unclear writes that were settled as applied, and as not applied.
+    /// Unknown outcomes settled as (applied, not applied).
     pub settled: (u64, u64),
-    /// Increments that another client was faster with.
+    /// Increments that lost the race to another client.
     pub refused: u64,
 }
 
 impl CounterTally {
-    /// Returns the number of increments that count.
+    /// Returns the number of applied increments.
     #[must_use]
     pub fn successes(&self) -> u64 {
         self.counted
@@ -165,8 +164,8 @@ impl CounterTally {
         self.refused += other.refused;
     }
 
-    /// Checks what `node` has applied: every counter's value is the number of increments that
-    /// count, each of them made one step, and later ones have later revisions.
+    /// Checks on `node` that each counter equals its number of applied increments, that each added one, and that their
+    /// revisions increase.
     ///
     /// # Panics
     ///
@@ -176,7 +175,7 @@ impl CounterTally {
         assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     }
 
-    /// Returns what [`Self::assert_counted_once`] would complain of.
+    /// Returns the violations that [`Self::assert_counted_once`] would report.
     ///
     /// # Panics
     ///
@@ -247,7 +246,7 @@ impl CounterClient {
         self.tally
     }
 
-    /// Counts one on, with as many writes as it takes; returns the new value and its revision.
+    /// Increments a counter, retrying as needed. Returns the new value and its revision.
     async fn increment(&mut self, counter: &str) -> (u64, u64) {
         loop {
             let (value, tag) = self.read(counter).await;
@@ -281,7 +280,7 @@ impl CounterClient {
         }
     }
 
-    /// Sends a write until it is certain what became of it; returns its revision if it counts.
+    /// Retries a write until its outcome is known. Returns its revision if it was applied.
     async fn decide(&mut self, id: &str, write: &Request) -> Option<u64> {
         loop {
             match self.attempt(write).await {
@@ -319,7 +318,7 @@ impl CounterClient {
         }
     }
 
-    /// Has a request id settled; returns the revision of its write if it was applied.
+    /// Settles a request id. Returns the write's revision if it was applied.
     async fn settle(&mut self, id: &str) -> Option<u64> {
         let request = Request::delete(&format!("/api/requests/{id}"));
         loop {

@@ -1,5 +1,4 @@
-//! Keys that are always written together: a node that shows only some of them, or those of two
-//! writes, has a state that never was one.
+//! Keys that are always written together. A node that shows only some, or a mix of two writes, violates atomicity.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -67,11 +66,11 @@ async fn run(mut addresses: Vec<String>, stop: Arc<AtomicBool>) -> u64 {
     acknowledged
 }
 
-/// Looks at the marks of one node, whatever its age. Returns false when it does not answer.
+/// Checks the marks on one node, however stale. Returns false if the node is unreachable.
 ///
 /// # Panics
 ///
-/// They are not those of one write.
+/// The marks do not all come from one write.
 pub async fn are_whole_at(node: &TestNode) -> bool {
     let target = format!("/api/keys?prefix=mark/&limit={}&level=stale", 2 * MARKS);
     let Ok(response) = node.try_get(&target).await else {

@@ -1,5 +1,4 @@
-//! Clients that write multi-master keys of their own, each write in the place of the one before, through any of some
-//! nodes.
+//! Clients that each overwrite their own multi-master key through any of the given nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -96,7 +95,7 @@ async fn write(
                 (written.acknowledged, written.writes) = (written.tried, written.writes + 1);
                 tokio::time::sleep(PACE).await;
             }
-            // Writes of unknown fate have left many values: the next one replaces them all.
+            // Writes with unknown outcomes have left too many values; the next write replaces them all.
             Ok(answer) if answer.status == 413 => context = None,
             Ok(_) | Err(_) => before_retry().await,
         }
@@ -146,7 +145,8 @@ pub async fn assert_kept(cluster: &Cluster, written: &[ClientWrites]) {
 }
 
 impl ClientWrites {
-    /// Says what is wrong when neither the last acknowledged value nor a later one is there: only those named it.
+    /// Reports a lost write unless the last acknowledged value or a later one is present. Only later writes may replace
+    /// it.
     async fn wrong_at(&self, node: &TestNode) -> Option<String> {
         let shown = node
             .get(&format!("/api/multi/keys/{}?format=json", self.key))

@@ -1,4 +1,4 @@
-//! Writes under an `Idempotency-Key`, and the check that a repetition gets the first outcome.
+//! Writes with an `Idempotency-Key`, and the check that a retry returns the original outcome.
 
 use serde_json::Value;
 
@@ -7,7 +7,7 @@ use crate::http::{Request, Response, assert_problem};
 
 /// The header that makes a repeated write count once.
 const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
-/// Headers that a repetition has as the first answer has them, or has not.
+/// Headers that must be equal, or absent, in both the original and the replayed response.
 const SAME_HEADERS: [&str; 4] = [
     "conclave-revision",
     "etag",
@@ -23,19 +23,18 @@ pub struct SentWrite {
     pub first: Response,
 }
 
-/// Puts a request under an id.
+/// Adds an idempotency key to a request.
 #[must_use]
 pub fn under(id: &str, request: Request) -> Request {
     request.header(IDEMPOTENCY_KEY, id)
 }
 
-/// Sends one write of every kind, in every dialect, and refused ones too; each under an id that
-/// begins with `run`. Afterwards the state has moved on, so that doing any of them once more would
-/// change it or give another answer.
+/// Sends one write of every kind through every API, including refused writes, with ids prefixed by `run`. Afterwards,
+/// executing any of them again would change the state or return a different response.
 ///
 /// # Panics
 ///
-/// One has another status than it should.
+/// A response has an unexpected status.
 pub async fn send_every_kind(node: &TestNode, run: &str) -> Vec<SentWrite> {
     let key = |rest: &str| format!("/api/keys/{run}/{rest}");
     let many = format!(r#"{{"{run}/b/1": "x", "{run}/b/2": "y"}}"#);
@@ -86,12 +85,12 @@ pub async fn send_every_kind(node: &TestNode, run: &str) -> Vec<SentWrite> {
     sent
 }
 
-/// Repeats every request at `node`: each gets its first outcome, its look-up agrees, another
-/// request under its id is refused, and the node's state is what it was.
+/// Retries every request at `node`. Checks that the original outcome is returned, that looking up the id agrees, that
+/// reusing the id for another request is refused, and that the state is unchanged.
 ///
 /// # Panics
 ///
-/// One of that is not so, or the node had not applied everything before.
+/// A check fails, or the node was not up to date.
 pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
     // A node is ready before it has applied all that it finds in its log; such a read waits for that.
     node.get("/api/keys/none?level=consistent").await;
@@ -113,7 +112,7 @@ pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
 ///
 /// # Panics
 ///
-/// It is another outcome, or does not say that it is a repetition.
+/// The outcome differs, or the response is not marked as a replay.
 pub fn assert_same_outcome(one: &SentWrite, again: &Response) {
     let SentWrite { id, first, .. } = one;
     assert_eq!(again.status, first.status, "{first:?}\n{again:?}");
@@ -134,8 +133,8 @@ pub fn assert_same_outcome(one: &SentWrite, again: &Response) {
     assert!(body["current"].is_null(), "no record: {again:?}");
 }
 
-/// Returns what of a body must be the same: all but records, and in an error what describes the
-/// present state.
+/// Returns the part of a body that a replay must preserve. It excludes records and error fields about the current
+/// state.
 fn outcome(response: &Response) -> Value {
     let mut body = parsed(response);
     if let Some(members) = body.as_object_mut() {

@@ -1,8 +1,8 @@
-//! Stale reads while nodes fail, and the check afterwards that none was older than it said.
+//! Stale reads during faults, and the check that no read was older than its reported age.
 //!
-//! They read one counter, written as fast as it goes. Every attempt writes a higher number, and only
-//! over the revision that was read before it, so that a write of unknown outcome cannot come back
-//! over a later one: the counter never falls.
+//! The readers follow one counter that is written as fast as possible. Every attempt writes a higher number,
+//! conditional on the last revision read. So a delayed write cannot overwrite a later one, and the counter never
+//! decreases.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ use tokio::task::JoinHandle;
 use crate::http::{Client, Request, Response};
 use crate::wait::before_retry;
 
-/// Longest wait of the writer for one answer: then it asks the next node.
+/// The writer's timeout, after which it tries the next node.
 const WRITTEN_WITHIN: Duration = Duration::from_millis(1_500);
 /// Longest wait of a reader for one answer; a node may be frozen meanwhile.
 const READ_WITHIN: Duration = Duration::from_secs(5);
-/// Lies that are shown.
+/// Maximum number of violations shown.
 const SHOWN: usize = 12;
 
 /// An acknowledged write.
 #[derive(Debug, Clone, Copy)]
 pub struct AckedWrite {
     pub value: u64,
-    /// When the acknowledgement was here.
+    /// When the acknowledgement arrived.
     pub at: Instant,
 }
 
@@ -33,11 +33,11 @@ pub struct AckedWrite {
 #[derive(Debug, Clone, Copy)]
 pub struct StaleRead {
     pub node: usize,
-    /// When it was sent: the node has looked no earlier.
+    /// When the request was sent; the node read its state no earlier.
     pub began: Instant,
     /// 0 for none.
     pub value: u64,
-    /// What the node says of its state's age; `None` says nothing.
+    /// The age that the node reported, if any.
     pub age: Option<Duration>,
 }
 
@@ -117,7 +117,7 @@ fn client_of(addresses: &[String]) -> Client {
     Client::new(address).with_timeout(WRITTEN_WITHIN)
 }
 
-/// Writes over a revision, 0 for none, and returns the new one when that is acknowledged.
+/// Writes if the key is at revision `over` (0 for absent). Returns the new revision if acknowledged.
 async fn put(client: &mut Client, key: &str, over: u64, value: u64) -> Option<u64> {
     let request = Request::put(
         &format!("/api/keys/{key}?cas={over}"),
@@ -128,7 +128,7 @@ async fn put(client: &mut Client, key: &str, over: u64, value: u64) -> Option<u6
     is_written.then(|| response.json()["revision"].as_u64())?
 }
 
-/// Returns the revision to write over.
+/// Returns the key's current revision.
 async fn look(client: &mut Client, key: &str) -> Option<u64> {
     let request = Request::get(&format!("/api/keys/{key}?level=consistent"));
     let response = client.send(&request).await.ok()?;
@@ -192,7 +192,7 @@ impl Readers {
         nodes.map(|answered| answered.load(Ordering::Relaxed)).sum()
     }
 
-    /// Returns the number of answers so far of the node that has given the fewest.
+    /// Returns the lowest number of responses from any node.
     #[must_use]
     pub fn fewest(&self) -> usize {
         let nodes = self.answered.iter();
@@ -204,7 +204,7 @@ impl Readers {
     ///
     /// # Panics
     ///
-    /// A reader has seen something that a stale read must not answer.
+    /// A reader got a response that is invalid for a stale read.
     pub async fn stop(self) -> Vec<StaleRead> {
         self.stop.store(true, Ordering::Relaxed);
         let mut reads = Vec::new();
@@ -257,7 +257,7 @@ fn value_of(response: &Response) -> u64 {
     }
 }
 
-/// Returns what an answer says of its state's age.
+/// Returns the age that a response reports.
 ///
 /// # Panics
 ///
@@ -269,20 +269,20 @@ pub fn age_of(response: &Response) -> Option<Duration> {
     Some(Duration::from_millis(ms))
 }
 
-/// What reads said of their age, and how old they were.
+/// Reported ages of reads compared with their actual ages.
 #[derive(Debug)]
 pub struct StaleReport {
-    /// Reads that said something.
+    /// Reads that reported an age.
     pub claims: usize,
-    /// Those that were older than they said, by more than the allowance.
+    /// Reads older than reported by more than the allowance.
     pub lies: Vec<AgeViolation>,
-    /// By how many milliseconds, at worst, a read was older than it said; negative for younger.
+    /// Maximum of actual minus reported age, in milliseconds; may be negative.
     pub worst_ms: i128,
     /// The oldest read of all.
     pub oldest: Duration,
 }
 
-/// A read that was older than it said.
+/// A read that was older than reported.
 #[derive(Debug, Clone, Copy)]
 pub struct AgeViolation {
     pub read: StaleRead,
@@ -322,7 +322,7 @@ pub fn judge(written: &[AckedWrite], reads: &[StaleRead], allowance: Duration) -
 }
 
 impl StaleReport {
-    /// Lists some of the lies, each with what `context` knows of its moment.
+    /// Lists some violations, each with the `context` at its time.
     #[must_use]
     pub fn report(&self, context: impl Fn(Instant) -> String) -> String {
         let mut text = String::new();
@@ -371,7 +371,7 @@ mod tests {
         // The newest, or sent before the next was acknowledged.
         assert!(judged(4, 9_000, Some(0)).lies.is_empty());
         assert!(judged(3, 150, Some(0)).lies.is_empty());
-        // A read that says nothing tells no lie.
+        // A read without a reported age is never a violation.
         let verdict = judged(0, 9_000, None);
         assert!(verdict.lies.is_empty() && verdict.claims == 0);
     }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::load::feed::request;
 
-/// What its kernel takes for it: the least that there is.
+/// Receive buffer size, as small as the kernel allows.
 const RECEIVE_BYTES: u32 = 2_048;
 /// Longest wait for the end of a connection that the server has closed.
 const END_WITHIN: Duration = Duration::from_secs(5);
@@ -58,7 +58,7 @@ impl StalledClient {
         Err(failure)
     }
 
-    /// Returns when it asked.
+    /// Returns when the request was sent.
     #[must_use]
     pub const fn opened(&self) -> Instant {
         self.opened

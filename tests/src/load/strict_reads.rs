@@ -1,9 +1,8 @@
-//! Reads of every level at every node while nothing may fail: each answer is judged as it comes, and
-//! one that is no success is wrong. They read one key that only counts up, by conditional writes.
+//! Reads at every level on every node, for tests in which no request may fail. Each response is checked on arrival. The
+//! key is a counter incremented by conditional writes.
 //!
-//! A `default` or `consistent` read sees the newest write that was acknowledged before it was sent; a
-//! `stale` one the newest that was acknowledged before the age that it says; and no reader ever goes
-//! back.
+//! A `default` or `consistent` read must see every write acknowledged before it was sent. A `stale` read may lag by its
+//! reported age. No reader may see the counter decrease.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,11 +15,11 @@ use crate::wait::{before_retry, wait_for};
 
 const KEY: &str = "/api/keys/counter";
 const LEVELS: [&str; 3] = ["stale", "default", "consistent"];
-/// What the age of a stale answer may lack: one message on a busy machine.
+/// Tolerance on a reported age: one message delay on a busy machine.
 const MESSAGE: Duration = Duration::from_secs(1);
-/// The most that a node may say of its age in a cluster in which nothing fails.
+/// Maximum age that a node may report in a healthy cluster.
 const MOST_AGE: Duration = Duration::from_secs(30);
-/// Complaints kept; a broken cluster makes thousands of the same.
+/// Maximum number of violations kept; a broken cluster repeats them thousands of times.
 const COMPLAINTS: usize = 20;
 
 /// The running writer and readers.
@@ -30,7 +29,7 @@ pub struct StrictReads {
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// What they have seen.
+/// The clients' results.
 #[derive(Debug)]
 pub struct StrictReport {
     pub writes: u64,
@@ -196,7 +195,7 @@ async fn read(shared: Arc<StrictContext>, place: usize, address: String, level: 
     }
 }
 
-/// Returns the number that was read when it is right.
+/// Checks a read and returns its value.
 fn judge(
     shared: &StrictContext,
     level: &str,

@@ -1,9 +1,8 @@
 //! Keys that expire: each is written with a time to live and watched until it is gone.
 //!
-//! What a client can know bounds it on both sides. A key exists until its TTL has passed since the
-//! put was *sent*; a read that was *answered* before and does not find it is wrong. It is gone when
-//! its TTL, three seconds and all time without a leader have passed since the put was *acknowledged*; a
-//! read that was *sent* after that and finds it is wrong.
+//! The client checks two bounds. A read *answered* within the TTL after the put was *sent* must find the key. A read
+//! *sent* more than the TTL plus three seconds after the put was *acknowledged* must not find it. Time without a leader
+//! extends the second bound.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -16,17 +15,17 @@ use crate::http::{Client, Request};
 use crate::random::Random;
 use crate::wait;
 
-/// What a key may outlive its TTL by, time without a leader not counted.
+/// How long a key may outlive its TTL, excluding time without a leader.
 pub const LATE: Duration = Duration::from_secs(3);
-/// TTLs in seconds: from, and up to that many more.
+/// TTL range in seconds: (minimum, maximum extra).
 const TTL_SECONDS: (u64, usize) = (1, 5);
 /// Longest wait for an answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Between two reads of a key that should be gone soon.
+/// Polling interval for a key that is about to expire.
 const LOOK: Duration = Duration::from_millis(150);
-/// A key that is never gone ends here.
+/// Timeout for a key that never expires.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
-/// Complaints kept.
+/// Maximum number of violations kept.
 const COMPLAINTS: usize = 20;
 
 /// Times without a leader.
@@ -37,12 +36,12 @@ pub struct Outages(Arc<Mutex<Vec<Outage>>>);
 type Outage = (Instant, Option<Instant>);
 
 impl Outages {
-    /// A leader is about to end.
+    /// Starts an outage. Call before taking the leader down.
     pub fn begin(&self) {
         locked(&self.0).push((Instant::now(), None));
     }
 
-    /// There is a leader for sure.
+    /// Ends the outage. Call once there is certainly a leader.
     pub fn end(&self) {
         if let Some((_, end)) = locked(&self.0).last_mut() {
             end.get_or_insert_with(Instant::now);
@@ -68,14 +67,14 @@ pub struct TtlKeys {
     writer: tokio::task::JoinHandle<JoinSet<()>>,
 }
 
-/// What they have seen.
+/// The clients' results.
 #[derive(Debug, Default)]
 pub struct TtlReport {
     /// Keys that expired, with and without a second put.
     pub expired: usize,
     /// Keys whose TTL was taken away, which stay.
     pub kept: Vec<String>,
-    /// Reads that found a key in its time.
+    /// Reads that found a key within its TTL.
     pub present: usize,
     /// By how much keys outlived their TTLs, time without a leader not counted.
     pub late: Vec<Duration>,
@@ -146,7 +145,7 @@ impl TtlKeys {
     ///
     /// # Panics
     ///
-    /// They have not within `deadline`.
+    /// `deadline` passes first.
     pub async fn wait_expired(&self, wanted: usize, deadline: Duration) {
         wait::wait_for("expired keys", deadline, async || {
             let expired = locked(&self.shared.lives).expired;
@@ -207,7 +206,7 @@ struct TtlPut {
 enum KeyPresence {
     Present,
     Absent,
-    /// No answer that says it.
+    /// No conclusive response.
     Nothing,
 }
 
@@ -219,7 +218,7 @@ impl TtlClient {
         match self.random.below(8) {
             0 => return self.keep(put).await,
             1 => {
-                // A second put in its time begins another time.
+                // A second put before expiry restarts the TTL.
                 self.watch_until(put, put.sent + put.ttl / 2).await;
                 match self.put_with_ttl().await {
                     Some(second) => put = second,
@@ -244,7 +243,7 @@ impl TtlClient {
         })
     }
 
-    /// Puts the key; `None` when nobody knows whether it did.
+    /// Puts the key; `None` if the write was not acknowledged.
     async fn put(&mut self, query: &str) -> Option<(Instant, Instant)> {
         let request = Request::put(&format!("/api/keys/{}{query}", self.key), "x");
         let sent = Instant::now();
@@ -322,10 +321,10 @@ impl TtlClient {
         }
     }
 
-    /// Takes the TTL away, and looks when it would have been over.
+    /// Removes the TTL and checks that the key outlives its original expiry.
     async fn keep(mut self, put: TtlPut) {
         self.watch_until(put, put.sent + put.ttl / 2).await;
-        // Expired before, it is a new key without a TTL: the same.
+        // If the key has already expired, this recreates it without a TTL, which is equivalent.
         if self.put("").await.is_none() {
             return;
         }

@@ -1,7 +1,7 @@
-//! Clients that write what watchers shall see: puts, deletes, several keys at once, keys that expire.
+//! Clients that generate changes for watchers: puts, deletes, transactions and expiring keys.
 //!
-//! All write the same few keys, each value is written once, and everything is written down as
-//! [`WriteIntent`]: what it changes, and the revision or that it was refused or may be anywhere.
+//! The clients share a few keys and write unique values. Each write is recorded as a [`WriteIntent`] with its effects
+//! and its outcome: a revision, refused or unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::random::Random;
 use crate::wait::{self, before_retry, wait_for};
 use crate::watch::WriteIntent;
 
-/// First parts of the keys; watchers ask for some of them.
+/// Key prefixes; watchers subscribe to some of them.
 pub const FOLDERS: [&str; 4] = ["a/", "b/", "c/", "d/"];
 /// Keys in each folder.
 const KEYS: usize = 8;
@@ -27,7 +27,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 const TOGETHER: usize = 5;
 /// Longest time until all keys with a time to live are gone.
 const EXPIRED_WITHIN: Duration = Duration::from_secs(15);
-/// Longest padding of a value when none is said, bytes.
+/// Default maximum padding of a value, in bytes.
 const PADDING: usize = 200;
 
 /// Running clients.
@@ -39,7 +39,7 @@ pub struct WatchedWrites {
 }
 
 impl WatchedWrites {
-    /// Starts so many clients, with values of the seed's own, each of which pauses for about `pace` between two writes.
+    /// Starts `clients` clients that pause about `pace` between writes. Values are unique to the random seed.
     #[must_use]
     pub fn start(addresses: &[String], clients: usize, pace: Duration, seed: u64) -> Self {
         Self::begin("", addresses, clients, pace, seed, PADDING)
@@ -108,7 +108,7 @@ impl WatchedWrites {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Stops the clients after their current write and returns all that they know.
+    /// Stops the clients after their current write and returns the recorded writes.
     ///
     /// # Panics
     ///
@@ -129,16 +129,15 @@ impl Drop for WatchedWrites {
     }
 }
 
-/// Returns the keys that begin with `prefix`, with what the API says of each; no more than a test
-/// like these has.
+/// Returns the keys under `prefix` with their records. Meant for the few keys that these tests write.
 ///
 /// # Errors
 ///
-/// The node answers something else.
+/// The node does not return a listing.
 ///
 /// # Panics
 ///
-/// It answers a list without keys.
+/// The listing has no `keys` field.
 pub async fn keys_below(prefix: &str, node: &TestNode) -> Result<BTreeMap<String, Value>, String> {
     let target = format!("/api/keys?prefix={prefix}&limit=1000&level=consistent");
     let listed = node.get(&target).await;
@@ -156,7 +155,7 @@ pub async fn keys_below(prefix: &str, node: &TestNode) -> Result<BTreeMap<String
 ///
 /// # Panics
 ///
-/// One has after fifteen seconds.
+/// A key still has a TTL after fifteen seconds.
 pub async fn wait_expired(prefix: &str, node: &TestNode) {
     wait_for("no key that expires", EXPIRED_WITHIN, async || {
         let keys = keys_below(prefix, node).await?;
@@ -174,9 +173,9 @@ pub async fn wait_expired(prefix: &str, node: &TestNode) {
 type Effect = (&'static str, String, Option<String>);
 
 struct WatchedWriter {
-    /// Begins all of its values; of no other writer's of the test.
+    /// Prefix of this writer's values, unique within the test.
     name: String,
-    /// Begins all of their keys.
+    /// Prefix of all keys.
     prefix: String,
     addresses: Vec<String>,
     random: Random,
@@ -263,7 +262,7 @@ fn judge(answer: &Result<Response, SendFailure>, effects: Vec<Effect>) -> WriteI
     let (revision, refused) = match answer {
         Ok(response) if matches!(response.status, 200 | 201) => {
             let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-            // Without one the write is unclear, and its watchers complain if it must not be.
+            // Without a revision the outcome counts as unknown.
             (body["revision"].as_u64(), false)
         }
         Ok(response) => {

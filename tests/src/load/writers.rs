@@ -17,7 +17,7 @@ use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::{Random, fresh_seed};
 use crate::wait::{before_retry, wait_for};
 
-/// Keys in one folder: what one page has, and fewer than one recursive delete takes.
+/// Keys per folder: one page, and within the limit of a recursive delete.
 const FOLDER: usize = 1_000;
 /// Longest wait of a writer for one answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -39,7 +39,7 @@ pub struct Attempt {
     pub ended: Instant,
 }
 
-/// Where clients may write, at any moment.
+/// The addresses that clients currently write to.
 type WriteAddresses = Arc<Mutex<Vec<String>>>;
 
 /// Running clients.
@@ -98,7 +98,7 @@ impl Writers {
         }
     }
 
-    /// Says where the clients may write from now on; one turns to it after its next failure.
+    /// Replaces the addresses. A client switches to them after its next failure.
     pub fn set_addresses(&self, addresses: Vec<String>) {
         *self
             .addresses
@@ -116,7 +116,7 @@ impl Writers {
     ///
     /// # Panics
     ///
-    /// They are not within `deadline`.
+    /// `deadline` passes first.
     pub async fn wait_acknowledged(&self, more: u64, deadline: Duration) {
         let goal = self.acknowledged() + more;
         wait_for(
@@ -134,7 +134,7 @@ impl Writers {
         .await;
     }
 
-    /// Stops the clients after their current write and returns all that they saw.
+    /// Stops the clients after their current write and returns the recorded writes.
     ///
     /// # Panics
     ///
@@ -163,7 +163,7 @@ struct LoadWriter {
     addresses: WriteAddresses,
     /// Which of the addresses is in use.
     place: usize,
-    /// Chooses how much is appended to a value, and the most of it.
+    /// Generator for the padding length of values, and its maximum.
     padding: (Random, usize),
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
@@ -267,7 +267,7 @@ impl WriteLog {
         pauses.max().unwrap_or_default()
     }
 
-    /// Returns for each time, from and to, the longest such pause of which at least a part is in it.
+    /// Returns, for each interval, the longest gap between acknowledgements that overlaps it.
     #[must_use]
     pub fn longest_pauses(&self, times: &[(Instant, Instant)]) -> Vec<Duration> {
         let ends = self.acknowledgements();
@@ -293,12 +293,12 @@ impl WriteLog {
         ends
     }
 
-    /// Lists what `node` has: what was acknowledged is there under its revision, what was refused is
-    /// not, and nothing is there that nobody wrote.
+    /// Checks that `node` has every acknowledged write at its revision, no refused write, and no key that was never
+    /// written.
     ///
     /// # Panics
     ///
-    /// Something is lost, or there that should not be; all such keys are listed.
+    /// Keys are missing or unexpected. The message lists them all.
     pub async fn assert_kept(&self, node: &TestNode, level: &str) {
         let wrong = self.wrong_at(node, level).await;
         assert!(
@@ -311,7 +311,7 @@ impl WriteLog {
         );
     }
 
-    /// Returns what [`Self::assert_kept`] would complain of, a line for each key.
+    /// Returns the violations that [`Self::assert_kept`] would report, one per key.
     pub async fn wrong_at(&self, node: &TestNode, level: &str) -> Vec<String> {
         let mut client = node.client();
         let mut wrong = Vec::new();
@@ -334,7 +334,7 @@ impl WriteLog {
         folders
     }
 
-    /// Deletes all that may be there.
+    /// Deletes every key that may have been written.
     ///
     /// # Panics
     ///
@@ -354,7 +354,7 @@ type StoredValues = BTreeMap<String, (String, u64)>;
 ///
 /// # Errors
 ///
-/// There is no answer, or another one than pages; the text says which.
+/// There is no response, or the response is not a page of keys.
 async fn list(client: &mut Client, folder: &str, level: &str) -> Result<StoredValues, String> {
     let mut found = StoredValues::new();
     let mut next = Some(format!(
@@ -379,7 +379,7 @@ async fn list(client: &mut Client, folder: &str, level: &str) -> Result<StoredVa
     Ok(found)
 }
 
-/// Returns what is wrong with what was found in a folder.
+/// Returns the violations in one folder.
 fn wrong_of(attempts: &[&Attempt], mut found: StoredValues) -> Vec<String> {
     let judged = attempts
         .iter()

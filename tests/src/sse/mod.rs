@@ -1,7 +1,7 @@
-//! Event streams: a client of one stream that shows everything, and can break off anywhere.
+//! A server-sent events client that exposes every event and can disconnect at any byte.
 //!
-//! It opens no second connection by itself: what was a connection and what was not matters to those
-//! who test resuming. [`Subscription`] says what is asked for, [`EventStream`] reads it.
+//! It never reconnects by itself, because tests of resuming must control each connection. [`Subscription`] builds the
+//! request and [`EventStream`] reads the response.
 
 mod parser;
 mod subscription;
@@ -70,7 +70,7 @@ impl EventStream {
     ///
     /// # Panics
     ///
-    /// It does not.
+    /// The stream does not open.
     pub async fn expect_open(address: &str, request: &Request) -> Self {
         match Self::open(address, request).await {
             Ok(SseResponse::Stream(stream)) => *stream,
@@ -91,8 +91,7 @@ impl EventStream {
         &self.address
     }
 
-    /// Returns what a client would resume after that has handled the events given so far; empty
-    /// when there is nothing.
+    /// Returns the resume point after the events returned so far; empty if there is none.
     #[must_use]
     pub fn last_id(&self) -> &str {
         &self.last_id
@@ -115,7 +114,7 @@ impl EventStream {
         self.parser.is_inside()
     }
 
-    /// Waits for the next event. May be dropped at any time, nothing is lost by that.
+    /// Waits for the next event. Cancel safe.
     pub async fn next(&mut self, bound: Duration) -> SseItem {
         let deadline = Instant::now() + bound;
         loop {
@@ -137,7 +136,7 @@ impl EventStream {
     ///
     /// # Panics
     ///
-    /// It does not come within `bound`; what came is said.
+    /// No such event arrives within `bound`. The message lists the events received.
     pub async fn expect(&mut self, name: &str, bound: Duration) -> Event {
         let deadline = Instant::now() + bound;
         let mut seen = Vec::new();
@@ -154,11 +153,11 @@ impl EventStream {
         }
     }
 
-    /// Reads on until an event fulfils the condition, and returns all up to and with it.
+    /// Returns all events up to and including the first that meets the condition.
     ///
     /// # Panics
     ///
-    /// None does within `bound`; what came is said.
+    /// No such event arrives within `bound`. The message lists the events received.
     pub async fn expect_until(
         &mut self,
         what: &str,

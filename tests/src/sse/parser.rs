@@ -1,7 +1,7 @@
-//! The text of an event stream, cut into events (WHATWG HTML §9.2.5 and §9.2.6).
+//! An event stream parser (WHATWG HTML §9.2.5 and §9.2.6).
 //!
-//! Bytes come in pieces of any size. Stricter than a browser in one point: what is no event for a
-//! browser, a block without data, is counted, because no server of ours may send one.
+//! Input may be split anywhere. A browser ignores blocks without data; this parser counts them, because Conclave must
+//! not send any.
 
 /// Longest line and most data of one event; a server that sends more is broken.
 const EVENT_BYTES: usize = 64 << 20;
@@ -10,20 +10,20 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// One event, as a browser would dispatch it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// `message` when the block does not say.
+    /// Defaults to `message`.
     pub name: String,
     pub data: String,
     /// The `id` field of this very block.
     pub id: Option<String>,
 }
 
-/// Takes bytes and gives events.
+/// An incremental parser from bytes to events.
 #[derive(Debug, Default)]
 pub struct EventParser {
     line: Vec<u8>,
     /// The last byte was a carriage return: a line feed that follows it ends no second line.
     after_return: bool,
-    /// Anything was read: a byte order mark would be no such mark any more.
+    /// Input has started, so a byte order mark is no longer stripped.
     begun: bool,
     block: EventBlock,
     last_id: String,
@@ -102,7 +102,7 @@ impl EventParser {
                 self.block.data.push('\n');
             }
             "id" if !value.contains('\0') => self.block.id = Some(value.to_owned()),
-            // Others are ignored, the time before a new connection among them.
+            // Other fields, including `retry`, are ignored.
             _ => return None,
         }
         self.block.any = true;

@@ -1,4 +1,4 @@
-//! What a watcher asks for.
+//! A watcher's subscription and the requests for it.
 
 use crate::http::Request;
 
@@ -11,7 +11,7 @@ pub struct Subscription {
     pub types: Vec<String>,
     /// Without the records before and after.
     pub names_only: bool,
-    /// Instead of 410, the state.
+    /// Requests a snapshot instead of a 410.
     pub snapshot: bool,
 }
 
@@ -43,7 +43,7 @@ impl Subscription {
         self
     }
 
-    /// Asks for the state where the history is no longer kept.
+    /// Requests a snapshot if the history is no longer available.
     #[must_use]
     pub const fn or_snapshot(mut self) -> Self {
         self.snapshot = true;

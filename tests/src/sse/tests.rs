@@ -1,4 +1,4 @@
-//! The client against a server of a few lines.
+//! Tests of the client against a minimal server.
 
 use std::time::Duration;
 

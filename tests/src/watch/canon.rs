@@ -1,4 +1,4 @@
-//! The whole history as one node's stream tells it, and what the writers say to it.
+//! The reference log: the full history from one node's stream, checked against the writers' records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -13,19 +13,19 @@ use crate::sse::{EventStream, Subscription};
 /// Timeout for one message while replaying existing history.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
 
-/// What a writer wanted to change, and what it knows of it.
+/// A write's intended effects and its known outcome.
 #[derive(Debug, Clone)]
 pub struct WriteIntent {
     /// Kind, key, and the value that was put. Nobody else puts that value.
     pub effects: Vec<(&'static str, String, Option<String>)>,
-    /// When it is acknowledged.
+    /// Set if the write was acknowledged.
     pub revision: Option<u64>,
     /// Certainly not applied.
     pub refused: bool,
 }
 
 impl WriteIntent {
-    /// Returns what the clients of a history know of their writes.
+    /// Extracts the writes from a client history.
     #[must_use]
     pub fn of(history: &CallHistory) -> Vec<Self> {
         let mut all = Vec::new();
@@ -67,7 +67,7 @@ pub(super) struct ReferenceState<'a> {
 }
 
 impl ReferenceLog {
-    /// Makes it of changes in the order in which they happened.
+    /// Builds the log from changes in order.
     #[must_use]
     pub fn of(changes: impl IntoIterator<Item = WatchChange>) -> Self {
         let mut canon = Self::default();
@@ -81,16 +81,16 @@ impl ReferenceLog {
         canon
     }
 
-    /// Reads a node's whole stream up to and with a revision.
+    /// Reads a node's whole stream up to and including revision `until`.
     ///
     /// # Panics
     ///
-    /// The stream ends or stops before, or breaks its form.
+    /// The stream ends early, stalls or is malformed.
     pub async fn read(address: &str, until: u64) -> Self {
         Self::read_part(address, &Subscription::all(), 1, until).await
     }
 
-    /// Reads what a node's stream tells of some keys after a revision, up to and with another.
+    /// Reads the changes that match a subscription, after `after` and up to and including `until`.
     ///
     /// # Panics
     ///
@@ -139,7 +139,7 @@ impl ReferenceLog {
         self.revisions.values().map(Vec::len).sum()
     }
 
-    /// Returns all changes that are asked for, in order.
+    /// Returns all changes that match the subscription, in order.
     #[must_use]
     pub fn select(&self, asked: &Subscription) -> Vec<WatchChange> {
         let all = self.revisions.values().flatten();
@@ -148,14 +148,14 @@ impl ReferenceLog {
             .collect()
     }
 
-    /// Returns the changes of a revision that are asked for.
+    /// Returns the changes of a revision that match the subscription.
     pub(super) fn matching(&self, revision: u64, asked: &Subscription) -> Vec<&WatchChange> {
         let all = self.revisions.get(&revision).into_iter().flatten();
         all.filter(|change| asked.matches(&change.kind, &change.name))
             .collect()
     }
 
-    /// Returns the first revision with a change that is asked for, after one and up to another.
+    /// Returns the first revision with a matching change in a range that excludes its start.
     pub(super) fn first_between(
         &self,
         after: u64,
@@ -181,7 +181,7 @@ impl ReferenceLog {
         state.records
     }
 
-    /// Brings a state to a revision: from where it is, unless that is later.
+    /// Advances a state to a revision, starting over if the state is already past it.
     pub(super) fn move_on<'a>(&'a self, state: &mut ReferenceState<'a>, revision: u64) {
         if revision < state.revision {
             *state = ReferenceState::default();
@@ -198,9 +198,8 @@ impl ReferenceLog {
         state.revision = revision;
     }
 
-    /// Compares the history with what its writers know: everything that was acknowledged is in it,
-    /// under its revision and together; nothing that was refused is; nobody invents a change; and
-    /// each change says the record before.
+    /// Checks the log against the writers' records. Acknowledged writes must appear atomically at their revisions, and
+    /// refused writes must not appear. Every change must come from a write and carry the correct previous record.
     #[must_use]
     pub fn against(&self, written: &[WriteIntent]) -> Vec<Violation> {
         let mut complaints = Violations::default();
@@ -208,7 +207,7 @@ impl ReferenceLog {
         let mut explained = BTreeSet::new();
         let values = self.values();
         for write in written {
-            // Where its answer was lost it is found by its values, which are its own.
+            // If the response was lost, find the write by its unique values.
             let revision = write.revision.or_else(|| {
                 let own = write
                     .effects
@@ -258,7 +257,8 @@ impl ReferenceLog {
         values
     }
 
-    /// Every put and delete was written by somebody; a delete without an answer may be anywhere, once.
+    /// Checks that every put and delete comes from a write. A delete with an unknown outcome explains at most one
+    /// change.
     fn check_explained(
         &self,
         explained: &BTreeSet<u64>,

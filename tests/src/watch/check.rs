@@ -1,4 +1,4 @@
-//! Compares what one watcher saw with the canon.
+//! Checks one watcher's log against the reference log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -10,11 +10,11 @@ use super::{
     Guarantee, Message, ReferenceLog, Violation, Violations, WatchChange, WatcherEntry, WatcherLog,
 };
 
-/// What a log has, and what is wrong with it.
+/// Statistics and violations of a watcher's log.
 #[derive(Debug)]
 pub struct WatchReport {
     pub violations: Vec<Violation>,
-    /// Changes that the watcher took, each once.
+    /// Number of distinct changes delivered.
     pub delivered: usize,
     /// Streams that were opened after the first.
     pub resumes: usize,
@@ -22,8 +22,7 @@ pub struct WatchReport {
     pub gaps: usize,
 }
 
-/// Checks that a log keeps every [`Guarantee`]; `silence` is the longest time without a message that
-/// is forgiven, when any is not.
+/// Checks a log against every [`Guarantee`]. `silence`, if set, is the longest allowed time without a message.
 #[must_use]
 pub fn check(log: &WatcherLog, canon: &ReferenceLog, silence: Option<Duration>) -> WatchReport {
     let mut replay = Replay::new(log, canon);
@@ -46,16 +45,16 @@ pub fn check(log: &WatcherLog, canon: &ReferenceLog, silence: Option<Duration>) 
     }
 }
 
-/// The watcher's view, built up again.
+/// The watcher's state, rebuilt from its log.
 struct Replay<'a> {
     log: &'a WatcherLog,
     canon: &'a ReferenceLog,
     complaints: Violations,
-    /// All up to here was delivered, or need not be.
+    /// No change up to this revision is outstanding.
     position: u64,
-    /// Revisions of which the last message has come.
+    /// Revisions received completely.
     whole: BTreeSet<u64>,
-    /// Of a revision of which the last message has not come.
+    /// Changes of a revision that is not complete yet.
     pending: Vec<WatchChange>,
     /// Newest revision of this connection.
     newest: u64,
@@ -63,9 +62,9 @@ struct Replay<'a> {
     fresh: bool,
     /// The state that a `reset` brings.
     snapshot: Option<BTreeMap<String, Value>>,
-    /// The state that it should have brought, where the last one was.
+    /// The expected state at the last `reset`.
     wanted: ReferenceState<'a>,
-    /// The server has said that there is one.
+    /// The server has announced a gap.
     gap: bool,
     gaps: usize,
     delivered: usize,
@@ -122,7 +121,7 @@ impl<'a> Replay<'a> {
     }
 
     fn open(&mut self, after: u64) {
-        // What has no id yet comes again.
+        // The changes of an incomplete revision will be sent again.
         self.pending.clear();
         self.snapshot = None;
         self.fresh = true;
@@ -215,7 +214,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The last message of a revision has come.
+    /// Handles the last message of a revision.
     fn group(&mut self, revision: u64) {
         let group = std::mem::take(&mut self.pending);
         let guarantee = if self.fresh {
@@ -277,7 +276,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Complains of the first change up to a revision that has not come.
+    /// Reports the first missing change up to revision `until`.
     fn check_missing(&mut self, until: u64, guarantee: Guarantee) {
         let asked = &self.log.subscription;
         if let Some(missing) = self.canon.first_between(self.position, until, asked) {

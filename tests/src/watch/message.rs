@@ -1,4 +1,4 @@
-//! Messages of `/api/events`, as the contract has them.
+//! The messages of `/api/events`, as defined by the API contract.
 
 use serde_json::Value;
 
@@ -6,9 +6,9 @@ use crate::sse::Event;
 
 /// Kinds of changes.
 pub(super) const CHANGES: [&str; 5] = ["put", "delete", "expire", "lock", "member"];
-/// What a node says of itself while a stream runs; never with an id.
+/// Node status events, which never have an id.
 const OBSERVATIONS: [&str; 3] = ["leader", "hb", "lagged"];
-/// Fields of a record that are true only for the moment in which it was sent.
+/// Record fields whose values depend on the time of sending.
 const PASSING: [&str; 1] = ["ttl_ms"];
 
 /// One change.
@@ -16,9 +16,9 @@ const PASSING: [&str; 1] = ["ttl_ms"];
 pub struct WatchChange {
     pub kind: String,
     pub revision: u64,
-    /// Of the key or the lock; empty for members.
+    /// The key or lock name; empty for membership changes.
     pub name: String,
-    /// All that was said, without what is true only for the moment.
+    /// The event data without its time-dependent fields.
     pub body: Value,
 }
 
@@ -41,7 +41,7 @@ impl WatchChange {
         self.record()["value"].as_str()
     }
 
-    /// Returns whether it is of a key.
+    /// Returns whether the change is to a key.
     #[must_use]
     pub fn is_of_key(&self) -> bool {
         matches!(self.kind.as_str(), "put" | "delete" | "expire")
@@ -54,13 +54,13 @@ pub enum Message {
     Hello {
         revision: u64,
         oldest: u64,
-        /// Where the client resumes if it hears no more; etcd does not say it.
+        /// The initial resume point; etcd does not send one.
         place: Option<u64>,
     },
     Change {
         change: WatchChange,
         id: Option<u64>,
-        /// Part of a state, not of the history.
+        /// Whether the change is part of a snapshot rather than of the history.
         snapshot: bool,
     },
     Progress {
@@ -93,7 +93,7 @@ impl Message {
     ///
     /// # Errors
     ///
-    /// It is none that the contract knows; says what is wrong.
+    /// The event violates the API contract.
     pub fn parse(event: &Event) -> Result<Self, String> {
         let id = event.id.as_deref().map(str::parse::<u64>).transpose();
         let id = id.map_err(|_error| format!("the id is no revision: {event:?}"))?;

@@ -1,9 +1,9 @@
 //! Watchers of change streams, and the checker of what they saw.
 //!
-//! A [`Watcher`] reads a stream, breaks off and resumes at another node, and writes a [`WatcherLog`] of
-//! all that came. One node's whole stream is the [`ReferenceLog`]; it is compared with what the writers know
-//! ([`ReferenceLog::against`]) and with the state, and then every log with it ([`check()`]). The guarantees are
-//! etcd's and are named as there: see [`Guarantee`].
+//! A [`Watcher`] reads a stream, disconnects, resumes at another node, and records everything in a [`WatcherLog`]. One
+//! node's whole stream is the [`ReferenceLog`], which is checked against the writers' records
+//! ([`ReferenceLog::against`]) and the state. [`check()`] then compares each watcher's log with it. The guarantees and
+//! their names are etcd's: see [`Guarantee`].
 
 mod canon;
 mod check;
@@ -19,10 +19,10 @@ pub use message::{Message, WatchChange};
 pub(crate) use stream::WatchItem;
 pub use watcher::{Break, TimedEntry, Watcher, WatcherEntry, WatcherLog, WatcherPlan};
 
-/// What a stream promises.
+/// The guarantees of a change stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Guarantee {
-    /// What the contract says of single messages: fields, ids where they belong.
+    /// Each message has the fields and the id that the API contract requires.
     Form,
     /// Revisions rise.
     Ordered,
@@ -32,19 +32,19 @@ pub enum Guarantee {
     Reliable,
     /// All changes of a revision come together, with the id on the last of them.
     Atomic,
-    /// A resumed stream begins with the first change after the point.
+    /// A resumed stream begins with the first change after the resume point.
     Resumable,
     /// All changes up to the revision of a `progress` have come before it, and none comes later.
     Bookmarkable,
-    /// Only what was asked for comes.
+    /// Only changes that match the subscription are sent.
     Filter,
     /// `previous` is the record before.
     Previous,
-    /// An idle stream says so, and its revision does not fall.
+    /// An idle stream sends `progress`, and its revision never decreases.
     Progress,
 }
 
-/// A promise that was not kept.
+/// A violated guarantee.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     pub guarantee: Guarantee,

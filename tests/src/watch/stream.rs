@@ -1,4 +1,4 @@
-//! An open stream of either system, as messages.
+//! An open change stream of Conclave or etcd, parsed into messages.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ impl ChangeStream {
         }
     }
 
-    /// Returns what is wrong with the stream between its messages.
+    /// Returns a framing violation outside the messages, if any.
     pub(super) fn complaint(&self) -> Option<String> {
         match self {
             Self::Conclave(stream) if stream.without_data() > 0 => {

@@ -1,4 +1,4 @@
-//! Each guarantee is broken on purpose, and noticed under its name.
+//! Breaks each guarantee on purpose and expects the checker to name it.
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +58,7 @@ fn opened(after: u64) -> WatcherEntry {
     }
 }
 
-/// What a perfect server sends of the changes with these places in the history.
+/// Returns what a correct server sends for the changes at these indexes of the history.
 fn sent(places: &[usize]) -> Vec<WatcherEntry> {
     let history = history();
     let revision = |place: usize| history[place]["revision"].as_u64().unwrap();
@@ -236,7 +236,7 @@ fn resumable() {
         sent(&[4, 5, 6, 7]),
     ]);
     assert_eq!(broken(skipped), [Guarantee::Resumable]);
-    // The client itself goes on further than it got, and nobody told it to.
+    // The client resumes beyond its position, although no gap was announced.
     let jumped = with(&[
         vec![opened(9)],
         sent(&[0, 1]),
@@ -387,7 +387,7 @@ fn a_history_is_compared_with_its_writers() {
         put("a/1", "never", None),
     ];
     assert_eq!(canon().against(&all), []);
-    // Acknowledged and not there; at another revision; nobody's; torn; refused and there.
+    // Cases: acknowledged but missing; wrong revision; never written; not atomic; refused but present.
     let changed = |change: &dyn Fn(&mut Vec<WriteIntent>)| {
         let mut other = all.clone();
         change(&mut other);

@@ -1,4 +1,4 @@
-//! One client that watches, breaks off and resumes, and writes down all that came.
+//! A client that watches, disconnects and resumes, and records everything it receives.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,27 +18,27 @@ use crate::wait::{self, before_retry, wait_for};
 
 /// Longest wait for the head of a stream; a frozen node sends none.
 const OPENED_WITHIN: Duration = Duration::from_secs(1);
-/// Between two looks at whether to go on.
+/// Interval between checks of whether to stop reading.
 const LOOK: Duration = Duration::from_millis(100);
-/// A stream that says nothing for so long is given up: `progress` comes every five seconds.
+/// A stream that is silent for this long is abandoned; `progress` is due every five seconds.
 const DEAD_AFTER: Duration = Duration::from_secs(12);
 /// Longest time that a watcher stays away on purpose.
 const AWAY: Duration = Duration::from_secs(5);
-/// Longest wait for what was written before the end.
+/// Time allowed to catch up to the final revision.
 const DRAINED_WITHIN: Duration = Duration::from_secs(30);
-/// Entries of one log; a watcher of a test never sees so many.
+/// Maximum entries per log; no test should reach it.
 const ENTRIES: usize = 2_000_000;
 
-/// When a watcher breaks off by itself.
+/// When a watcher disconnects on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Break {
     /// Every second or so: after some messages, some time, or some bytes of one.
     Often,
     /// Never: only faults end its streams.
     Never,
-    /// As often, and it reads nothing for a while before.
+    /// Like `Often`, but first stops reading for a while.
     Slowly,
-    /// As often, and it stays away for some seconds.
+    /// Like `Often`, but stays disconnected for some seconds.
     Away,
 }
 
@@ -53,7 +53,7 @@ pub struct WatcherPlan {
 }
 
 impl WatcherPlan {
-    /// Returns a plan for each of what is asked for; all of them begin after the same revision.
+    /// Returns one plan per subscription, all starting after the same revision.
     #[must_use]
     pub fn each<const N: usize>(
         asked: [(&str, Subscription, Break); N],
@@ -87,7 +87,7 @@ pub enum WatcherEntry {
         oldest: u64,
     },
     Closed(String),
-    /// Nothing came for longer than may be: it has left.
+    /// The stream was silent for too long, and the watcher disconnected.
     Silent(Duration),
 }
 
@@ -103,9 +103,9 @@ pub struct TimedEntry {
 pub struct WatcherLog {
     pub name: String,
     pub subscription: Subscription,
-    /// It wanted all after this revision.
+    /// The watch starts after this revision.
     pub start: u64,
-    /// And up to this one.
+    /// The last revision that the watcher must receive.
     pub end: u64,
     pub entries: Vec<TimedEntry>,
 }
@@ -120,7 +120,7 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// Starts it; it goes around the addresses by chance.
+    /// Starts a watcher that picks addresses at random.
     #[must_use]
     pub fn start(addresses: &[String], plan: WatcherPlan) -> Self {
         Self::start_speaking(Dialect::Conclave, addresses, plan)
@@ -161,11 +161,11 @@ impl Watcher {
         self.resumes.load(Ordering::Relaxed)
     }
 
-    /// Waits until watchers have resumed so often together.
+    /// Waits until the watchers have resumed `wanted` times in total.
     ///
     /// # Panics
     ///
-    /// They have not within `deadline`.
+    /// `deadline` passes first.
     pub async fn wait_resumes(watchers: &[Self], wanted: u64, deadline: Duration) {
         wait_for(&format!("{wanted} resumes"), deadline, async || {
             let done: u64 = watchers.iter().map(Self::resumes).sum();
@@ -178,8 +178,8 @@ impl Watcher {
         .await;
     }
 
-    /// Lets it read up to a revision without breaking off, and returns its log. One that does not get
-    /// there within thirty seconds ends where it is, which its log says.
+    /// Reads up to revision `end` without deliberate disconnects, and returns the log. After thirty seconds the watcher
+    /// stops early, which the log shows.
     ///
     /// # Panics
     ///
@@ -202,7 +202,7 @@ struct WatcherTask {
     position: u64,
     log: WatcherLog,
     breaks: Break,
-    /// Where the stream is that is read.
+    /// The address of the node being watched.
     address: String,
     resumes: Arc<AtomicU64>,
     end: Arc<AtomicU64>,
@@ -216,8 +216,7 @@ enum LeaveReason {
 }
 
 impl WatcherLog {
-    /// Returns all changes that came with the history, in order and each once; those of a revision
-    /// that was not ended are left out.
+    /// Returns the received changes in order, without duplicates, snapshots or incomplete revisions.
     #[must_use]
     pub fn changes(&self) -> Vec<super::WatchChange> {
         let mut changes = Vec::new();
@@ -272,7 +271,7 @@ impl WatcherTask {
         }
     }
 
-    /// Waits until much has happened, or the end is near.
+    /// In `Away` mode, stays disconnected for a random time or until the final revision is set.
     async fn stay_away(&mut self) {
         let left = Instant::now();
         let most = u64::try_from(AWAY.as_millis()).unwrap_or(0);
@@ -286,7 +285,7 @@ impl WatcherTask {
         }
     }
 
-    /// Adds an entry; a full log keeps its end open, which is noticed.
+    /// Adds an entry. A full log drops entries, which the checker reports as missing changes.
     fn note(&mut self, entry: WatcherEntry) {
         if self.log.entries.len() < ENTRIES {
             let at = Instant::now();
@@ -302,7 +301,7 @@ impl WatcherTask {
         if self.position == self.log.start || self.random.one_in(2) {
             asked.since(self.position)
         } else {
-            // It wins over what is older.
+            // `Last-Event-ID` must override an older `since`.
             let old = self
                 .random
                 .below(usize::try_from(self.position).unwrap_or(1));
@@ -341,7 +340,7 @@ impl WatcherTask {
         }
     }
 
-    /// Returns whether the node of the stream runs, and should have said something.
+    /// Returns whether the watched node is a live Conclave node, which should have sent `progress`.
     async fn is_served(&self) -> bool {
         let mut client = Client::new(&self.address);
         let look = Request::get("/livez");

@@ -1,4 +1,4 @@
-//! One contender: asks for the lock, writes under it, gives it back, again and again.
+//! One contender: repeatedly acquires the lock, writes under it and releases it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// How long one request waits for the lock at most, milliseconds: less than any TTL, so that a
 /// waiter always asks again in time.
 const WAIT_MS: u64 = 300;
-/// One grant in so many is followed by a sleep past the TTL.
+/// One in this many grants is followed by a sleep past the TTL.
 const LAPSES_ONE_IN: usize = 40;
 /// Longest such sleep beyond the TTL.
 const LAPSE_LONGER: Duration = Duration::from_secs(4);
@@ -56,7 +56,7 @@ struct HeldLock {
 }
 
 impl Contender {
-    /// Prepares the `number`th.
+    /// Creates contender `number`.
     #[must_use]
     pub fn new(contest: &Contest, number: usize, lapse: LockLoss) -> Self {
         let clients = contest.addresses.iter().map(Client::new);
@@ -74,14 +74,14 @@ impl Contender {
         }
     }
 
-    /// Contends until `stopped`, and tells `note` everything.
+    /// Contends until `stopped`, passing every action to `note`.
     pub async fn run(mut self, stopped: impl Fn() -> bool, mut note: impl FnMut(ContenderEntry)) {
         while !stopped() {
             let Some(held) = self.acquire(&stopped, &mut note).await else {
                 break;
             };
             self.hold(&held, &mut note).await;
-            // Twice: a token that is too old at the second is so at the first as well.
+            // Sometimes write twice with the same token.
             for _ in 0..1 + self.random.below(2) {
                 note(self.write_guarded(&held).await);
             }
@@ -91,7 +91,7 @@ impl Contender {
                 note(self.write_guarded(&held).await);
             }
             note(self.release(&held).await);
-            // The others shall have a chance to be before it in the queue.
+            // Give the other contenders a chance to queue first.
             before_retry().await;
         }
     }
@@ -125,7 +125,7 @@ impl Contender {
                     return Some(held);
                 }
                 423 => session = told["lock"]["session"].as_str().map(str::to_owned),
-                // The claim is gone: a new one.
+                // The session is gone; start a new one.
                 409 => session = None,
                 _ => self.turn().await,
             }
@@ -143,7 +143,7 @@ impl Contender {
                 wait::pass(LOOK).await;
             }
         } else {
-            // Renewed in time, it is not lost.
+            // A timely renewal must keep the lock.
             if self.random.one_in(10) {
                 note(self.renew(held).await);
             }
@@ -224,7 +224,7 @@ impl Contender {
         answer
     }
 
-    /// Turns to the next node.
+    /// Switches to the next node.
     async fn turn(&mut self) {
         self.client = (self.client + 1) % self.clients.len();
         before_retry().await;

@@ -1,4 +1,4 @@
-//! What a contender did and was answered; one line of JSON when it is another process.
+//! A contender's actions and their results. Contender processes print each as one line of JSON.
 
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 /// What a contender did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContenderAction {
-    /// It was told that it holds the lock.
+    /// It acquired the lock.
     Granted,
-    /// It renewed its claim.
+    /// It renewed its session.
     Renewed,
     /// It wrote the guarded key.
     Guarded,
     /// It wrote the cell; `found` is what was there.
     Cell,
-    /// It gave the lock back.
+    /// It released the lock.
     Released,
 }
 
@@ -31,14 +31,14 @@ const WORDS: [(ContenderAction, &str); 5] = [
 pub struct ContenderEntry {
     pub contender: usize,
     pub what: ContenderAction,
-    /// The token that it believes to hold.
+    /// The fencing token that the contender last received.
     pub token: u64,
     pub session: String,
-    /// Of the answer; 0 without one.
+    /// HTTP status; 0 if there was no response.
     pub status: u16,
-    /// That was answered to a guarded write, or the token that was found in the cell.
+    /// The revision returned by a guarded write, or the token found in the cell.
     pub found: Option<u64>,
-    /// When it began to ask.
+    /// When the request started.
     pub began: u64,
     pub ended: u64,
 }

@@ -1,9 +1,9 @@
-//! Clients that contend for one lock, some as processes of their own that are stopped while they
-//! hold it, and the check that the fence holds.
+//! Clients that contend for one lock, and the check of fencing. Some are separate processes, which are paused while
+//! they hold the lock.
 //!
-//! A holder writes its token to a guarded key, which the cluster fences, and to a cell that nobody
-//! guards: a file. Some holders sleep past their TTL, or are stopped (`SIGSTOP`), and then write all
-//! the same: the cell shows how often that would have gone wrong, and the guarded key must not.
+//! A holder writes its token to a guarded key, which the cluster fences, and to an unfenced file, the cell. Some
+//! holders sleep past their TTL or are paused (`SIGSTOP`), and then write anyway. The cell shows how often a former
+//! holder wrote; the guarded key must refuse those writes.
 
 mod contender;
 mod entry;
@@ -28,25 +28,25 @@ pub use contender::{Contender, LockLoss};
 pub use entry::{ContenderAction, ContenderEntry};
 pub use verdict::{Fence, judge};
 
-/// One grant of a process in so many is followed by a stop.
+/// One in this many grants to a process is followed by a pause.
 const STOPPED_ONE_IN: usize = 10;
-/// A stopped process goes on this long after its TTL at the latest.
+/// A paused process is resumed at most this long after its TTL.
 const STOPPED_LONGER: Duration = Duration::from_secs(4);
-/// Between two looks at the cell.
+/// Polling interval for the cell.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Who contends for what.
+/// Parameters of the lock workload.
 #[derive(Debug, Clone)]
 pub struct Contest {
     pub addresses: Vec<String>,
     pub lock: String,
     /// The key that is written under the lock.
     pub guarded: String,
-    /// The file that is written without it.
+    /// The file that is written without fencing.
     pub cell: PathBuf,
     pub ttl: Duration,
     pub contenders: usize,
-    /// So many of them are processes.
+    /// Number of contenders that are separate processes.
     pub processes: usize,
     /// What they run: the crate's `conclave-contender`.
     pub program: PathBuf,
@@ -121,11 +121,11 @@ impl Contenders {
         self.shared.grants.load(Ordering::Relaxed)
     }
 
-    /// Waits until the lock was granted so often in all.
+    /// Waits until the total number of grants reaches `wanted`.
     ///
     /// # Panics
     ///
-    /// It was not within `deadline`.
+    /// `deadline` passes first.
     pub async fn wait_grants(&self, wanted: usize, deadline: Duration) {
         wait_for(&format!("{wanted} grants"), deadline, async || {
             let grants = self.grants();
@@ -138,11 +138,11 @@ impl Contenders {
         .await;
     }
 
-    /// Waits until a process was stopped, and a write refused whose token was too old.
+    /// Waits until a process has been paused and a write with an outdated token has been refused.
     ///
     /// # Panics
     ///
-    /// Neither has happened, or only one of them, within `deadline`.
+    /// `deadline` passes first.
     pub async fn wait_lapse(&self, deadline: Duration) {
         wait_for("a stop and a refused write", deadline, async || {
             let stops = self.shared.stops.load(Ordering::Relaxed);
@@ -156,12 +156,11 @@ impl Contenders {
         .await;
     }
 
-    /// Lets everybody end what it does, and returns what happened and how often a process was
-    /// stopped.
+    /// Stops the contenders. Returns their entries and the number of process pauses.
     ///
     /// # Panics
     ///
-    /// Somebody does not end within `deadline`, or has panicked.
+    /// A contender does not finish within `deadline`, or has panicked.
     pub async fn finish(mut self, deadline: Duration) -> (Vec<ContenderEntry>, usize) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for task in self.tasks.drain(..) {
@@ -202,7 +201,7 @@ impl Contest {
             .spawn()
     }
 
-    /// Reads what `conclave-contender` was started with.
+    /// Parses the arguments of `conclave-contender`.
     #[must_use]
     pub fn of_args(args: &[String]) -> Option<(Self, usize)> {
         let [addresses, lock, guarded, cell, ttl, seed, number] = args else {
@@ -223,7 +222,7 @@ impl Contest {
     }
 }
 
-/// Reads what a process says, and stops it now and then when it has the lock.
+/// Reads a process's output, and sometimes pauses the process while it holds the lock.
 async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<ContestState>) {
     let mut random = Random::new(contest.seed ^ (number as u64 + 1).wrapping_mul(0x9E37));
     let stdin = child.stdin.take();
@@ -232,7 +231,7 @@ async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<C
     let mut stdin = stdin;
     loop {
         if shared.stopped() {
-            // Its end asks the process to end.
+            // Closing stdin asks the process to exit.
             stdin = None;
         }
         let line = match timeout(LOOK, lines.next_line()).await {
@@ -258,7 +257,7 @@ async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<C
     );
 }
 
-/// Stops a process until somebody else has the lock.
+/// Pauses a process until another contender holds the lock.
 async fn stop_for_a_while(child: &Child, contest: &Contest, token: u64) {
     let pid = child
         .id()

@@ -1,4 +1,4 @@
-//! Judges what contenders saw, with the history of the lock and of the guarded key beside it.
+//! Checks the contenders' entries against the histories of the lock and the guarded key.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -6,7 +6,7 @@ use std::fmt;
 use super::{ContenderAction, ContenderEntry};
 use crate::watch::WatchChange;
 
-/// What the contenders saw, and what is wrong with it.
+/// Statistics and violations of the lock workload.
 #[derive(Debug, Default)]
 pub struct Fence {
     pub grants: usize,
@@ -46,7 +46,7 @@ pub fn judge(entries: &[ContenderEntry], changes: &[WatchChange]) -> Fence {
     fence
 }
 
-/// What became of a grant: session, and the revision and the kind of its end.
+/// A grant's session, and when (revision) and how it ended.
 #[derive(Debug, Default, Clone)]
 struct Grant {
     session: String,
@@ -60,7 +60,7 @@ fn of(
     entries.iter().filter(move |entry| entry.what == what)
 }
 
-/// A claim that was made after another's grant was known gets a newer token.
+/// An acquire that starts after another grant was received must get a higher token.
 fn check_tokens(entries: &[ContenderEntry], fence: &mut Fence) {
     let mut grants: Vec<_> = of(entries, ContenderAction::Granted).collect();
     fence.grants = grants.len();
@@ -167,7 +167,7 @@ fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fenc
             }
             (412 | 423, _) => {
                 fence.refused += 1;
-                // It gave the lock back itself, and asked to only later: it had it all the time.
+                // The contender released the lock only later, so it was the holder throughout.
                 let had = grant.is_some_and(|grant| {
                     grant
                         .ended
@@ -186,7 +186,7 @@ fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fenc
     }
 }
 
-/// What the guarded key has been: each value is the token of the lock's holder of that moment.
+/// Checks that each value of the guarded key is the token of the holder at that time.
 fn check_values(changes: &[WatchChange], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
     let mut before = 0;
     for put in changes.iter().filter(|change| change.kind == "put") {
@@ -238,7 +238,7 @@ mod tests {
         }
     }
 
-    /// Ten is granted to s1, s2 waits, ten expires and twelve goes to s2, which gives it back.
+    /// s1 gets token 10 while s2 waits. It expires; s2 gets token 12 and releases the lock.
     fn history() -> Vec<WatchChange> {
         vec![
             lock(10, "granted", "s1", Some(10), 0),
@@ -309,7 +309,7 @@ mod tests {
         );
         // The same, and the answer was lost.
         assert!(wrong(|_, history| history.push(put(16, 10))) > 0);
-        // A token that does not rise, and one for two.
+        // A token that does not increase, and a token granted twice.
         assert!(wrong(|entries, _| entries[2].token = 9) > 0);
         assert!(wrong(|entries, _| entries[2].token = 10) > 0);
         // A grant that nobody applied.
@@ -320,7 +320,7 @@ mod tests {
                 entry(ContenderAction::Guarded, "s2", 13, (423, None), 12))
                 > 0
         );
-        // Two holders; past the queue; a wrong number of waiters.
+        // Two holders; a grant that skips the queue; a wrong number of waiters.
         assert!(wrong(|_, history| drop(history.remove(3))) > 0);
         assert!(wrong(|_, history| history.insert(2, lock(11, "queued", "s0", None, 2))) > 0);
         assert!(wrong(|_, history| history[1] = lock(11, "queued", "s3", None, 1)) > 0);
