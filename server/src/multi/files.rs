@@ -52,6 +52,9 @@ impl Files {
         if let Some(hole) = torn_tail::find(directory)? {
             hole.cut_off()?;
         }
+        for number in numbers(directory, UNFINISHED)? {
+            fs::remove_file(file(directory, number, UNFINISHED))?;
+        }
         let (logs, states) = (numbers(directory, LOG)?, numbers(directory, STATE)?);
         let first = states.last().copied();
         let (state, state_bytes) = match first {
@@ -354,6 +357,7 @@ mod tests {
         drop(files.next_log().unwrap());
         fs::write(folder.path().join("00000000000000000002.tmp"), b"part").unwrap();
         assert_same(&load(folder.path()).unwrap(), &keeper.view.state);
+        assert!(numbers(folder.path(), UNFINISHED).unwrap().is_empty());
     }
 
     #[test]

@@ -101,7 +101,7 @@ async fn save_multi(
         BackupOrigin::Node(node) => {
             let answer = request(node, "/api/multi/snapshot").await?;
             // Version 0.1.0 has neither the route nor such keys.
-            if answer.status == 404 {
+            if answer.status == 404 && request(node, "/api/multi").await?.status == 404 {
                 return Ok(0);
             }
             download(node, answer, new, say).await?;

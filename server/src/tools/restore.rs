@@ -47,7 +47,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         .await
         .map_err(|error| ToolError::writing(&options.out, &error))?;
     let multi = match from_stdin {
-        true => String::new(),
+        true => "multi-master keys are not read from standard input; use --in FILE\n".to_owned(),
         false => restore_multi(&multi_file(&options.r#in), &new.path())?,
     };
     new.publish()?;
