@@ -149,7 +149,7 @@ async fn replace(cluster: &mut Cluster, dead: usize) {
         let answer = cluster[asked].send(&remove).await;
         match answer.status {
             200 => Ok(()),
-            // It was done, and the answer lost.
+            // An earlier attempt removed the member, but its response was lost.
             404 if answer.json()["code"] == "member_not_found" => Ok(()),
             _ => Err(format!("{answer:?}")),
         }

@@ -40,7 +40,7 @@ struct DnsEntry {
 /// Process-wide cache of resolved names.
 static NAMES_KNOWN: LazyLock<Mutex<HashMap<String, DnsEntry>>> = LazyLock::new(Mutex::default);
 
-/// Connects to `host:port`. Cancel safe; a look-up goes on.
+/// Connects to `host:port`. Cancel safe: a DNS lookup in progress continues after cancellation.
 ///
 /// # Errors
 ///

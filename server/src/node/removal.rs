@@ -192,7 +192,7 @@ impl Node {
         };
         let refusal = match refusal {
             None | Some(ServiceError::WouldLoseQuorum(_)) if facts.joint => {
-                conflict("a change started by a previous leader is still in progress")
+                conflict("a previous leader's membership change is still in progress")
             }
             // The change would stay in the log and take effect at an unpredictable time.
             None | Some(ServiceError::WouldLoseQuorum(_)) if !has_majority(&before) => {

@@ -113,8 +113,8 @@ fn describe(identity: &Identity, figures: &StateSummary, end: LogEnd) -> String 
         ),
     };
     format!(
-        "read node `{name}` (id {id}) of cluster {cluster}: {}\n  {from}, log up to entry {} of \
-         term {}, votes up to term {}\n  {suffix}\n  any writes that other members acknowledged \
+        "found node `{name}` (id {id}) of cluster {cluster}: {}\n  {from}, log up to entry {} of \
+         term {}, last vote in term {}\n  {suffix}\n  any writes that other members acknowledged \
          after entry {} are missing",
         summary(figures),
         last.index,

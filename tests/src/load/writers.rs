@@ -281,7 +281,7 @@ impl WriteLog {
         longest.collect()
     }
 
-    /// Returns when writes were acknowledged, in order, after the start of the clients.
+    /// Returns the clients' start time, then the time of each acknowledgement, sorted.
     fn acknowledgements(&self) -> Vec<Instant> {
         let acknowledged = self
             .attempts

@@ -62,7 +62,7 @@ async fn ask(node: &HostPort) -> Result<MemberSample, String> {
     }
     let body = answer.whole().await?;
     let status: NodeStatus = serde_json::from_slice(&body)
-        .map_err(|_other| "the server is not a Conclave node".to_owned())?;
+        .map_err(|_other| "not a Conclave node, or an incompatible version".to_owned())?;
     Ok(MemberSample {
         ahead_ms: i128::from(status.now_ms) - i128::from(before + round / 2),
         uncertain_ms: i128::from(round / 2 + 1),

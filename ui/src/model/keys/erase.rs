@@ -15,7 +15,7 @@ pub struct DeleteProgress {
     /// Keys that were counted before it began.
     pub keys: u64,
     pub deleted: u64,
-    /// Keys that were not deleted, and why; the first of them.
+    /// The first `LISTED` failures, as (key, reason).
     pub failures: Vec<(String, String)>,
     pub failed: u64,
     pub is_stopping: bool,

@@ -89,7 +89,7 @@ fn decimal(value: f64, decimals: u32) -> String {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a cast from a float stops at the ends"
+    reason = "float-to-integer casts saturate"
 )]
 fn whole(value: f64) -> u64 {
     value.round() as u64
