@@ -23,7 +23,7 @@ async fn write_much(node: &TestNode) {
     }
 }
 
-/// Waits until the leader shows a follower that answers and is behind.
+/// Waits until the leader reports a follower as reachable but lagging.
 async fn wait_behind(leader: &TestNode, name: &str) {
     let what = format!("{name} answers, and is behind");
     wait_for(&what, SHOWN_WITHIN, async || {

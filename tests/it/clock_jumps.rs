@@ -1,4 +1,4 @@
-//! Wall clocks that jump by an hour: no read, no outcome and no leader changes.
+//! Wall-clock jumps of an hour do not affect reads, write outcomes or leadership.
 //!
 //! Needs Debian's `libfaketime`; without it the test is reported as skipped.
 

@@ -1,4 +1,4 @@
-//! The configuration file, beside environment and flags.
+//! The configuration file, combined with environment variables and flags.
 
 use std::fs;
 use std::path::Path;
@@ -108,7 +108,7 @@ async fn a_node_runs_by_its_file() {
     let mut cluster = Cluster::builder().nodes(1).prepare().await;
     let path = cluster.folder().join("node.toml");
     write_file(&cluster[0], &path);
-    // The data directory that the harness adds is the same one.
+    // The harness passes the same data directory as the file.
     cluster[0].set_args(["-c", &text(&path)]);
     cluster[0].start().await;
     assert_eq!(cluster[0].status().await["node"], "node0");

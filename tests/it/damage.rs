@@ -2,8 +2,8 @@
 //! to the same state as the others, or refuses to start and names the file; then it joins with an empty
 //! directory. Nothing acknowledged is lost meanwhile, no node panics, and no state differs.
 //!
-//! Files of the log are not cut short: that looks like the end of a write that was never acknowledged,
-//! of which only the others know better. 6 rounds; 300 with `CONCLAVE_TEST_FULL=1`.
+//! Log files are not truncated, because a node cannot distinguish that from a
+//! torn, unacknowledged write. 6 rounds; 300 with `CONCLAVE_TEST_FULL=1`.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -20,9 +20,9 @@ const CLIENTS: usize = 3;
 const MOST_VALUE_BYTES: usize = 500;
 /// Acknowledged writes before and after each step of a round.
 const BETWEEN: u64 = 100;
-/// Longest time until the others have taken a dead member out.
+/// Timeout for removing a dead member.
 const REMOVED_WITHIN: Duration = Duration::from_secs(30);
-/// What a data directory has that may be damaged.
+/// The parts of a data directory that may be damaged.
 const PARTS: [&str; 4] = ["raft", "snapshots", "history", "node.json"];
 
 /// What was done to one file.
@@ -141,7 +141,7 @@ async fn start(node: &mut TestNode, damage: &Damage) -> Option<String> {
     Some(said)
 }
 
-/// Has the others take a dead node out, and adds it again with an empty directory.
+/// Removes a dead node from the cluster and adds it again with an empty directory.
 async fn replace(cluster: &mut Cluster, dead: usize) {
     let remove = Request::delete(&format!("/api/cluster/members/{}", cluster[dead].name()));
     let asked = cluster.leader().await;

@@ -41,7 +41,7 @@ async fn a_page_of_a_member_reads_from_every_other_member_and_nobody_else_does()
     let (_, port) = page.rsplit_once(':').expect("an address has a port");
     let aliases = [page.clone(), format!("http://127.0.0.1:{port}")];
     let node = &cluster[1];
-    // It knows all members, and so do the ones that it asks below.
+    // The member list must be complete on every node queried below.
     cluster.wait_voters(3).await;
     for target in READS {
         for (method, origin) in [

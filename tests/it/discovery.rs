@@ -11,10 +11,10 @@ use conclave_tests::faults::far_host;
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::{Cluster, Ports, TestNode, settings};
 
-/// A lost member's name is free after 10 s, and a join is tried again all the time.
+/// A lost member's name is released after 10 s, and joins are retried continuously.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
 
-/// An environment that no other test and nobody else on this network has.
+/// Returns an environment name that is unique on this network.
 fn environment() -> String {
     format!("test-{}-{}", std::process::id(), Ports::reserve().http)
 }
@@ -47,7 +47,7 @@ async fn nodes_of_one_machine_find_each_other_on_localhost() {
         node.spawn();
     }
     let id = cluster.wait_formed(&[0, 1, 2], HEALED_WITHIN).await;
-    // A used directory resumes, and others still find it.
+    // A node restarted with existing data can still be discovered.
     cluster[0].stop().await;
     cluster[0].spawn();
     assert_eq!(cluster.wait_formed(&[0, 1, 2], HEALED_WITHIN).await, id);
@@ -71,7 +71,7 @@ async fn hosts_of_a_network_form_one_cluster_in_any_order_and_heal() {
             node.live_on(host);
             discover(node, &environment);
         }
-        // At once, one by one, and the other way round.
+        // Start orders: simultaneous, sequential and reversed.
         let order = if round % 3 == 2 { [2, 1, 0] } else { [0, 1, 2] };
         let started = Instant::now();
         for index in order {

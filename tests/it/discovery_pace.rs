@@ -1,7 +1,7 @@
-//! How often a node asks a network for others by multicast DNS (RFC 6762 §5.2): ever more rarely while it
-//! looks for its cluster, and not at all as a member.
+//! Multicast DNS query rate (RFC 6762 §5.2): a node backs off while searching
+//! for its cluster, and stops querying once it is a member.
 //!
-//! The nodes are on hosts of their own, whose network only this test hears. It needs root and `ip`.
+//! The nodes run on separate hosts in a network private to this test. Needs root and `ip`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,13 +16,13 @@ use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const PORT: u16 = 5353;
-/// The name that is asked for, as it stands in a packet.
+/// The queried service name, in wire format.
 const SERVICE: &[u8] = b"\x09_conclave\x04_tcp\x05local\x00\x00\x0c";
-/// Bit of an answer in the flags of a packet.
+/// The response bit in a packet's flags.
 const ANSWER: u8 = 0x80;
 /// Timeout for capturing the queries that are counted.
 const HEARD_WITHIN: Duration = Duration::from_secs(40);
-/// Every node would ask within this time, if it began to search anew now and then.
+/// Long enough to catch a node that periodically restarts discovery.
 const SILENCE: Duration = Duration::from_secs(6);
 /// An empty node that finds the others is a member within this time.
 const FORMED_WITHIN: Duration = Duration::from_secs(20);

@@ -17,9 +17,9 @@ use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::rounds;
 use conclave_tests::{Client, Cluster, Request, Response, TestNode, Writers, wait_for};
 
-/// Size of a node's disk. Its reserve is 8 MiB then, the least.
+/// Size of a node's disk, which gives the minimum reserve of 8 MiB.
 const DISK_MIB: u64 = 96;
-/// Snapshots are under way all the time, and what is kept stays small.
+/// Flags for frequent snapshots and short retention.
 const FLAGS: [&str; 8] = [
     "-snapshot-log-bytes",
     "131072",
@@ -73,7 +73,7 @@ impl FullDiskRig {
         }
     }
 
-    /// Fills the disks of some nodes under load, looks at what the cluster does, and makes room again.
+    /// Fills some nodes' disks under load, checks the cluster's behaviour, then frees the space.
     async fn cycle(&mut self, full: &[usize]) {
         let writers =
             Writers::start_with_values(&self.cluster.addresses(), CLIENTS, MOST_VALUE_BYTES);
@@ -88,7 +88,7 @@ impl FullDiskRig {
         if full.len() > self.cluster.nodes().len() / 2 {
             self.assert_refuses().await;
         } else {
-            // The others go on, under another leader if need be.
+            // The other nodes keep accepting writes, electing a new leader if needed.
             writers.wait_acknowledged(50, NOTICED_WITHIN).await;
         }
         self.assert_reads().await;
@@ -122,7 +122,7 @@ impl FullDiskRig {
             for kind in kinds {
                 let what = format!("{} refuses {}", node.name(), kind("a change"));
                 let refusal = wait_for(&what, NOTICED_WITHIN, async || {
-                    // What was not refused may be written, at once or when there is space.
+                    // A write that was not refused may be applied, now or once space is freed.
                     self.tried += 1;
                     let key = format!("refused-{}", self.tried);
                     match answer(node, &kind(&key)).await {
@@ -200,7 +200,7 @@ async fn answer(node: &TestNode, request: &Request) -> Result<Response, String> 
         .map_err(|error| error.to_string())
 }
 
-/// Waits until a node says that its disk is in one of these states.
+/// Waits until a node reports one of these disk states.
 async fn wait_disk(node: &TestNode, states: &[&str]) {
     let what = format!("the disk of {} is {states:?}", node.name());
     wait_for(&what, NOTICED_WITHIN, async || {
@@ -285,7 +285,7 @@ async fn a_multi_master_write_that_meets_a_full_disk_is_undone() {
     if let Some(what) = loop_disk::missing() {
         return skipped(&format!("a full disk needs {what}"));
     }
-    // With so small a reserve, the write is admitted by the free space from before the disk was filled.
+    // With this small reserve, the write is admitted based on an outdated free-space reading.
     let single = Cluster::builder()
         .nodes(1)
         .args(&["-disk-reserve-bytes", "1"]);

@@ -1,4 +1,4 @@
-//! Nodes that are far from each other: each message and each new connection takes its time.
+//! High-latency links, which delay every message and every new connection.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The commands of the documentation do what their pages say: each block of `sh run` runs in a shell, in the order
-//! of its page, beside the three nodes of the README.
+//! Tests the commands in the documentation. Each `sh run` block runs in a
+//! shell, in page order, against the README's three nodes.
 //!
 //! `curl` gets flags with which a refused request fails. A line that starts a node
 //! returns when the node is ready. Ports are replaced by free ones.
@@ -42,7 +42,7 @@ conclave() {
 }
 "#;
 
-/// Returns the numbered lines of the blocks that are to run, each with its fence's line before it.
+/// Returns each runnable block as (line number of its fence, lines).
 fn blocks(page: &str) -> Vec<(usize, Vec<&str>)> {
     let mut blocks = Vec::new();
     let mut lines = (1..).zip(page.lines());
@@ -67,7 +67,7 @@ async fn run(name: &str) {
     assert_eq!(start.len(), 3, "the README starts three nodes");
     let mut script = format!("{PRELUDE}\n{}\n", start.join("\n"));
     let pages = [("README.md", &readme), (name, &page)];
-    // The other pages go on where the README ends.
+    // The other pages continue from the README's final state.
     let needed = if name == "README.md" { 1 } else { 2 };
     for (name, page) in &pages[..needed] {
         let blocks = blocks(page);

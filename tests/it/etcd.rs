@@ -62,8 +62,8 @@ async fn serializable_reads_are_found_not_linearizable(binary: &Path, seed: u64)
     measured(&format!("etcd: {record}; {found}"));
 }
 
-/// Returns what the watchers ask for and how they break off. The keys of a campaign begin with its
-/// seed and are numbered.
+/// Returns each watcher's subscription and disconnect behaviour. A campaign's
+/// keys are numbered and prefixed with its random seed.
 fn plans(seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
     let ones = format!("c/{seed:x}/1");
@@ -107,7 +107,7 @@ async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, 
     let mut wrong = canon.against(&written);
     let mut delivered = 0;
     for (watcher, plan) in watchers.into_iter().zip(plans) {
-        // etcd says nothing of the changes that a watcher has not asked for.
+        // etcd reports nothing about changes outside a watcher's subscription.
         let asked = canon.select(&plan.subscription);
         let newest = asked.last().expect("a change of each kind").revision;
         let verdict = check(&watcher.finish(newest).await, &canon, None);

@@ -18,12 +18,12 @@ const CLIENTS: usize = 4;
 const MOST_VALUE_BYTES: usize = 4_000;
 /// Longest time until the log is written again.
 const FAILED_WITHIN: Duration = Duration::from_secs(10);
-/// From the failed call to the end of the process.
+/// Maximum time from the failed system call to process exit.
 const ENDED_WITHIN: Duration = Duration::from_secs(1);
-/// What the node's log says, once for each failure.
+/// The message logged once per failure.
 const LINE: &str = "the log cannot be written: this node stops";
 
-/// Starts a cluster whose nodes' logs can be made to fail, each by its own folder.
+/// Starts a cluster with log failure injection, controlled through one folder per node.
 async fn start() -> (Cluster, Vec<PathBuf>) {
     let mut cluster = Cluster::builder().alone().start().await;
     let library = FAILING_LOG.compile(cluster.folder());
@@ -73,7 +73,7 @@ async fn a_log_that_fails_ends_its_node_and_nothing_else() {
         let log = cluster[node].stderr();
         assert_eq!(log.matches(LINE).count(), said + 1, "{what}: {log}");
         assert!(log.contains("Input/output error"), "{what}: {log}");
-        // The others go on.
+        // The other nodes keep accepting writes.
         writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
         for file in [&switch, &failed] {
             fs::remove_file(file).expect("the file is there");

@@ -18,7 +18,7 @@ async fn a_killed_leader_loses_no_acknowledged_write() {
     cluster[leader].kill();
     writers.wait_acknowledged(300, RECOVERED_WITHIN).await;
 
-    // It comes back by itself, with nothing but its directory.
+    // The node rejoins on its own, using only its data directory.
     cluster[leader].start().await;
     writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
     let history = writers.stop().await;
@@ -76,7 +76,7 @@ async fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
 
 #[tokio::test]
 async fn a_node_that_missed_more_than_the_log_keeps_catches_up_by_snapshot() {
-    // The log is purged in steps of 4,096 entries, behind what `-snapshot-log-keep` keeps.
+    // The log is purged in steps of 4,096 entries, beyond those kept by `-snapshot-log-keep`.
     const KEEP: u64 = 100;
     const PURGE_STEP: u64 = 4_096;
     let flags = ["-snapshot-log-bytes", "65536", "-snapshot-log-keep", "100"];
@@ -112,7 +112,7 @@ async fn a_node_that_missed_more_than_the_log_keeps_catches_up_by_snapshot() {
     assert!(cluster[away].status_number("snapshot_index").await > behind);
     history.assert_kept(&cluster[away], "stale").await;
 
-    // What came by snapshot is as durable as what came by log.
+    // State received in a snapshot is as durable as state received through the log.
     cluster[away].kill();
     cluster[away].start().await;
     cluster.assert_converged().await;
@@ -244,7 +244,7 @@ async fn without_a_majority_stale_reads_go_on_and_nothing_else() {
         assert_problem(&answer, 503, "no_leader");
         assert_eq!(answer.json()["applied"], "no", "{request}: {answer:?}");
     }
-    // Its own view never needs a quorum; readiness does.
+    // Status and liveness need no quorum; readiness does.
     assert_eq!(node.status().await["node"], node.name());
     node.get("/livez").await.expect_status(200);
     node.get("/readyz").await.expect_status(503);
@@ -271,7 +271,7 @@ async fn a_leader_that_lost_its_majority_promises_nothing() {
     let started = Instant::now();
     let read = node.get("/api/keys/a?level=consistent").await;
     assert_problem(&read, 503, "no_leader");
-    // Its proposal may still be committed when the others return: unknown, or refused before.
+    // The write is either refused upfront or has an unknown outcome, since it may commit later.
     let write = node.put("/api/keys/a", "2").await;
     let body = write.json();
     match write.status {
@@ -329,7 +329,7 @@ async fn a_restart_of_all_nodes_keeps_everything() {
         history.assert_kept(node, "consistent").await;
     }
 
-    // And once more in the clean way.
+    // Repeat with a graceful shutdown.
     for node in cluster.nodes_mut() {
         node.terminate();
     }

@@ -1,4 +1,4 @@
-//! Clusters that form from a list: start orders, wiped disks, other lists, consens' environment.
+//! Cluster formation from a peer list: start orders, wiped disks, mismatched lists, consens' environment variables.
 
 use std::fs;
 use std::net::TcpListener;
@@ -10,18 +10,18 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 const CONSENS: &str = include_str!("../golden/consens.txt");
-/// Longest time until a write is everywhere.
+/// Timeout for a write to reach every node.
 const READ_WITHIN: Duration = Duration::from_secs(20);
-/// A lost member's name is free after 10 s, and a join is tried again all the time.
+/// A lost member's name is released after 10 s, and joins are retried continuously.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
-/// Longest time until a start that cannot succeed has ended.
+/// Timeout for a node that cannot start to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 /// In which order the nodes are started.
 #[derive(Debug, Clone, Copy)]
 enum StartOrder {
     AtOnce,
-    /// The next one only when the one before it waits.
+    /// Each node starts only once the previous node is waiting.
     OneByOne,
     Reversed,
 }
@@ -91,7 +91,7 @@ async fn nodes_killed_while_they_form_become_one_cluster() {
         }
         for _ in 0..6 {
             let index = random.below(3);
-            // Any moment of forming, which takes a few hundred milliseconds.
+            // Pick a random moment during formation, which takes a few hundred milliseconds.
             let look = random.below(20);
             for _ in 0..look {
                 drop(cluster[index].here().await);
@@ -113,7 +113,7 @@ async fn a_wiped_member_of_a_list_joins_again_by_itself() {
     cluster[wiped].kill();
     fs::remove_dir_all(cluster[wiped].data_dir()).expect("wipe");
     cluster[wiped].spawn();
-    // Its old member may still be thought alive.
+    // The cluster may still consider the node's old identity alive.
     cluster[wiped].wait_says(&["cannot join yet"]).await;
     assert_one_cluster(&cluster).await;
     assert!(cluster[wiped].status_number("id").await > old);
@@ -141,7 +141,7 @@ async fn a_founder_that_was_removed_before_it_knew_its_place_becomes_a_new_membe
     let mut cluster = listed(3).await;
     start(&mut cluster, StartOrder::AtOnce).await;
     let leader = cluster.leader().await;
-    // The first founder led the attempt: it is the one to be asked.
+    // The first founder coordinated the attempt, so it is the node to query.
     let text = fs::read_to_string(cluster[0].data_dir().join("node.json")).expect("an identity");
     let identity: Value = serde_json::from_str(&text).expect("JSON");
     let first = &identity["founding"]["founders"][0]["member"]["name"];
@@ -185,14 +185,14 @@ async fn two_of_three_wiped_disks_never_make_another_cluster() {
     for node in cluster.nodes_mut() {
         node.kill();
     }
-    // Set aside instead of wiped, to bring them back later.
+    // Move the directories aside instead of wiping them, to restore them later.
     let aside = |node: &TestNode| node.data_dir().with_extension("aside");
     for index in [0, 1] {
         let node = &cluster[index];
         fs::rename(node.data_dir(), aside(node)).expect("set aside");
         cluster[index].spawn();
     }
-    // The one with the data is away: they wait for it, and say so.
+    // The node with the data is down. The empty nodes wait for it and report why.
     let third = cluster[2].http_address();
     cluster[0].wait_says(&[&third, "is unreachable"]).await;
     cluster[1].wait_says(&[&third, "is unreachable"]).await;
@@ -242,7 +242,7 @@ async fn a_later_node_joins_a_listed_cluster() {
     let mut cluster = listed(2).await;
     start(&mut cluster, StartOrder::AtOnce).await;
     let index = cluster.add_node();
-    // Not all members need be listed, and one that is away is not waited for.
+    // The list may be incomplete, and an unreachable entry does not block the join.
     let nobody = format!("localhost:{}", Ports::reserve().http);
     let list = format!("{},{nobody}", cluster[0].http_address());
     cluster[index].add_args(["-cluster", &list]);
@@ -250,7 +250,7 @@ async fn a_later_node_joins_a_listed_cluster() {
     assert_one_cluster(&cluster).await;
 }
 
-/// Gives the nodes the environment that consens' document gives them, with their own ports.
+/// Sets the environment variables from consens' documentation, with each node's own ports.
 fn as_consens(cluster: &mut Cluster) {
     let urls: Vec<_> = cluster
         .nodes()
@@ -284,7 +284,7 @@ async fn consens_own_environment_forms_a_cluster_and_join_catches_up() {
         start(&mut cluster, ORDERS[round % 3]).await;
         play_consens(&cluster).await;
 
-        // ^C, a write meanwhile, and the third one is back with JOIN.
+        // Stop the third node, write while it is down, then restart it with JOIN.
         cluster[2].stop().await;
         cluster[0]
             .put("/mykey", "meanwhile")
@@ -405,7 +405,7 @@ async fn a_pledged_directory_does_not_start_alone() {
     assert!(cluster[0].stderr().contains("pledged to `elsewhere`"));
 }
 
-/// Returns the format that directories have, from one that is made and removed.
+/// Returns the data directory format, read from a throwaway directory.
 async fn format_of(cluster: &mut Cluster) -> Value {
     cluster[0].start().await;
     cluster[0].kill();

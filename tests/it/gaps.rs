@@ -22,7 +22,7 @@ async fn writes_pause_only_briefly_when_the_leader_is_killed() {
     let mut kept = None;
     for _ in 0..rounds(8, 200) {
         let mut addresses = cluster.addresses();
-        // One client per node, each with a pause of its own: the worst counts.
+        // One client per node measures its own write pause; the longest counts.
         let mut clients = Vec::new();
         for _ in 0..addresses.len() {
             clients.push(Writers::start(&addresses, 1));

@@ -13,7 +13,7 @@ const CONNECTIONS: usize = 700;
 /// Timeout for a node's response on one connection.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// More than a node keeps of one peer, and than its other peers need.
+/// More connections than a node keeps for one peer or needs for its other peers.
 const KEPT: usize = 40;
 
 /// What a connection is for.
@@ -44,7 +44,7 @@ fn hello(purpose: LinkPurpose, from: &Value, to: &Value) -> Vec<u8> {
     [&length.to_be_bytes()[..], &frame].concat()
 }
 
-/// Makes a connection and returns it once the node has welcomed it.
+/// Opens a connection and completes the handshake.
 fn connect(address: &str, hello: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(address).expect("the node listens");
     let limited = stream.set_read_timeout(Some(ANSWERED_WITHIN));

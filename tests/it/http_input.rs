@@ -1,5 +1,5 @@
-//! Requests at and beyond every limit: each gets the status that the contract names, and harms
-//! nobody else. One node.
+//! Requests at and beyond every limit, on one node. Each gets its documented
+//! status and affects no other client.
 
 use std::time::{Duration, Instant};
 
@@ -9,9 +9,9 @@ use conclave_tests::{Cluster, Request};
 const KEY_BYTES: usize = 1_024;
 const VALUE_BYTES: usize = 1 << 20;
 const BODY_BYTES: usize = 8 << 20;
-/// Longest time until the server has closed a connection whose request does not come.
+/// Timeout for the server to close a connection whose request never arrives.
 const CLOSED_WITHIN: Duration = Duration::from_secs(60);
-/// Longest time for somebody else's request meanwhile, on a busy machine.
+/// Timeout for another client's concurrent request, on a busy machine.
 const SERVED_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test]
@@ -140,7 +140,7 @@ async fn values_have_at_most_a_mebibyte_and_bodies_eight() {
     }
     assert_eq!(node.get("/api/keys/a").await.body.len(), VALUE_BYTES);
 
-    // Refused from the length that is announced, before any of it is sent.
+    // Refused based on `Content-Length`, before the body is sent.
     for target in ["/key", "/api/keys/a"] {
         let mut connection = ClientSocket::open(&node.http_address())
             .await
@@ -166,7 +166,7 @@ async fn a_body_of_chunks_without_end_is_refused_at_the_limit() {
     while sent < 4 * BODY_BYTES && connection.send_raw(&chunk).await.is_ok() {
         sent += chunk.len();
     }
-    // The answer may be lost with the reset of a connection that is closed with unread input.
+    // Closing a connection with unread input resets it, which may lose the response.
     if let Ok(refused) = connection.read_response("POST").await {
         assert_problem(&refused, 413, "too_large");
     }
@@ -387,7 +387,7 @@ async fn a_request_that_is_no_http_is_refused_and_closed() {
         let said = String::from_utf8_lossy(&said);
         assert!(said.is_empty() || said.starts_with("HTTP/1.1 4"), "{said}");
     }
-    // A head without end is cut off at some size.
+    // Endless headers are cut off at a size limit.
     let mut connection = ClientSocket::open(&address).await.expect("a connection");
     let mut head = b"GET / HTTP/1.1\r\nHost: h\r\nX: ".to_vec();
     head.extend(vec![b'x'; 1 << 20]);

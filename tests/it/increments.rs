@@ -1,6 +1,6 @@
 //! Compare-and-set increments, retried until they succeed: each is applied exactly once despite faults.
 //!
-//! CI makes 5,000; `CONCLAVE_TEST_FULL=1` 100,000.
+//! CI makes 5,000 increments; `CONCLAVE_TEST_FULL=1` makes 100,000.
 
 use std::time::{Duration, Instant};
 
@@ -34,8 +34,8 @@ async fn increments_count_once_each_whatever_is_cut() {
     panic!("in {RUNS} runs {replays} increments were repeated and {settled} settled (seed {seed})");
 }
 
-/// Has clients count while everything fails once, or twenty times, and checks that each increment
-/// counts once.
+/// Runs increments while each fault is injected once (20 times in a full run),
+/// and checks that each increment applies exactly once.
 async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> CounterTally {
     let rounds = settings::rounds(1, 20);
     let wanted = 5_000 * rounds as u64;
@@ -76,7 +76,7 @@ async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> Counte
     tally
 }
 
-/// What is done to a cluster while it counts.
+/// A fault injected during the increments.
 #[derive(Debug, Clone, Copy)]
 enum CounterFault {
     IsolateLeader,
@@ -108,7 +108,7 @@ impl CounterFault {
         faults.into()
     }
 
-    /// Makes the fault, and takes it back after `hold`.
+    /// Injects the fault and heals it after `hold`.
     async fn make(self, cluster: &mut Cluster, links: &Links, random: &mut Random, hold: Duration) {
         let leader = cluster.leader().await;
         let follower = (leader + 1 + random.below(2)) % 3;
@@ -129,7 +129,7 @@ impl CounterFault {
             }
         })
         .await;
-        // Some of what was held arrives late, and some never.
+        // Held messages are sometimes delivered late and sometimes dropped.
         if matches!(self, Self::Reset) || random.one_in(2) {
             for (one, other) in [(0, 1), (0, 2), (1, 2)] {
                 links.reset(one, other);

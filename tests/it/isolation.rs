@@ -1,5 +1,5 @@
-//! Nodes that are cut off while their processes run: what they still answer, and how old it is.
-//! Replay the random faults: `CONCLAVE_TEST_SEED`; more: `CONCLAVE_TEST_READS`.
+//! Partitioned nodes: which reads they still serve, and how stale. `CONCLAVE_TEST_SEED` replays the
+//! faults; `CONCLAVE_TEST_READS` extends the run.
 
 use std::time::{Duration, Instant};
 
@@ -15,15 +15,15 @@ use conclave_tests::{Cluster, Request, TestNode, Writers, settings, wait_for};
 
 /// Longest election timeout, which is the leader's lease.
 const LEASE: Duration = Duration::from_millis(800);
-/// The harness and a busy machine may be that much later than the server.
+/// Allowance for delays in the harness on a busy machine.
 const SLACK: Duration = Duration::from_millis(500);
 /// Longest time until a `consistent` read at a node without a quorum is refused.
 const REFUSED_WITHIN: Duration = Duration::from_secs(3);
-/// How long a cut-off node is watched, from the cut on.
+/// How long a node is observed after it is partitioned.
 const WATCHED: Duration = Duration::from_millis(4_500);
 /// Allowed difference between the reported age and the clock.
 const CLOCK_SLACK: Duration = Duration::from_millis(100);
-/// By how much a stale read may be older than it says: one message delay, and the harness.
+/// How far a stale read may exceed its reported age: one message delay plus harness overhead.
 const AGE_SLACK: Duration = Duration::from_millis(50);
 
 #[tokio::test]
@@ -99,7 +99,7 @@ async fn a_cut_off_leader_refuses_what_needs_a_quorum_and_tells_its_age() {
     }
 }
 
-/// Reads `consistent` until the watch ends, expects 503 and returns the longest wait for it.
+/// Repeats `consistent` reads while observing the node. Expects 503 and returns the highest latency.
 async fn slowest_refusal(node: &TestNode, cut: Instant) -> Duration {
     let mut worst = Duration::ZERO;
     let mut client = node.client();
@@ -116,8 +116,8 @@ async fn slowest_refusal(node: &TestNode, cut: Instant) -> Duration {
     worst
 }
 
-/// Reads `default` until the watch ends, expects 200 or 503 and returns how long after the cut
-/// the last 200 came.
+/// Repeats `default` reads while observing the node, expecting 200 or 503.
+/// Returns the time from the cut to the last 200.
 async fn last_default_answer(node: &TestNode, cut: Instant) -> Duration {
     let mut last = Duration::ZERO;
     let mut client = node.client();
@@ -144,8 +144,8 @@ async fn stale(node: &TestNode, key: &str) -> conclave_tests::Response {
     response
 }
 
-/// Reads `stale` from a moment after the cut until the watch ends: always 200, and an age that
-/// grows as the clock does.
+/// Repeats `stale` reads after the cut. Each must return 200, with an age that
+/// grows in step with the clock.
 async fn assert_age_keeps_pace(node: &TestNode, cut: Instant) {
     let mut first = None;
     let mut samples = 0;
@@ -155,7 +155,7 @@ async fn assert_age_keeps_pace(node: &TestNode, cut: Instant) {
         let response = stale(node, "k").await;
         let ended = Instant::now();
         let age = age_of(&response).unwrap_or_else(|| panic!("{}: {response:?}", node.name()));
-        // What was on its way when the links were cut has arrived by then.
+        // After `SLACK`, messages in flight at the time of the cut have arrived.
         if began.duration_since(cut) >= SLACK {
             let (first_began, first_ended, first_age) = *first.get_or_insert((began, ended, age));
             let grown = age.checked_sub(first_age).expect("an age that grows");
@@ -179,7 +179,7 @@ async fn assert_age_keeps_pace(node: &TestNode, cut: Instant) {
 
 #[tokio::test]
 async fn a_node_that_has_much_to_catch_up_on_shows_the_newest_at_consistent_or_nothing() {
-    // More than goes over and is applied before the first answer of the leader.
+    // More writes than can be replicated and applied before the leader's first response.
     const WRITES: usize = 200;
     let cluster = Cluster::builder().links().start().await;
     let leader = cluster.leader().await;

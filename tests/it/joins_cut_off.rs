@@ -6,7 +6,7 @@ use std::time::Duration;
 use conclave_tests::{Client, Cluster, Ports, Request, TestNode, wait_closely_for, wait_for};
 use serde_json::{Value, json};
 
-/// Longest time until a start that cannot succeed has ended.
+/// Timeout for a node that cannot start to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 const JOINED_WITHIN: Duration = Duration::from_secs(30);
 
@@ -29,7 +29,7 @@ fn change_identity(node: &TestNode, changes: &[(&str, Value)]) {
     fs::write(path, identity.to_string()).expect("a written file");
 }
 
-/// Has it look like that of a node whose leader died before it had added it, and which was told so.
+/// Edits `node.json` as if the leader had died before adding the node, and the node had been notified.
 fn as_never_added(node: &TestNode) {
     change_identity(
         node,
@@ -51,7 +51,7 @@ async fn assert_refuses(node: &mut TestNode, words: &[&str]) {
     }
 }
 
-/// Adds a node that stays a learner: with a voter away, another voter would be one more to lose.
+/// Adds a node that stays a learner, because promotion while a voter is down would put the quorum at risk.
 async fn with_learner() -> (Cluster, usize) {
     let mut cluster = Cluster::start().await;
     let away = cluster.followers().await[0];
@@ -132,7 +132,7 @@ async fn a_join_anew_that_comes_to_nothing_changes_nothing() {
     args.extend(["-join", &nobody, "-join-timeout", "1s"].map(str::to_owned));
     cluster[index].set_args(args);
     assert_refuses(&mut cluster[index], &["could not join", &nobody]).await;
-    // Without -join it is what it was: nothing may begin a cluster of its own here.
+    // Without -join the node stays removed: it must not start a new cluster.
     cluster[index].set_args(usual);
     assert_refuses(&mut cluster[index], &["removed", "-join", "data directory"]).await;
     assert_eq!(identity(&cluster[index]), before);
@@ -200,7 +200,7 @@ async fn cut_off_until_invited_twice(
             cluster.assert_converged().await;
             return;
         }
-        // It was added before the leader died.
+        // The node was added before the leader died.
         let member = format!("/api/cluster/members/{}", cluster[index].name());
         cluster[others[0]].delete(&member).await.expect_status(200);
         cluster[index].kill();
@@ -222,7 +222,7 @@ async fn a_join_whose_leader_dies_is_finished_by_the_next_one() {
         }
         cluster[index].spawn();
     };
-    // It asks by itself.
+    // The joining node retries on its own.
     let tell = async |_member: &TestNode, _node: &TestNode| String::new();
     cut_off_until_invited_twice(join, tell).await;
 }
@@ -236,7 +236,7 @@ async fn a_node_whose_leader_dies_while_it_adds_it_is_added_by_the_next_one() {
         let ask = Request::post("/api/cluster/members", asked_for(&cluster[index]));
         let mut client = Client::new(cluster[leader].http_address());
         tokio::spawn(async move {
-            // Until it is invited; the answer is lost.
+            // Retry until the node is invited; that response is lost.
             while let Ok(answer) = client.send(&ask).await
                 && answer.status != 201
             {}

@@ -1,9 +1,9 @@
-//! `kill -9` again and again, of the leader, of another node and of all at once: nothing acknowledged is
-//! lost and every directory opens; and two nodes of five that stay dead are not missed.
+//! Repeated `kill -9` of the leader, a follower or all nodes: no acknowledged write is lost and
+//! every data directory opens. A five-node cluster also keeps working with two nodes down.
 //!
-//! CI kills 6 times; `CONCLAVE_TEST_FULL=1` 1,000 times, with a million writes between the kills, in
-//! three clusters at once: on two cores they are no faster than one, but crowd each other.
-//! `CONCLAVE_TEST_SEED` repeats the distances between them.
+//! CI kills 6 times. `CONCLAVE_TEST_FULL=1` kills 1,000 times over a million
+//! writes, in three concurrent clusters to add contention. `CONCLAVE_TEST_SEED`
+//! replays the intervals between kills.
 
 use std::time::{Duration, Instant};
 
@@ -38,12 +38,12 @@ struct KillRig {
     acknowledged: usize,
     /// The longest time without an acknowledged write at each kill of the leader.
     pauses: Vec<Duration>,
-    /// From the kill of all nodes to the first of the next writes.
+    /// Time from killing all nodes to the next acknowledged write.
     outages: Vec<Duration>,
 }
 
 impl KillRig {
-    /// Kills so many times, with about so many writes between two kills.
+    /// Performs `kills` kills, about `writes` writes apart.
     async fn run(random: Random, kills: usize, writes: usize) -> Self {
         let mut killed = Self {
             cluster: Cluster::start().await,
@@ -62,7 +62,7 @@ impl KillRig {
         killed
     }
 
-    /// Kills so many times under load, and checks that all that was acknowledged is there.
+    /// Performs `count` kills under load and checks that no acknowledged write is lost.
     async fn round(&mut self, first: usize, count: usize, writes: usize) {
         let writers = Writers::start(&self.cluster.addresses(), CLIENTS);
         let mut leaders = Vec::new();
@@ -89,7 +89,7 @@ impl KillRig {
         history.remove_all(&self.cluster[node]).await;
     }
 
-    /// Kills, waits for a write and starts what was killed.
+    /// Kills the victim, restarts it, and waits for writes to resume.
     async fn kill(&mut self, victim: Victim, writers: &Writers) {
         let leader = self.cluster.leader().await;
         let nodes = self.cluster.nodes().len();
@@ -117,7 +117,7 @@ async fn kills_of_the_leader_of_another_and_of_all_lose_no_acknowledged_write() 
     let writes = rounds(20, 1_000);
     let began = Instant::now();
     let mut random = Random::new(seed);
-    // Together on one thread; their clients are on others.
+    // All clusters are driven from one thread; their clients run on other threads.
     let (local, mut running) = (LocalSet::new(), JoinSet::new());
     for _ in 0..clusters {
         let random = Random::new(random.number());

@@ -6,10 +6,10 @@ use std::time::Duration;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::{Cluster, wait_for};
 
-/// Largest piece that passes, bytes.
+/// Largest chunk that the link delivers, in bytes.
 const LARGEST: usize = 1_400;
 const LARGE_VALUE: usize = 100_000;
-/// Longest time until a leader says that it commits nothing.
+/// Timeout for a leader to report that it cannot commit.
 const SAID_WITHIN: Duration = Duration::from_secs(15);
 
 /// Loses large messages between a node and all others.

@@ -16,7 +16,7 @@ use conclave_tests::{Cluster, Random, Request, Writers, wait_closely_for, wait_f
 const VALUE_BYTES: usize = 256 << 10;
 /// Clients that write the large values.
 const LOADERS: usize = 4;
-/// The log is purged in steps of this many entries, behind what the flag keeps.
+/// Number of log entries purged at a time.
 const PURGE_STEP: u64 = 4_096;
 /// Kills between two checks; what was written is then removed, so that the state stays as large as it is.
 const BETWEEN_CHECKS: usize = 20;
@@ -31,9 +31,9 @@ struct KillCounts {
     /// Kills of the receiver and of the sender.
     receivers: usize,
     senders: usize,
-    /// Of both, those with an unfinished snapshot on the receiver's disk.
+    /// Kills of either kind that left a partial snapshot on the receiver's disk.
     under_way: usize,
-    /// Answers of the receiver that were looked at.
+    /// Number of receiver responses checked.
     looks: usize,
 }
 
@@ -114,8 +114,8 @@ async fn a_large_snapshot_arrives_whole_or_not_at_all() {
     ));
 }
 
-/// Kills and removes new nodes while their first snapshot comes, until one had nothing of it yet: it
-/// knows no member, and joins through the address that it is started with.
+/// Kills and removes new nodes during their first snapshot transfer, until one has received nothing
+/// yet. That node has no member list and must join through its configured address.
 async fn remove_before_it_knows_anybody(cluster: &mut Cluster) {
     const NEWCOMERS: usize = 10;
     let leader = cluster.leader().await;
@@ -163,7 +163,7 @@ pub(super) async fn load(cluster: &Cluster, large: usize) {
     }
 }
 
-/// Checks and removes what was written so far, and lets other writers go on.
+/// Verifies and deletes the writes so far, then starts new writers.
 async fn begin_anew(cluster: &Cluster, away: usize, writers: Writers) -> Writers {
     let history = writers.stop().await;
     let leader = cluster.leader().await;
@@ -174,8 +174,8 @@ async fn begin_anew(cluster: &Cluster, away: usize, writers: Writers) -> Writers
     Writers::start(&cluster.addresses(), 8)
 }
 
-/// Kills a node, and lets the others go on until their logs no longer reach back to it. Returns the
-/// last index that it has applied.
+/// Kills a node and waits until the other nodes have purged the log entries it
+/// needs. Returns its last applied index.
 pub(super) async fn leave_behind(cluster: &mut Cluster, away: usize, writers: &Writers) -> u64 {
     let behind = cluster[away].status_number("applied_index").await;
     cluster[away].kill();
@@ -189,7 +189,7 @@ pub(super) async fn leave_behind(cluster: &mut Cluster, away: usize, writers: &W
         written = cluster[others[0]].status_number("applied_index").await;
     }
     for other in others {
-        // Any of them may lead.
+        // Any of the other nodes may be the leader.
         let answer = cluster[other].post("/api/cluster/snapshot", "").await;
         answer.expect_status(200);
         wait_for("the log lets go", SENT_WITHIN, async || {
@@ -204,8 +204,8 @@ pub(super) async fn leave_behind(cluster: &mut Cluster, away: usize, writers: &W
     behind
 }
 
-/// Looks at a node until it has the snapshot, or, with `until`, until that moment. Returns whether
-/// it has it.
+/// Polls a node until the snapshot is installed or `until` passes. Returns
+/// whether the snapshot is installed.
 async fn arrives(
     node: &TestNode,
     behind: u64,
@@ -248,8 +248,8 @@ async fn leader_of(cluster: &Cluster, away: usize) -> usize {
     leader
 }
 
-/// Chooses when something is killed: half of the times at any moment, half as soon as the snapshot is
-/// seen to come, or a little later.
+/// Chooses the time of a kill: at random in half of the rounds, otherwise just
+/// after the snapshot transfer starts.
 async fn moment(node: &TestNode, round: usize, took: Duration, random: &mut Random) -> Instant {
     let share = random.below(1_000) as f64 / 1_000.0;
     if round % 4 >= 2 {

@@ -39,7 +39,7 @@ async fn a_campaign_with_stale_reads_is_found_not_linearizable() {
     report(&format!("{record}: {found}"));
 }
 
-/// Freezes leaders with reads of the level waiting for them, and judges what was seen.
+/// Pauses leaders with reads at `level` pending, and checks the resulting history.
 async fn freeze_leaders(
     cluster: &Cluster,
     level: &'static str,
@@ -56,7 +56,7 @@ async fn freeze_leaders(
     (late, checked)
 }
 
-/// Freezes a leader again and again until the checker has found something.
+/// Repeatedly pauses a leader until the checker finds a violation.
 ///
 /// # Panics
 ///
@@ -75,7 +75,7 @@ async fn assert_caught(cluster: &Cluster, level: &'static str, clocks: Clocks) {
 
 #[tokio::test]
 async fn a_thawed_leader_answers_no_default_read_from_before_its_pause() {
-    /// Pauses after which some reads that were asked late must have been answered.
+    /// Number of pauses within which some late read must be answered.
     const ANSWERED_WITHIN: usize = 5;
     let pauses = settings::number(settings::PAUSES, 3);
     let cluster = Cluster::start().await;
@@ -89,7 +89,7 @@ async fn a_thawed_leader_answers_no_default_read_from_before_its_pause() {
             checked.operations, late.answered
         ));
         checked.assert_linearizable();
-        // Each late read was asked when another leader had acknowledged newer writes.
+        // Each late read was sent after a new leader had acknowledged newer writes.
         if late.answered > 0 {
             break;
         }

@@ -1,4 +1,4 @@
-//! Listings: pages of one revision while writes go on, folders, streams of lines, counts.
+//! Listings: consistent pagination during writes, folders, line streams and counts.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,7 +69,7 @@ async fn pages_show_one_revision_while_writes_go_on() {
     let cluster = Cluster::start().await;
     let node = &cluster[cluster.followers().await[0]];
     fill(node, "w/page/", 250).await;
-    // They write below the same prefix.
+    // The writers use the prefix being listed.
     let writers = Writers::start(&cluster.addresses(), 4);
     writers.wait_acknowledged(20, Duration::from_secs(20)).await;
 
@@ -101,7 +101,7 @@ async fn pages_show_one_revision_while_writes_go_on() {
         filled.difference(&listed)
     );
 
-    // Exactly what was there at that revision, judged by each key's own creation.
+    // The listing must hold exactly the keys created up to that revision.
     let revision = revision.as_u64().expect("a revision");
     for attempt in writers.stop().await.attempts {
         if let WriteOutcome::Acknowledged { revision: created } = attempt.outcome {
@@ -304,6 +304,6 @@ async fn a_cursor_of_a_node_that_is_gone_is_refused_and_not_misread() {
         .expect_status(200);
     cluster[0].kill();
     cluster[0].start().await;
-    // The pin died with the process and the state has moved on: start again.
+    // The restart lost the pinned revision and the state has changed, so the cursor has expired.
     assert_problem(&cluster[0].get(&target).await, 410, "cursor_expired");
 }

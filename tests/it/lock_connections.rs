@@ -38,7 +38,7 @@ async fn an_open_connection_is_a_claim_and_its_end_passes_the_lock_on() {
         );
         others.push(other);
     }
-    // A claim of the other kind waits in the same queue, behind them.
+    // A session-based claim queues behind the connection-based claims.
     let fourth = queue(&cluster[0], "abc", "fourth", 3).await;
     let mut token = granted["token"].as_u64();
     drop(first);
@@ -95,7 +95,7 @@ async fn a_connection_is_kept_alive_and_told_when_its_claim_is_gone() {
     let granted = holder.expect("granted", SOON).await.json();
     let mut waiter = connect(&cluster[1], &connection("l")).await;
     waiter.expect("not_granted", SOON).await;
-    // Longer than the TTL: it is renewed.
+    // Wait longer than the TTL to show that the claims are renewed.
     for _ in 0..3 {
         for stream in [&mut holder, &mut waiter] {
             let ping = stream.expect("ping", Duration::from_secs(7)).await;

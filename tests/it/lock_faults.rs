@@ -24,7 +24,7 @@ const ENDED_WITHIN: Duration = Duration::from_secs(30);
 /// TTL of a holder that vanishes. Its claim may outlive the TTL by `LATE`.
 const TTL: Duration = Duration::from_secs(2);
 const LATE: Duration = Duration::from_secs(3);
-/// Holders at a time, each with a lock of its own.
+/// Number of concurrent holders, each with its own lock.
 const AT_ONCE: usize = 25;
 
 #[tokio::test]

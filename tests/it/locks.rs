@@ -8,7 +8,7 @@ use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 use serde_json::{Value, json};
 
 pub(crate) const SOON: Duration = Duration::from_secs(5);
-/// What a claim may outlive its TTL by.
+/// How long a claim may outlive its TTL.
 pub(crate) const LATE: Duration = Duration::from_secs(3);
 
 fn claim(name: &str, owner: &str, ttl_ms: u64, wait_ms: u64) -> Request {
@@ -83,7 +83,7 @@ async fn release(node: &TestNode, held: &Holding) -> Response {
     .await
 }
 
-/// Returns what a lock's page says, whoever asks.
+/// Fetches a lock's status.
 pub(crate) async fn page(node: &TestNode, name: &str) -> Response {
     let request = Request::get(&format!("/api/locks/{name}?level=consistent"));
     node.send(&request.header("Accept", "application/json"))
@@ -127,7 +127,7 @@ async fn a_lock_is_granted_once_with_the_revision_of_the_grant_as_token() {
     let second = take(&cluster[2], "l", "two").await;
     assert!(second.token > first.token, "{second:?} after {first:?}");
     assert_ne!(second.session, first.session);
-    // Of another lock as well.
+    // Fencing tokens also increase across different locks.
     assert!(take(&cluster[1], "m", "two").await.token > second.token);
     cluster.assert_converged().await;
 }
@@ -162,7 +162,7 @@ async fn the_queue_is_first_come_first_served_over_all_nodes() {
         let mut client = cluster[number % 3].client();
         let request = claim("l", &format!("w{number}"), 60_000, 30_000);
         tasks.push(tokio::spawn(async move { client.send(&request).await }));
-        // The next one comes when this one is in the queue.
+        // Start the next waiter only once this waiter is queued.
         wait_for("a waiter in the queue", SOON, async || {
             let waiting = waiting(&cluster[1], "l").await;
             if waiting.len() == number + 1 {

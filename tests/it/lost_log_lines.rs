@@ -31,7 +31,7 @@ async fn logging_to(script: &str) -> Cluster {
     cluster
 }
 
-/// Ends the leader, and expects writes from the others. Returns the cluster and who led.
+/// Stops the leader and expects writes to continue. Returns the cluster and the old leader's index.
 async fn goes_on_without_its_log(script: &str) -> (Cluster, usize) {
     let mut cluster = logging_to(script).await;
     let leader = cluster.leader().await;

@@ -8,11 +8,11 @@ use conclave_tests::http::assert_problem;
 use conclave_tests::{Client, Cluster, Ports, Request, TestNode, Writers, said, wait_for};
 use serde_json::Value;
 
-/// Longest time until a node that was removed knows it.
+/// Timeout for a node to detect its own removal.
 const LEARNT_WITHIN: Duration = Duration::from_secs(15);
 /// No change of members or leader may hold writes up for longer.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// Silence, milliseconds, after which a leader has given up its connections to a member.
+/// Milliseconds without contact after which a leader has closed its connections to a member.
 const SILENT_MS: u64 = 4_000;
 const SILENT_WITHIN: Duration = Duration::from_secs(20);
 /// A start that is expected to fail ends within this time.
@@ -23,7 +23,7 @@ fn member(node: &TestNode, query: &str) -> String {
     format!("/api/cluster/members/{}{query}", node.name())
 }
 
-/// Waits until a node says that it was removed.
+/// Waits until a node reports that it was removed.
 async fn wait_removed(node: &TestNode) {
     let what = format!("{} knows that it was removed", node.name());
     wait_for(&what, LEARNT_WITHIN, async || {
@@ -36,11 +36,11 @@ async fn wait_removed(node: &TestNode) {
     .await;
 }
 
-/// Checks that a removed node serves its state as stale, and says why it does nothing else.
+/// Checks that a removed node serves stale reads and refuses other requests with a reason.
 async fn assert_serves_as_removed(node: &TestNode) {
     let target = "/api/keys/a";
     let stale = node.get(&format!("{target}?level=stale")).await;
-    // A node that was killed may not know of its last entries that they are committed.
+    // A killed node may not have learned that its last entries were committed.
     assert!(matches!(stale.status, 200 | 404), "{stale:?}");
     assert_eq!(stale.expect_header("conclave-consistency"), "stale");
     assert_eq!(stale.expect_header("conclave-known-leader"), "false");
@@ -230,7 +230,7 @@ async fn a_node_that_leaves_on_stop_is_no_member_afterwards() {
 
     cluster[others[0]].stop().await;
     cluster.wait_voters(1).await;
-    // The last one cannot leave, and its data is there when it starts again.
+    // The last member cannot leave, and keeps its data across a restart.
     let last = others[1];
     assert_eq!(cluster[last].stop().await.code(), Some(0));
     cluster[last].start().await;
@@ -305,7 +305,7 @@ async fn a_member_is_removed_by_its_name_through_a_node_that_missed_its_replacem
     cluster[old].start().await;
     let second = cluster[old].status_number("id").await;
     assert!(second > first, "{first} and {second}");
-    // Long enough that the leader has closed its connections to it, and opens them after a pause.
+    // Wait until the leader has closed its connections to the paused node and is backing off.
     wait_for("the silence of a paused node", SILENT_WITHIN, async || {
         let status = cluster[leader].status().await;
         let silent = status["followers"]
@@ -429,7 +429,7 @@ async fn a_leader_that_moves_to_another_address_is_found_there() {
         Ok(())
     })
     .await;
-    // The others reach it as followers reach their leader.
+    // Check that the other nodes can also reach this node when it leads.
     let body = format!(r#"{{"to":"{name}"}}"#);
     let leader = cluster.leader().await;
     cluster[leader]

@@ -1,5 +1,5 @@
-//! A cluster whose members change all the time while clients write. Repeat the changes:
-//! `CONCLAVE_TEST_SEED`; three hundred of them: `CONCLAVE_TEST_FULL=1`.
+//! Continuous membership changes under write load. `CONCLAVE_TEST_SEED` replays
+//! them; `CONCLAVE_TEST_FULL=1` makes 300.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,13 +10,13 @@ use conclave_tests::{
     Cluster, Ports, Random, Request, TestNode, Writers, said, settings, wait_for,
 };
 
-/// Members at the beginning; from one fewer to one more later.
+/// Initial member count; later it varies by one in either direction.
 const MEMBERS: usize = 5;
 /// Writes that must be acknowledged between two changes.
 const BETWEEN: u64 = 20;
 /// Keys that one `POST /key` takes.
 const KEYS_AT_ONCE: usize = 128;
-/// Longest time until all members agree on who they are.
+/// Timeout for all members to agree on the membership.
 const AGREED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +44,7 @@ struct Churn {
     cluster: Cluster,
     /// The members, by their index in the cluster.
     members: Vec<usize>,
-    /// One that is killed while others change.
+    /// A member that is kept down during a membership change.
     down: Option<usize>,
     random: Random,
 }
@@ -130,7 +130,7 @@ impl Churn {
             let answer = self.cluster[asked].send(request).await;
             match answer.status {
                 200 => Ok(()),
-                // It was done, and the answer lost.
+                // An earlier attempt removed the member, but its response was lost.
                 404 if answer.json()["code"] == "member_not_found" => Ok(()),
                 409 | 503 | 504 => Err(format!("{answer:?}")),
                 _ => panic!("{request}: {answer:?}"),
@@ -182,7 +182,7 @@ impl Churn {
             node.raft_address()
         );
         let ask = Request::post("/api/cluster/members?replace=true", body);
-        // The old one may have led: then there is no leader for a moment, or it still is the old one.
+        // If the wiped node was the leader, the reported leader may briefly be missing or outdated.
         wait_for("the wiped node is added", AGREED_WITHIN, async || {
             let answer = self.cluster[asked].send(&ask).await;
             match answer.status {

@@ -204,7 +204,7 @@ async fn a_dry_run_says_what_can_fail_and_changes_nothing() {
         .await;
     assert_problem(&refused, 409, "would_lose_quorum");
     assert_eq!(cluster[leader].status().await["members"], before);
-    // The one that is dead can go.
+    // The dead member can be removed.
     let dry = cluster[leader]
         .delete(&target(&names[0], "dry_run=true"))
         .await

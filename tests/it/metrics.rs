@@ -20,7 +20,7 @@ async fn scrape(node: &TestNode) -> MetricsPage {
     MetricsPage::parse(&response.text())
 }
 
-/// Returns what a node's `/metrics` says of requests for keys that came since.
+/// Returns the increase in key request counters between two `/metrics` scrapes.
 fn requests(now: &MetricsPage, before: &MetricsPage) -> BTreeMap<String, f64> {
     let mut grown = now.grown(before, "conclave_http_requests_total");
     grown.retain(|name, _| name.contains("route=\"keys\""));
@@ -181,7 +181,7 @@ fn points(series: &Value, name: &str) -> Vec<Option<f64>> {
     points.iter().map(Value::as_f64).collect()
 }
 
-/// Checks what holds for every answer.
+/// Checks the invariants of every series response.
 fn assert_shape(series: &Value, length: usize, step_ms: u64) {
     let numbers = series["times"].as_array().expect("times");
     let times: Vec<_> = numbers.iter().filter_map(Value::as_u64).collect();
@@ -256,7 +256,7 @@ async fn a_paused_node_has_a_gap_in_its_series() {
         let points = points(&series, name);
         assert!(gap.iter().all(|at| points[*at].is_none()), "{name}");
     }
-    // Nobody knows when within the gap things happened.
+    // The timing of activity within the gap is unknown.
     let after = gap.last().expect("a gap") + 1;
     assert_eq!(points(&series, "requests_per_s")[after], None);
     assert_eq!(keys[after], Some(1.0));

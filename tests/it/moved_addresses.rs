@@ -1,4 +1,4 @@
-//! Nodes that restart with new addresses, which the cluster does not know: it takes writes again.
+//! The cluster accepts writes again after nodes restart at new, unannounced addresses.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use conclave_tests::{Cluster, Ports, TestNode};
 
 const JOINED_WITHIN: Duration = Duration::from_secs(30);
-/// Longest time until a start that cannot succeed has ended.
+/// Timeout for a node that cannot start to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 #[tokio::test]
@@ -43,7 +43,7 @@ fn other_version(reason: &'static str) -> String {
             let mut frame = vec![0, 0, 0, length + 2, 1, length];
             frame.extend(reason.as_bytes());
             drop(stream.write_all(&frame));
-            // What is still to be read would turn the close into a reset.
+            // Unread input would turn the close into a reset.
             drop(stream.read(&mut [0; 256]));
         }
     });
@@ -86,7 +86,7 @@ async fn a_node_refuses_another_protocol_version_by_name() {
     );
 }
 
-/// Starts two nodes that are a cluster each.
+/// Starts two separate single-node clusters.
 async fn strangers() -> Cluster {
     let mut cluster = Cluster::builder().nodes(2).prepare().await;
     for node in cluster.nodes_mut() {
@@ -123,7 +123,7 @@ async fn a_node_that_holds_nothing_moves_into_another_cluster() {
             left.join("node.json").is_file(),
             "its old files are set aside"
         );
-        // The new identity is the directory's.
+        // The new identity is persisted in the data directory.
         cluster[1].kill();
         cluster[1].start().await;
         assert_eq!(cluster[1].status().await["cluster_id"], joined);
@@ -142,7 +142,7 @@ async fn a_move_that_would_lose_anything_is_refused_and_changes_nothing() {
         assert!(detail.contains(word), "no {word} in {problem}");
     };
     let (first, own) = (cluster[0].http_address(), cluster[1].http_address());
-    // It is there already.
+    // The node is already in that cluster.
     let stays = cluster[1].post("/cluster/join", &peers(&own)).await;
     let stays = stays.expect_status(200).json();
     assert_eq!(stays["Data"]["cluster_id"], before, "{stays}");
@@ -164,7 +164,7 @@ async fn a_move_that_would_lose_anything_is_refused_and_changes_nothing() {
     refused(&cluster[1], &first, "1 keys").await;
     cluster[1].delete("/api/keys/mine").await.expect_status(200);
 
-    // The other cluster refuses it: a live member has its name.
+    // The other cluster refuses the node because a live member has the same name.
     let index = cluster.add_node();
     let twin = TestNode::new(
         "node1",
@@ -202,7 +202,7 @@ async fn a_removed_node_that_another_cluster_refuses_goes_on_as_it_was() {
         .await
         .expect_status(200);
 
-    // Somebody has its name in the other cluster.
+    // The node's name is taken in the other cluster.
     let mut twin = TestNode::new(&name, &cluster.folder().join("twin"), Ports::reserve());
     twin.add_args(["-join", &first]);
     twin.start().await;

@@ -1,4 +1,4 @@
-//! Multi-master keys: every node takes reads and writes alone, and all become equal when they can.
+//! Multi-master keys: each node serves reads and writes independently, and connected nodes converge.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ use conclave_tests::{Cluster, Request, Response, TestNode, wait_for};
 use serde_json::Value;
 
 const KEYS: &str = "/api/multi/keys";
-/// Longest time until a change is everywhere.
+/// Timeout for a change to reach every node.
 const SOON: Duration = Duration::from_secs(10);
 
 async fn write(node: &TestNode, key: &str, value: &str) -> Response {
@@ -28,7 +28,7 @@ async fn write(node: &TestNode, key: &str, value: &str) -> Response {
     written
 }
 
-/// Waits until each of some nodes shows a value of a key; `None`: until there is none.
+/// Waits until the given nodes return `value` for a key; `None` means absent.
 async fn wait_shown(cluster: &Cluster, nodes: &[usize], key: &str, value: Option<&str>) {
     for &node in nodes {
         let what = format!("{value:?} for {key} on node{node}");

@@ -7,7 +7,7 @@ use conclave_tests::settings::rounds;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Client, Cluster, Request, wait_for};
 
-/// Clients that read from a leader when it thaws.
+/// Number of clients reading from a paused leader when it resumes.
 const READERS: usize = 6;
 
 /// Waits until one of these nodes leads; returns which.
@@ -40,7 +40,7 @@ async fn a_member_that_a_frozen_leader_has_missed_is_removed_through_it() {
         let id = cluster[added].status_number("id").await;
 
         let target = format!("/api/cluster/members/{}", cluster[added].name());
-        // It has the request when it thaws.
+        // The request is already queued when the paused node resumes.
         let (removed, ()) = tokio::join!(cluster[frozen].delete(&target), async {
             before_retry().await;
             cluster[frozen].resume();
@@ -104,7 +104,7 @@ async fn a_leader_that_thaws_says_how_old_its_values_are() {
         cluster[leader].put(key, "new").await.expect_status(200);
         let replaced = Instant::now();
 
-        // They have sent their first request when it thaws.
+        // The readers' first requests are already queued when the node resumes.
         let reader = |_| tokio::spawn(read_until_new(cluster[frozen].client(), key, replaced));
         let readers: Vec<_> = (0..READERS).map(reader).collect();
         before_retry().await;
@@ -130,14 +130,14 @@ async fn read_until_new(mut client: Client, key: &str, replaced: Instant) -> usi
         }
         old += 1;
         let age = Duration::from_millis(answer.expect_number("conclave-last-contact"));
-        // It is given in whole milliseconds.
+        // The age is reported in whole milliseconds.
         let bound = age + Duration::from_millis(1);
         assert!(bound >= least, "{bound:?} for {least:?}: {answer:?}");
         assert!(replaced.elapsed() < RECOVERED_WITHIN, "still {answer:?}");
     }
 }
 
-/// Waits until so many vote.
+/// Waits until the cluster has `count` voters.
 async fn wait_voters(cluster: &Cluster, count: u64) {
     wait_for("all vote", RECOVERED_WITHIN, async || {
         let view = cluster[0].get("/api/cluster").await.json();

@@ -1,5 +1,5 @@
-//! Copied data directories: an older copy in the place of the original, as after a virtual machine was set back, and
-//! one beside the original.
+//! Copied data directories: an older copy replaces the original, as after a VM
+//! rollback, or a copy runs alongside the original.
 
 use std::fs;
 use std::path::Path;
@@ -36,7 +36,7 @@ async fn a_copy_beside_its_original_waits_and_then_names_both_addresses() {
         assert!(last.contains(&node.http_address()), "{said}");
     }
 
-    // Without the original it is the node, which has moved.
+    // Once the original stops, the copy counts as the same node at a new address.
     cluster[0].stop().await;
     cluster[1].start().await;
 }

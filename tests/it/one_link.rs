@@ -9,8 +9,8 @@ use conclave_tests::said::measured;
 /// Longest time without writes: lease, election and a busy machine.
 const ELECTED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Leaves the leader one link, with so many of the voters dead, and writes through a node that it does not
-/// reach.
+/// Kills `dead` voters, cuts all but one of the leader's links, and writes
+/// through a node that the leader cannot reach.
 async fn write_without(voters: usize, dead: usize) {
     let mut cluster = Cluster::builder().nodes(voters).links().start().await;
     let leader = cluster.leader().await;

@@ -1,4 +1,4 @@
-//! The files of `packaging/` beside the server that they are for.
+//! Checks that the files in `packaging/` match the server.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +11,7 @@ fn packaging(name: &str) -> String {
     fs::read_to_string(path.join(name)).expect("a readable file")
 }
 
-/// Returns the metrics that a text names, without what a histogram or a counter adds to a name.
+/// Returns the metric names in a text, without histogram or counter suffixes.
 fn metrics(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let names = words.filter(|word| word.starts_with("conclave_"));

@@ -85,7 +85,7 @@ async fn a_value_is_read_as_it_was_and_written_back_as_a_new_revision() {
         .json();
     assert_eq!(next["versions"][0]["revision"], deleted, "{next}");
 
-    // Restoring makes a new revision, on its conditions.
+    // A restore creates a new revision and honours preconditions.
     let stale = Request::post(&format!("/api/keys/k?restore={first}&cas={second}"), "");
     assert_problem(&cluster[1].send(&stale).await, 412, "precondition_failed");
     let restore = Request::post(&format!("/api/keys/k?restore={first}&cas={third}"), "");
@@ -134,7 +134,7 @@ async fn wall_time(node: &TestNode, key: &str) -> u64 {
         .expect("a number")
 }
 
-/// Seconds of a day and days since 1970 as RFC 3339 writes them.
+/// Formats Unix milliseconds as RFC 3339.
 fn rfc3339(ms: u64) -> String {
     let (days, of_day) = (ms / 86_400_000, ms % 86_400_000);
     // Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", civil_from_days.
@@ -256,7 +256,7 @@ async fn a_damaged_history_is_set_aside_and_the_node_serves() {
             .all(|v| v["revision"].as_u64().unwrap() >= oldest),
         "{oldest}"
     );
-    // Once more: what is new is kept across a restart.
+    // Restart again: the new state must persist too.
     assert!(cluster[0].stop().await.success());
     cluster[0].start().await;
     assert_eq!(

@@ -16,7 +16,7 @@ use conclave_tests::said::{measured, skipped};
 use conclave_tests::settings::{self, rounds};
 use conclave_tests::{Cluster, Random, wait_for};
 
-/// Size of a node's disk; what is not used of it takes no room.
+/// Size of a node's sparse disk image.
 const DISK_MIB: u64 = 512;
 /// Small enough that snapshots and purges are under way when the power fails.
 const FLAGS: [&str; 6] = [
@@ -29,20 +29,20 @@ const FLAGS: [&str; 6] = [
 ];
 const CLIENTS: usize = 6;
 const MOST_VALUE_BYTES: usize = 12_000;
-/// Cuts after which everything is checked on all nodes and removed, so that a long run stays small.
+/// Number of power cuts between full checks. Each check deletes the keys to keep the state small.
 const BETWEEN_REMOVALS: usize = 25;
 /// Writes acknowledged this shortly before a cut are most at risk and are counted separately.
 const JUST_BEFORE: Duration = Duration::from_millis(50);
 const RECOVERED_WITHIN: Duration = Duration::from_secs(30);
 
-/// A cluster on disks of its own and all that was written to it.
+/// A cluster with one disk per node, and its write history.
 struct PowerRig {
     cluster: Cluster,
     switch: PowerSwitch,
     random: Random,
-    /// What was written since everything was removed.
+    /// Writes since the keys were last deleted.
     history: Option<WriteLog>,
-    /// Acknowledged writes that were checked before that.
+    /// Number of acknowledged writes already checked and deleted.
     acknowledged: usize,
     cuts: usize,
     in_disk: usize,
@@ -68,13 +68,13 @@ impl PowerRig {
         }
     }
 
-    /// Cuts some nodes under load and brings them back: nothing that was ever acknowledged is lost.
+    /// Cuts power to some nodes under load, restarts them, and checks that no acknowledged write is lost.
     async fn round(&mut self, nodes: &[usize]) {
         let writers =
             Writers::start_with_values(&self.cluster.addresses(), CLIENTS, MOST_VALUE_BYTES);
         let prefix = format!("cut-{}/", self.cuts);
         let multi = MultiValues::start(&prefix, &self.cluster.addresses(), 2, self.random.number());
-        // Started before the load, and ended by the cut of their disks.
+        // The neighbours start before the load and stop when their disks lose power.
         let others = nodes.iter().map(|&node| Neighbour::of(&self.cluster[node]));
         let others: Vec<_> = others.collect();
         let distance = 30 + self.random.below(90);
@@ -84,7 +84,7 @@ impl PowerRig {
         // Stopped at once: a later write would hide the loss of an earlier one.
         let multi = multi.stop().await;
         if nodes.len() == 1 {
-            // The others go on.
+            // The other nodes keep accepting writes.
             writers.wait_acknowledged(30, RECOVERED_WITHIN).await;
         }
         for &node in nodes {
@@ -118,7 +118,7 @@ impl PowerRig {
         }
     }
 
-    /// Checks everything on all nodes, and begins again without it.
+    /// Verifies all writes on all nodes, then deletes them.
     async fn check_and_remove(&mut self) {
         let Some(history) = self.history.take() else {
             return;
@@ -163,7 +163,7 @@ async fn power_cuts_of_one_node_lose_no_acknowledged_write() {
     let started = Instant::now();
     let mut bench = PowerRig::start(settings::seed()).await;
     for round in 0..rounds(4, 500) {
-        // The leader every other time; the election after it makes another one.
+        // Every other round targets the current leader, which forces an election.
         let node = if round % 2 == 0 {
             bench.cluster.leader().await
         } else {
@@ -208,15 +208,15 @@ async fn power_cuts_find_acknowledgements_before_the_sync() {
     ));
 }
 
-/// Runs all nodes with a library that breaks syncs, cuts them at once up to `most` times, and returns
-/// what a cut has broken.
+/// Runs all nodes with a library that breaks syncs and cuts their power up to
+/// `most` times. Returns the damage found.
 async fn found_by_cuts(library: &NativeProgram, most: usize) -> String {
     let mut cluster = Cluster::builder().disks(DISK_MIB).start().await;
     let switch = PowerSwitch::new(cluster.folder());
     let library = library.compile(cluster.folder());
     let library = library.to_str().expect("a plain path");
     for node in cluster.nodes_mut() {
-        // The directories are made by a server that syncs: only acknowledgements are at stake.
+        // Create the directories with working syncs, so that only acknowledgements are under test.
         node.stop().await;
         node.set_env(&[("LD_PRELOAD", library)]);
         node.spawn();
@@ -243,7 +243,7 @@ async fn found_by_cuts(library: &NativeProgram, most: usize) -> String {
     panic!("{most} power cuts have not noticed that syncs are broken");
 }
 
-/// Says what the cut has broken, as soon as a node has ended or one answers.
+/// Returns the damage from a power cut, once a node has exited or responded.
 async fn verdict(cluster: &mut Cluster, history: &WriteLog) -> Result<Option<String>, String> {
     for node in cluster.nodes_mut() {
         if let Some(status) = node.exited() {
@@ -253,7 +253,7 @@ async fn verdict(cluster: &mut Cluster, history: &WriteLog) -> Result<Option<Str
         }
     }
     for node in cluster.nodes() {
-        // A leader that has committed nothing yet says 503: nothing is lost by that.
+        // A leader that has not committed yet returns 503, which is not data loss.
         let absent = node.try_get("/api/keys/absent?level=consistent").await;
         if absent.is_ok_and(|answer| answer.status == 404) {
             let wrong = history.wrong_at(node, "consistent").await;
@@ -268,8 +268,8 @@ async fn verdict(cluster: &mut Cluster, history: &WriteLog) -> Result<Option<Str
     Err("no node has ended and none answers".to_owned())
 }
 
-/// What a power cut leaves when the journal was committed between the growth of the file and the end of
-/// the write: the blocks that were added read as zeros. Nothing in them was ever acknowledged.
+/// Simulates a power cut after the file system journalled the new file size but before the data was
+/// written. The added blocks read as zeros and hold no acknowledged write.
 #[tokio::test]
 async fn a_log_whose_last_write_reached_the_disk_in_part_opens() {
     const BLOCK: usize = 4_096;
@@ -299,7 +299,7 @@ async fn a_log_whose_last_write_reached_the_disk_in_part_opens() {
     let start = torn
         .expect("the value is in the log")
         .next_multiple_of(BLOCK);
-    // A hole, not zeros that were written.
+    // Create a sparse hole rather than writing zeros.
     let file = std::fs::File::options().write(true).open(&log);
     let file = file.expect("writable");
     file.set_len(start as u64).expect("a shorter file");

@@ -1,6 +1,6 @@
-//! Random requests by seed: whatever comes in, the node answers, stays up and stays small.
+//! Seeded random requests: the node always responds, stays up and uses bounded memory.
 //!
-//! Replay: `CONCLAVE_TEST_SEED`; more of it: `CONCLAVE_TEST_REQUESTS`.
+//! `CONCLAVE_TEST_SEED` replays a run; `CONCLAVE_TEST_REQUESTS` sets its length.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ const GROWTH_BYTES: u64 = 160 << 20;
 const METHODS: &[&str] = &[
     "GET", "GET", "PUT", "PUT", "POST", "DELETE", "HEAD", "PATCH", "OPTIONS", "BREW",
 ];
-/// Parts of paths. Streams and claims, which stay open, and changes of the membership are not
-/// among them.
+/// Path segments. Excludes membership changes, and streams and lock claims,
+/// which stay open.
 const SEGMENTS: &[&str] = &[
     "api",
     "keys",
@@ -186,7 +186,7 @@ async fn ten_thousand_random_requests_are_all_answered() {
     println!("{REQUESTS}={requests}");
     let mut random = Random::new(seed);
     let mut cluster = Cluster::single().await;
-    // Warm: what a node takes with its first requests is no growth.
+    // Warm up, so that initial allocations do not count as growth.
     for number in 0..200 {
         cluster[0]
             .put(&format!("/api/keys/warm/{number}"), "1")
@@ -208,7 +208,7 @@ async fn ten_thousand_random_requests_are_all_answered() {
             response.status < 500 || known,
             "seed {seed}, request {number} {request:?}: {response:?}"
         );
-        // A request that is no HTTP is refused before anything of ours sees it.
+        // Malformed HTTP is rejected before it reaches our handlers.
         let ours = response.header("content-type").is_some() && request.method != "HEAD";
         let native = request.target.starts_with("/api/keys/");
         if ours && native && response.status >= 400 {

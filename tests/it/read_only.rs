@@ -1,4 +1,4 @@
-//! A node that takes no changes from its clients, and is a member like any other.
+//! A read-only node refuses client writes but is otherwise a normal member.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use conclave_tests::http::assert_problem;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
-/// Longest time until a member that was asked to leads.
+/// Timeout for a leadership transfer.
 const LEADS_WITHIN: Duration = Duration::from_secs(20);
 
-/// Every route that changes something, of every dialect.
+/// Every mutating route, including the compatibility APIs.
 fn changes() -> Vec<Request> {
     let member = r#"{"name":"n","http":"localhost:1","raft":"localhost:2"}"#;
     vec![
@@ -47,7 +47,7 @@ async fn assert_takes_no_changes(node: &TestNode) {
         let detail = problem["detail"].as_str().unwrap_or_default();
         assert!(detail.contains("-read-only"), "{detail}");
     }
-    // YzmaDB's own frame.
+    // These routes use YzmaDB's response format.
     for (target, body) in [
         ("/cluster/leave", ""),
         ("/cluster/join", r#"{"Peers":["localhost:1"]}"#),
@@ -58,7 +58,7 @@ async fn assert_takes_no_changes(node: &TestNode) {
 }
 
 async fn assert_serves_reads(node: &TestNode) {
-    // After a `consistent` read this node has it for `stale` too.
+    // After a `consistent` read, `stale` reads on this node see the write too.
     for level in ["consistent", "default", "stale"] {
         let read = node.get(&format!("/api/keys/a?level={level}")).await;
         assert_eq!(read.expect_status(200).text(), "1");
@@ -108,14 +108,14 @@ async fn a_read_only_node_refuses_every_change_and_is_a_member_like_any_other() 
     assert_eq!(shown(&view, cluster[quiet].name()), true);
     assert_eq!(shown(&view, cluster[other].name()), false);
 
-    // It counts for the quorum.
+    // The read-only node counts towards the quorum.
     cluster[other].kill();
     cluster[leader]
         .put("/api/keys/b", "1")
         .await
         .expect_status(201);
     cluster[other].start().await;
-    // It leads, and takes what comes through others.
+    // As leader, the read-only node accepts forwarded writes.
     let to = format!("{{\"to\":\"{}\"}}", cluster[quiet].name());
     wait_for("it leads", LEADS_WITHIN, async || {
         drop(cluster[other].post("/api/cluster/transfer", &to).await);

@@ -19,7 +19,7 @@ async fn cluster_id(node: &TestNode) -> String {
     id.as_str().expect("an id").to_owned()
 }
 
-/// Returns the number behind a word of a report.
+/// Returns the number that follows `word` in a report.
 fn number_after(report: &str, word: &str) -> u64 {
     let rest = report.split_once(word).map(|(_, rest)| rest);
     let rest = rest.unwrap_or_else(|| panic!("no `{word}` in\n{report}"));
@@ -27,15 +27,15 @@ fn number_after(report: &str, word: &str) -> u64 {
     digits.parse().expect("a number")
 }
 
-/// Gives a node what was made as its data directory, and keeps the old one as `dead`.
+/// Installs `made` as a node's data directory and keeps the old directory as `dead`.
 fn replace_directory(node: &TestNode, made: &Path) {
     let data = node.data_dir();
     fs::rename(&data, data.with_file_name("dead")).expect("the old directory");
     fs::rename(made, &data).expect("the new directory");
 }
 
-/// Kills the followers, has the leader take writes that nobody can commit, and kills it too. Returns
-/// its last log index and the committed one.
+/// Kills the followers, sends writes that cannot commit, then kills the leader.
+/// Returns its last log index and commit index.
 async fn propose_without_a_quorum(
     cluster: &mut Cluster,
     leader: usize,
@@ -116,7 +116,7 @@ async fn one_disk_of_three_brings_back_all_it_has_and_the_old_members_are_refuse
     );
     an_old_member_is_refused(&mut cluster, leader, [&old_cluster, &new_cluster]).await;
 
-    // With empty directories they are welcome.
+    // The old members can join with empty directories.
     let address = cluster[leader].http_address();
     for other in (0..3).filter(|other| *other != leader) {
         fs::remove_dir_all(cluster[other].data_dir()).expect("the old directory");
@@ -255,7 +255,7 @@ async fn a_backup_taken_while_writes_go_on_is_the_state_of_its_revision() {
     assert_eq!(listing(&cluster[0]).await, wanted);
     assert_ne!(cluster_id(&cluster[0]).await, old_cluster);
 
-    // Two more join, and all of it goes on.
+    // Two more nodes join, and the cluster keeps working.
     for other in [1, 2] {
         cluster[other].start().await;
     }

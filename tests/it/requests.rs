@@ -1,5 +1,5 @@
-//! Request ids: a repeated write gets its first outcome, and one that was cut off is settled for
-//! good.
+//! Request ids: a retried write returns its original outcome, and an
+//! interrupted write can be settled permanently.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use conclave_tests::load::repeats::{
 };
 use conclave_tests::{Cluster, Links, Request, Response, TestNode, Writers, wait_for};
 
-/// Longest wait for as many writes as a purge of the log takes, on a busy machine.
+/// Timeout for enough writes to trigger a log purge, on a busy machine.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(120);
 
 #[tokio::test]
@@ -20,12 +20,12 @@ async fn a_repeated_write_of_any_kind_gets_its_first_outcome() {
     assert_repeated(&cluster[0], &sent).await;
     let before = state_hash(&cluster[0]).await;
 
-    // The ids come back with the log …
+    // Request ids are recovered from the log.
     cluster.restart_all().await;
     assert_eq!(state_hash(&cluster[0]).await, before);
     assert_repeated(&cluster[0], &sent).await;
 
-    // … and with a snapshot, next to ids that only the log has.
+    // Request ids are also recovered from a snapshot plus the log after it.
     let snapshot = cluster[0].post("/api/cluster/snapshot", "").await;
     let index = snapshot.expect_status(200).json()["snapshot_index"].as_u64();
     let later = send_every_kind(&cluster[0], "later").await;
@@ -139,7 +139,7 @@ async fn a_repetition_gets_its_first_outcome_at_any_node_and_after_any_change_of
 
 #[tokio::test]
 async fn a_node_that_came_by_snapshot_knows_the_first_outcomes() {
-    // The log is purged in steps of 4,096 entries, behind what `-snapshot-log-keep` keeps.
+    // The log is purged in steps of 4,096 entries, beyond those kept by `-snapshot-log-keep`.
     let flags = ["-snapshot-log-keep", "100"];
     let mut cluster = Cluster::builder().nodes(1).args(&flags).start().await;
     let sent = send_every_kind(&cluster[0], "first").await;
@@ -169,7 +169,7 @@ async fn a_node_that_came_by_snapshot_knows_the_first_outcomes() {
     cluster[new].start().await;
     cluster.wait_voters(2).await;
     cluster.assert_converged().await;
-    // It has built none of its own: this is the one that it was sent.
+    // The new node has built no snapshot, so it must have received this one.
     assert!(cluster[new].status_number("snapshot_index").await > last);
     assert_repeated_everywhere(&cluster, &sent).await;
     let to = format!(r#"{{"to": "{}"}}"#, cluster[new].name());
@@ -232,7 +232,7 @@ async fn a_write_that_is_still_on_its_way_when_it_is_withdrawn_is_never_applied(
     let followers = cluster.followers().await;
     let (away, other) = (&cluster[followers[0]], &cluster[followers[1]]);
     connect(away).await;
-    // What it sends to the leader waits in the link; it still hears the leader.
+    // The follower's messages to the leader are held back; the reverse direction still works.
     links.cut(followers[0], leader);
     let withdrawn = under("withdrawn", Request::put("/api/keys/a", "1"));
     let late = under("late", Request::put("/api/keys/b", "1"));
@@ -245,7 +245,7 @@ async fn a_write_that_is_still_on_its_way_when_it_is_withdrawn_is_never_applied(
 
     let before = cluster[leader].status_number("last_log_index").await;
     links.heal();
-    // Both arrive now. The one that nobody withdrew shows that such writes do arrive.
+    // Both delayed writes now arrive. The write that was not withdrawn is the control.
     wait_for("the late writes arrive", RECOVERED_WITHIN, async || {
         let index = cluster[leader].try_status().await?["last_log_index"].clone();
         let read = other.get("/api/keys/b?consistent").await;
@@ -302,7 +302,7 @@ async fn what_an_isolated_leader_proposed_is_settled_by_the_majority() {
         assert_eq!(look_up(node, "withdrawn").await, settled);
         assert_withdrawn(&node.send(&withdrawn).await, "withdrawn");
     }
-    // Nobody settled the other one: it went with the old leader's log, and may be tried again.
+    // The unsettled write was discarded with the old leader's log and may be retried.
     assert_eq!(look_up(&cluster[old], "dropped").await["status"], "unknown");
     let again = cluster[old].send(&dropped).await.expect_status(201);
     assert_eq!(again.header("conclave-replayed"), None, "{again:?}");
@@ -316,7 +316,7 @@ async fn linked() -> (Cluster, Links) {
     (cluster, links)
 }
 
-/// Has a node connect to the leader: while a link is cut, it cannot.
+/// Makes a node connect to the leader now, which is impossible once the link is cut.
 async fn connect(node: &TestNode) {
     let written = node.put("/api/keys/connected", "1").await;
     let written = written.expect_status(201);
@@ -348,7 +348,7 @@ async fn assert_repeated_everywhere(cluster: &Cluster, sent: &[SentWrite]) {
 }
 
 async fn state_hash(node: &TestNode) -> String {
-    // After a start it waits until all that the log holds is applied.
+    // After a restart, this read waits until the whole log is applied.
     node.get("/api/keys/none?level=consistent").await;
     let status = node.status().await;
     let hash = status["state_hash"]["hash"].as_str();
@@ -360,7 +360,7 @@ async fn look_up(node: &TestNode, id: &str) -> serde_json::Value {
     answered(node, Request::get(&format!("/api/requests/{id}"))).await
 }
 
-/// Has an id settled. A node that has just lost its leader is asked again: the answer is final.
+/// Settles a request id, retrying if the node has just lost its leader. The result is final.
 async fn settle(node: &TestNode, id: &str) -> serde_json::Value {
     answered(node, Request::delete(&format!("/api/requests/{id}"))).await
 }

@@ -1,9 +1,9 @@
-//! Rolling restarts under load, from the server of an earlier commit to the one under test. Nothing
-//! acknowledged is lost, consistent reads stay right, and the way back works or is refused with a reason.
+//! Rolling upgrade under load from an earlier commit's server. No acknowledged write is lost,
+//! consistent reads stay correct, and a downgrade works or is refused with a reason.
 //!
-//! `CONCLAVE_EARLIER_BIN` names the earlier server; without it the one under test has both parts, which
-//! shows that the procedure works. `cargo xtask rolling COMMIT` builds an earlier one and runs these.
-//! `CONCLAVE_TEST_SEED` repeats a random order.
+//! `CONCLAVE_EARLIER_BIN` names the earlier server and defaults to the server
+//! under test. `cargo xtask rolling COMMIT` builds an earlier server and runs
+//! these tests. `CONCLAVE_TEST_SEED` replays a random order.
 
 use std::fmt;
 use std::path::Path;
@@ -19,7 +19,7 @@ use conclave_tests::{Cluster, Random, TestNode, Writers, settings, wait_for};
 
 const NODES: usize = 3;
 const CLIENTS: usize = 3;
-/// Writes that must be acknowledged after each restart, beside those that were under way.
+/// Writes that must be acknowledged after each restart, allowing for those in flight.
 const BETWEEN: u64 = 20 + CLIENTS as u64;
 /// A refusal contains one of these: the directory format or the peer protocol differs.
 const REASONS: [&str; 2] = ["has format", "peer protocol"];
@@ -56,7 +56,7 @@ impl RestartOrder {
 #[derive(Debug)]
 enum Downgrade {
     Works,
-    /// It says why it does not work.
+    /// The downgrade was refused with this reason.
     Refused(String),
 }
 
@@ -80,7 +80,7 @@ async fn restart(cluster: &mut Cluster, node: usize, binary: Option<&Path>) {
     cluster[node].start().await;
 }
 
-/// Waits until all nodes are voters that agree on a leader, and writes go on.
+/// Waits until all nodes are voters, agree on a leader, and accept writes.
 async fn settle(cluster: &Cluster, writers: &Writers) {
     cluster.wait_voters(NODES).await;
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
@@ -97,7 +97,7 @@ fn refusal(cluster: &Cluster, before: &[usize]) -> Option<String> {
     lines.find(|line| REASONS.iter().any(|reason| line.contains(reason)))
 }
 
-/// Starts the earlier server in the place of a node, and leaves it as it is then.
+/// Restarts a node with the earlier server and returns the outcome, without undoing the downgrade.
 async fn downgrade(cluster: &mut Cluster, node: usize, earlier: Option<&Path>) -> Downgrade {
     stop(&mut cluster[node]).await;
     let before: Vec<_> = cluster.nodes().iter().map(|it| it.stderr().len()).collect();
@@ -125,7 +125,7 @@ async fn downgrade(cluster: &mut Cluster, node: usize, earlier: Option<&Path>) -
     .await
 }
 
-/// Restarts all nodes, takes one back to the earlier server and forward again, with writes all the time.
+/// Upgrades all nodes, then downgrades and upgrades one node again, all under write load.
 async fn roll(
     cluster: &mut Cluster,
     order: RestartOrder,

@@ -203,7 +203,7 @@ async fn tansu_locks_pass_on_when_their_holder_is_interrupted() {
     cluster.assert_converged().await;
 }
 
-/// Returns the next event that says anything.
+/// Returns the next meaningful event.
 async fn first(shell: &mut Streaming) -> Event {
     loop {
         let event = shell.next(Duration::from_secs(10)).await.expect("an event");
@@ -226,7 +226,7 @@ async fn tansu_form_value_is_stored_as_text() {
         read.expect_header("content-type").starts_with("text/plain"),
         "{read:?}"
     );
-    // The same key in the other dialects: one key space for all.
+    // All compatibility APIs share one key space.
     assert_eq!(
         node.get("/key/hello").await.text().trim(),
         r#"{"hello":"hello wide world"}"#
@@ -301,7 +301,7 @@ async fn consens_one_node_disconnected_still_writes_and_majority_gone_does_not()
         },
     )
     .await;
-    // 410 `gone` there.
+    // The original project returns 410 `gone` here.
     last.put("/mykey", "two down").await.expect_status(503);
 }
 

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 const SAID_WITHIN: Duration = Duration::from_secs(20);
 
-/// Starts a node by a shell script, which gets its arguments.
+/// Starts a node through a shell script that receives the node's arguments.
 async fn started_by(script: &str) -> Cluster {
     let mut cluster = Cluster::builder().nodes(1).prepare().await;
     let path = cluster[0].working_dir().join("start.sh");

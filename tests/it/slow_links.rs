@@ -8,7 +8,7 @@ use conclave_tests::said::measured;
 use conclave_tests::{Cluster, Links, wait_for};
 use serde_json::json;
 
-/// One link of 30 Mbit/s that the leader of three nodes shares between its followers, bytes per second.
+/// Each follower's half of the leader's 30 Mbit/s link, in bytes per second.
 const HALF_OF_30_MBIT: u64 = 1_875_000;
 /// Bandwidth of a follower's link, in bytes per second.
 const SLOW: u64 = 1_000_000;
@@ -27,7 +27,7 @@ fn limit_all(links: &Links, nodes: usize, rate: u64) {
 #[tokio::test]
 async fn small_writes_go_on_after_a_transaction_of_7_mb() {
     const VALUES: usize = 7;
-    /// The transaction takes the link for 4 s.
+    /// The transaction saturates the link for 4 s.
     const GO_ON_WITHIN: Duration = Duration::from_secs(15);
     let cluster = Cluster::builder().links().start().await;
     let leader = cluster.leader().await;

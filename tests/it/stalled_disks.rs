@@ -15,7 +15,7 @@ use conclave_tests::{Cluster, wait_for};
 /// Several elections would be over in this time.
 const WATCHED: Duration = Duration::from_secs(5);
 
-/// Starts three nodes on disks that can stand still.
+/// Starts three nodes on disks that can be stalled.
 async fn start() -> (Cluster, Vec<StalledDisk>) {
     let mut cluster = Cluster::builder().prepare().await;
     let folder = cluster.folder().to_owned();
@@ -63,7 +63,7 @@ async fn a_vote_that_is_not_synced_elects_nobody() {
     let (mut cluster, disks) = start().await;
     let leader = cluster.leader().await;
     let others = cluster.followers().await;
-    // Neither of the two can be elected without a vote of the one whose disk stands still.
+    // Neither follower can be elected without the vote of the node whose disk is stalled.
     disks[others[0]].stop();
     cluster[leader].kill();
     let until = Instant::now() + WATCHED;

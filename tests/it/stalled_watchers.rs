@@ -1,5 +1,5 @@
-//! Watchers that never read: what they cost the node in memory, and that it closes them while the others
-//! get everything. The figures of 200 of them for a minute are the bench's: `conclave-bench --stalled`.
+//! Watchers that never read use bounded memory and are disconnected, while other watchers get every
+//! event. `conclave-bench --stalled` measures this at a larger scale.
 
 use std::time::{Duration, Instant};
 
@@ -111,7 +111,7 @@ async fn settled_memory(node: &TestNode) -> u64 {
     .await
 }
 
-/// Waits until the node has closed all of them, and returns how long each was open, shortest first.
+/// Waits until the node has closed every stalled client. Returns their connection lifetimes, sorted.
 async fn closed(stalled: &[StalledClient]) -> Vec<Duration> {
     let mut closed: Vec<Option<Duration>> = vec![None; stalled.len()];
     wait_for("they are closed", CLOSED_WITHIN, async || {
@@ -135,7 +135,7 @@ async fn closed(stalled: &[StalledClient]) -> Vec<Duration> {
     closed
 }
 
-/// Writes for a while, and until there are so many writes, and returns the revisions in order.
+/// Writes for at least `time` and at least `least` times. Returns the sorted revisions.
 async fn write(node: &TestNode, time: Duration, least: u64) -> Vec<u64> {
     let until = Instant::now() + time;
     let least = least.div_ceil(CLIENTS);
@@ -162,7 +162,7 @@ async fn write(node: &TestNode, time: Duration, least: u64) -> Vec<u64> {
     revisions
 }
 
-/// A watcher that reads. It ends when this is dropped.
+/// A watcher that reads its stream until dropped.
 struct HealthyWatcher {
     told: watch::Receiver<Vec<u64>>,
     task: JoinHandle<()>,

@@ -11,7 +11,7 @@ use conclave_tests::said::skipped;
 use conclave_tests::{Cluster, Ports, TestNode, run_node, wait_for};
 use tempfile::TempDir;
 
-/// Longest time until a start that cannot succeed has ended.
+/// Timeout for a node that cannot start to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Runs a start that must fail, with a data directory of its own.
@@ -207,7 +207,7 @@ async fn a_join_to_nobody_ends_after_its_timeout() {
     args.extend(["-join", &nobody, "-join-timeout", "2s"].map(str::to_owned));
     let args: Vec<_> = args.iter().map(String::as_str).collect();
     let exit = refused(&args, &[&nobody]).await;
-    // It asked again; a try that would end after the timeout need not begin.
+    // The node retried, but may skip an attempt that would end after the timeout.
     assert!(
         exit.took >= Duration::from_secs(1),
         "gave up after {:?}",
@@ -251,7 +251,7 @@ async fn a_wiped_node_rejoins_under_its_name_with_a_new_id() {
     );
     cluster[wiped].kill();
     fs::remove_dir_all(cluster[wiped].data_dir()).expect("wipe");
-    // Before that its name counts as in use.
+    // The member's name stays reserved until 10 s without contact.
     wait_for("silent for 10 s", Duration::from_secs(30), async || {
         let status = cluster[leader].status().await;
         let followers = status["followers"].as_array().expect("followers");
@@ -395,7 +395,7 @@ async fn in_memory_writes_nothing_to_disk() {
 #[tokio::test]
 async fn the_directory_is_data_and_the_name_when_none_is_given() {
     let folder = TempDir::new().expect("a temporary folder");
-    // The refusal shows where it looked.
+    // The error message shows which location was used.
     let ports = Ports::reserve();
     let (http, raft) = (local(ports.http), local(ports.raft));
     let data = folder.path().join("data").join("some-node");
@@ -423,7 +423,7 @@ async fn a_damaged_record_names_its_file() {
     let log = files.iter().find(|file| size(file) > 50_000);
     let log = log.unwrap_or_else(|| panic!("no log file with 200 records among {files:?}"));
     let mut bytes = fs::read(log).expect("the log");
-    // In the first third: most records come after it, so that it cannot be a torn end.
+    // Corrupt the first third of the log, so that the damage cannot pass for a torn tail.
     let at = bytes.len() / 3;
     bytes[at] ^= 0x40;
     fs::write(log, &bytes).expect("a written log");
@@ -442,7 +442,7 @@ async fn a_damaged_record_names_its_file() {
         "the damaged file was changed"
     );
 
-    // With the byte as it was, all is there again.
+    // Restoring the byte recovers all data.
     bytes[at] ^= 0x40;
     fs::write(log, &bytes).expect("a written log");
     cluster[0].start().await;

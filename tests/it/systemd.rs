@@ -7,7 +7,7 @@ use conclave_tests::Cluster;
 
 const SAID_WITHIN: Duration = Duration::from_secs(30);
 
-/// Returns the next message that begins so.
+/// Returns the next message that starts with `begin`.
 fn next(socket: &UnixDatagram, begin: &str) -> String {
     let mut buffer = [0; 4_096];
     loop {
@@ -32,7 +32,7 @@ async fn a_service_is_ready_as_soon_as_it_answers_and_says_whom_it_waits_for() {
     cluster[0].add_args(["-cluster", &all]);
     cluster[0].spawn();
     next(&socket, "READY=1");
-    // The other node is not there: the service runs, and has no cluster.
+    // The other node is down, so the service is running but has no cluster.
     let missing = cluster[1].http_address();
     while !next(&socket, "STATUS=").contains(&missing) {}
     cluster[1].add_args(["-cluster", &all]);

@@ -1,7 +1,7 @@
 //! The house rules that no compiler checks. A violation names the file, the line and the rule.
 //!
-//! The tables in `tidy/tables.rs` say who may use what: a module of `server/src` that needs more gets
-//! it there first, in the open. Tests inside a module may use everything.
+//! `tidy/tables.rs` lists the allowed dependencies of each `server/src` module.
+//! Add a new dependency there first. Unit tests are exempt.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,7 +14,7 @@ mod links;
 mod names;
 mod tables;
 
-/// Lines of a file before its tests.
+/// Maximum lines per file, excluding tests.
 const LINES: usize = 500;
 
 /// One rule that one line breaks.
@@ -71,7 +71,7 @@ fn without_comment(line: &str) -> &str {
     line.split_once(" // ").map_or(line, |(code, _)| code)
 }
 
-/// Returns all text files that people write, in order.
+/// Returns all hand-written text files, sorted.
 fn sources() -> Vec<SourceFile> {
     const SKIPPED: [&str; 5] = ["target", "node_modules", "dist", "data", "golden"];
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -110,7 +110,7 @@ fn read_source(root: &Path, path: &Path) -> Option<SourceFile> {
         extension,
         None | Some("rs" | "toml" | "md" | "sh" | "js" | "mjs" | "html" | "css" | "json" | "yml")
     );
-    // Files of another kind without an extension are not UTF-8 or do no harm.
+    // Other extensionless files are either not UTF-8 or harmless to check.
     let text = fs::read_to_string(path).ok().filter(|_| written)?;
     let path = path.strip_prefix(root).ok()?.to_owned();
     Some(SourceFile { path, text })
@@ -140,7 +140,7 @@ fn is_word(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// Returns what follows each place where `start` begins a path in the line.
+/// Returns the text after each occurrence of `start` that begins a path.
 fn after_paths<'a>(line: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
     line.match_indices(start).filter_map(move |(at, _)| {
         let before = line[..at].chars().next_back();
@@ -153,7 +153,7 @@ fn first_word(text: &str) -> &str {
     text.split(|c| !is_word(c)).next().unwrap_or_default()
 }
 
-/// Returns the first word of each path in a `{…}` group; of groups inside it, nothing.
+/// Returns the first segment of each path in a `{…}` group, ignoring nested groups.
 fn words_of_group(group: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut depth = 0;

@@ -20,7 +20,7 @@ pub(crate) fn text(path: &Path) -> String {
         .to_owned()
 }
 
-/// Runs `conclave` in a folder and checks how it ends.
+/// Runs `conclave` in a folder and checks its exit code.
 pub(crate) async fn run(folder: &Path, args: &[&str], status: i32) -> Exit {
     let exit = run_in(folder, args, &[], DONE_WITHIN).await;
     assert_eq!(exit.status.code(), Some(status), "{args:?}: {exit:#?}");
@@ -56,7 +56,7 @@ fn names(folder: &Path) -> Vec<String> {
     names
 }
 
-/// Returns the only file of a folder that ends so.
+/// Returns the only file in a folder whose name ends with `end`.
 fn file_in(folder: &Path, end: &str) -> PathBuf {
     let found = names(folder);
     let mut found = found.iter().filter(|name| name.ends_with(end));
@@ -77,7 +77,7 @@ async fn what_a_node_runs_on_is_not_touched() {
     let backup = ["backup", "--data-dir", &data, "--out", "b"];
     refused(&folder, &backup, 75, &["data", "in use"]).await;
 
-    // Nobody there; somebody who is no HTTP server; and a node that is asked for nonsense.
+    // Cases: a closed port, a non-HTTP server, and an invalid request to a node.
     let nobody = format!("localhost:{}", Ports::reserve().http);
     let backup = ["backup", "--from", &nobody, "--out", "b"];
     refused(&folder, &backup, 69, &[&nobody]).await;
@@ -156,7 +156,7 @@ async fn a_stopped_node_is_saved_and_damage_is_named() {
 }
 
 async fn nothing_used_is_overwritten(folder: &Path, data: &str) {
-    // Used directories, and one inside of the one that is read.
+    // Invalid outputs: directories already in use, and one inside the input directory.
     for out in ["r/new", "r"] {
         let restore = ["restore", "--in", "b", "--out", out];
         refused(folder, &restore, 73, &[out, "not empty"]).await;
@@ -211,7 +211,7 @@ async fn damaged_directories(folder: &Path, data_dir: &Path, before: &BTreeMap<P
     }
 }
 
-/// Restores of the file `b` cut off, damaged and lengthened.
+/// Tries to restore truncated, corrupted and extended copies of backup `b`.
 async fn damaged_backups(folder: &Path) {
     let good = fs::read(folder.join("b")).expect("the backup");
     let flipped = |at: usize| {
@@ -289,7 +289,7 @@ async fn the_doctor_says_what_is_wrong_and_ends_so() {
     assert!(verdict(&found, "disk sync").1.contains("p99"), "{found:#?}");
     assert_eq!(names(folder.path()), [""; 0], "nothing was made");
 
-    // What a search needs is looked at where it is asked for: `localhost` can always be found here.
+    // Discovery prerequisites are checked when discovery is requested. `localhost` always works here.
     let search = [
         "doctor",
         "--json",
@@ -365,7 +365,7 @@ async fn the_doctor_knows_a_running_node_and_its_cluster() {
         assert!(detail.contains(&format!("`node{other}`")), "{detail}");
         assert!(detail.contains("clock"), "{detail}");
     }
-    // Under another name the ports are somebody else's.
+    // With a different node name, the ports count as used by another node.
     let [http, raft] = [node.http_address(), node.raft_address()];
     let args = [
         "doctor", "-id", "x", "-haddr", &http, "-raddr", &raft, "--json", "new",

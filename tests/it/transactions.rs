@@ -1,4 +1,4 @@
-//! `POST /api/txn`: all or nothing, at one revision, on conditions.
+//! `POST /api/txn`: conditional transactions, applied atomically at one revision.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ async fn a_transaction_is_all_or_nothing_at_one_revision() {
         (&[0xff][..], "image/png")
     );
 
-    // The condition fails: the other list, or nothing and 409.
+    // A failed condition runs the `else` branch, or returns 409 if there is none.
     let again =
         json!({"if": [{"key": "a", "exists": false}], "then": [{"op": "delete", "key": "b"}]});
     let refused = node.post("/api/txn", &again.to_string()).await;
@@ -94,7 +94,7 @@ async fn a_repeated_transaction_is_done_once() {
     assert_eq!(looked["outcome"]["revision"], first["revision"], "{looked}");
 }
 
-/// A transfer between accounts, tried by many clients at once: the sum stays.
+/// Concurrent transfers between accounts preserve the total.
 #[tokio::test]
 async fn concurrent_transfers_keep_the_sum() {
     let cluster = Arc::new(Cluster::start().await);
@@ -124,7 +124,7 @@ async fn concurrent_transfers_keep_the_sum() {
     assert_eq!((balance("a").await, balance("b").await), (40, 160));
 }
 
-/// Moves one from `a` to `b`, unless somebody else was first.
+/// Moves one unit from `a` to `b`, unless a concurrent transfer wins the race.
 async fn transfer(node: &TestNode) -> bool {
     let read = json!({"then": [
         {"op": "get", "key": "account/a"},
@@ -225,7 +225,7 @@ async fn transactions_hold_against_locks() {
         transact(node, &body(&first["token"])).await["succeeded"],
         false
     );
-    // The header guards the whole transaction, and is an error where it does not hold.
+    // The header guards the whole transaction: a failed guard is an error.
     let guarded = |token: &Value| {
         Request::post(
             "/api/txn",

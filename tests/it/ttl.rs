@@ -1,5 +1,5 @@
-//! Keys with a time to live: never gone before it, always gone soon after it, whatever the clocks and
-//! the leaders do.
+//! Keys never expire before their TTL and always expire soon after, despite
+//! clock jumps and leader changes.
 
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,9 @@ use conclave_tests::settings::{rounds, seed};
 use conclave_tests::{Cluster, Random, Request, TestNode, wait_for};
 
 const HOUR: i64 = 3_600;
-/// Longest wait for the keys that must expire in all.
+/// Timeout for the required number of keys to expire.
 const EXPIRED_WITHIN: Duration = Duration::from_secs(60);
-/// Between two keys.
+/// Interval between key creations.
 const PACE: Duration = Duration::from_millis(25);
 
 async fn exists(node: &TestNode, key: &str) -> bool {
@@ -58,7 +58,7 @@ async fn a_key_lives_for_its_time_and_not_for_much_longer() {
         );
         let late = acknowledged.elapsed();
         assert!(late <= Duration::from_secs(2) + LATE, "gone after {late:?}");
-        // Created again, it begins again.
+        // A recreated key starts afresh.
         cluster[1]
             .put(&format!("/api/keys/{key}"), "y")
             .await
@@ -168,7 +168,7 @@ async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
         let follower = (leader + 1 + round % 2) % 3;
         begun(&keys, 40).await;
         cluster[leader].start().await;
-        // Perhaps the new leader, perhaps not.
+        // This node may have become the leader.
         outages.begin();
         cluster[follower].kill();
         takes_writes(&cluster[leader]).await;
@@ -203,7 +203,7 @@ async fn takes_writes(node: &TestNode) {
     .await;
 }
 
-/// Waits until so many further keys are begun.
+/// Waits until `more` additional keys have been started.
 async fn begun(keys: &TtlKeys, more: usize) {
     let goal = keys.started() + more;
     wait_for("further keys", Duration::from_secs(30), async || {

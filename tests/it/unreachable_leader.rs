@@ -1,4 +1,4 @@
-//! A leader whose port nobody can dial, while it reaches all others: a firewall that lets one direction pass.
+//! A one-way firewall: the leader can connect to its peers, but they cannot connect to the leader.
 
 use std::time::{Duration, Instant};
 

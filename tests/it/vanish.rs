@@ -1,4 +1,4 @@
-//! A lock client whose host vanishes without FIN or RST: the lock goes to the next one.
+//! When a lock holder's host vanishes without FIN or RST, the next waiter gets the lock.
 //!
 //! Needs root and `ip`; without them the test is reported as skipped.
 
@@ -11,7 +11,7 @@ use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-/// Longest time until the next one has the lock.
+/// Timeout for the next waiter to get the lock.
 const LOST_WITHIN: Duration = Duration::from_secs(25);
 /// A lock lost sooner than this was not lost by timeout: `TCP_USER_TIMEOUT` is 10 s.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ async fn a_lock_client_that_vanishes_loses_its_lock_to_the_next_one() {
     );
     let shown = lock(node).await;
     assert_eq!(shown["holder"]["owner"], "next", "{shown}");
-    // Closed only now: what these say reaches nobody.
+    // Close the sockets only now, when their packets cannot reach the node.
     drop((holder, waiter, host));
     cluster.assert_converged().await;
 }

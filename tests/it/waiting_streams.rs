@@ -1,5 +1,5 @@
-//! Event streams that are asked for while a node starts or has no leader. A browser's `EventSource` never
-//! connects again after a status that is not 200.
+//! Event streams requested while a node is starting or has no leader. A
+//! browser's `EventSource` never reconnects after a status other than 200.
 
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,9 @@ use crate::locks::{SOON, is_free, page};
 
 /// Longest time until a stream is open, whatever its node waits for.
 const OPEN_WITHIN: Duration = Duration::from_secs(3);
-/// Longest time until a cluster has formed or has another leader, and what waited goes on.
+/// Timeout for formation or an election, and for pending requests to proceed.
 const LED_WITHIN: Duration = Duration::from_secs(60);
-/// The longest time between two comments, with some for a machine that is busy.
+/// Maximum interval between keep-alive comments, with slack for a busy machine.
 const COMMENT_WITHIN: Duration = Duration::from_secs(8);
 
 fn claim(name: &str) -> Request {
@@ -30,7 +30,7 @@ async fn open(node: &TestNode, request: &Request) -> EventStream {
     stream
 }
 
-/// Returns the holder's session and the number of those who wait.
+/// Returns the holder's session and the number of waiters.
 async fn claims(node: &TestNode, name: &str) -> (Value, usize) {
     let body = page(node, name).await.expect_status(200).json();
     let waiting = body["next"].as_array().map_or(0, Vec::len);
@@ -82,7 +82,7 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
     key.expect("set", SOON).await;
 }
 
-/// Checks that bytes keep coming on a stream that has nothing to tell, so that no proxy closes it.
+/// Checks that an idle stream sends keep-alive comments, so that no proxy closes it.
 async fn assert_comments(node: &TestNode) {
     let address = node.http_address();
     let mut connection = ClientSocket::open(&address).await.expect("a connection");
@@ -109,7 +109,7 @@ async fn a_lock_that_is_asked_for_during_an_election_is_granted_once() {
     let mut second = open(&cluster[followers[1]], &claim("l")).await;
     let told = second.expect("not_granted", SOON).await.json();
     assert_eq!(told["position"], 1, "{told}");
-    // What the old leader still has of the claim comes to nothing.
+    // The claim still pending on the old leader must have no effect.
     cluster[frozen].resume();
     cluster.assert_converged().await;
     let wanted = (granted["session"].clone(), 1);

@@ -35,7 +35,7 @@ fn is_change(event: &Event) -> bool {
     )
 }
 
-/// Reads so many changes and returns them as name, revision and whether there was an id.
+/// Reads `wanted` changes. The result includes each one's name, revision and whether it had an id.
 async fn changes(stream: &mut EventStream, wanted: usize) -> Vec<(String, String, u64, bool)> {
     let mut seen = 0;
     let events = stream
@@ -235,7 +235,7 @@ async fn only_the_kinds_and_prefixes_that_are_asked_for_come() {
     }
 }
 
-/// With so many, changes gather in slots and are chosen and shown for all of them together.
+/// With this many watchers, changes are batched, then filtered and rendered for all watchers together.
 #[tokio::test]
 async fn many_watchers_are_told_everything_in_order_whatever_they_ask_for() {
     const WATCHERS: usize = 120;
@@ -315,7 +315,7 @@ async fn a_listing_and_the_changes_after_its_revision_are_the_whole_state() {
     let names: Vec<_> = seen.iter().map(|change| change.1.clone()).collect();
     let wanted: Vec<_> = (10..30).map(|number| format!("s/{number}")).collect();
     assert_eq!(names, wanted);
-    // And it goes on.
+    // The stream continues with live changes.
     put(&cluster[0], "s/next", "x").await;
     assert_eq!(changes(&mut stream, 1).await[0].1, "s/next");
 }
@@ -367,7 +367,7 @@ async fn an_idle_stream_tells_the_revision_that_it_has_reached() {
             progress.id.as_deref(),
             Some(body["revision"].to_string().as_str())
         );
-        // It is a point to resume at.
+        // The event is a valid resume point.
         let key = format!("own/{at}");
         let own = put(&cluster[0], &key, "x").await;
         let resumed = Subscription::all().prefix(&key).after(stream.last_id());
@@ -378,7 +378,7 @@ async fn an_idle_stream_tells_the_revision_that_it_has_reached() {
 
 #[tokio::test]
 async fn a_watcher_that_does_not_read_for_a_while_misses_nothing() {
-    // More than every buffer on the way holds.
+    // Enough writes to fill every buffer between node and client.
     const WRITES: usize = 600;
     let cluster = Cluster::single().await;
     let node = &cluster[0];

@@ -1,5 +1,5 @@
-//! Change streams under faults, and beyond the history that is kept: nothing lost, nothing twice,
-//! nothing out of order, and every gap announced.
+//! Change streams under faults and past the retained history. No event is lost,
+//! duplicated or reordered, and every gap is reported.
 //!
 //! CI resumes 500 times; `CONCLAVE_TEST_FULL=1` 5,000 times.
 
@@ -16,14 +16,14 @@ use conclave_tests::watch::{Break, ReferenceLog, Watcher, WatcherPlan, check};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
-/// Time between two writes of one client: some hundreds a second in all, as a busy machine can.
+/// Interval between a client's writes, long enough for a busy machine to keep up.
 const PACE: Duration = Duration::from_millis(20);
 const WRITERS: usize = 4;
-/// Longest time for all resumes, by what CI wants.
+/// Timeout for the number of resumes that CI requires.
 const RESUMED_WITHIN: Duration = Duration::from_secs(90);
 const SOON: Duration = Duration::from_secs(5);
 
-/// Returns what the watchers of the test ask for and how they break off.
+/// Returns each watcher's subscription and disconnect behaviour.
 fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
     let asked = [
@@ -128,13 +128,13 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
     cluster.assert_converged().await;
 }
 
-/// Reads every key that the canon may know.
+/// Reads every key that the reference log may contain.
 async fn state_of(node: &TestNode) -> BTreeMap<String, Value> {
     let state = keys_below("", node).await;
     state.unwrap_or_else(|seen| panic!("{seen}"))
 }
 
-/// The state is what the history adds up to.
+/// Checks that the node's state equals the replayed history.
 async fn assert_same_state(node: &TestNode, canon: &ReferenceLog, revision: u64) {
     let state = state_of(node).await;
     let wanted = canon.state_at(revision);
@@ -183,8 +183,8 @@ const VALUE_BYTES: usize = 32 << 10;
 /// Number of polls with an unchanged oldest revision after which compaction counts as finished.
 const QUIET_LOOKS: usize = 15;
 
-/// One node that keeps the changes of only a hundred revisions, with many more written, and their
-/// revisions.
+/// Starts a node that retains only 100 revisions and writes many more. Returns
+/// the cluster and the written revisions.
 async fn forgetful() -> (Cluster, Vec<u64>) {
     let kept = KEPT.to_string();
     let builder = Cluster::builder().nodes(1);
@@ -237,7 +237,7 @@ async fn what_is_older_than_the_history_kept_is_refused_before_the_stream_starts
         "{body}"
     );
     assert_eq!(cluster[0].status_number("oldest_revision").await, oldest);
-    // From there on there is no gap.
+    // The history is complete from the oldest retained revision.
     let first = revisions.partition_point(|revision| *revision < oldest);
     let mut stream =
         EventStream::expect_open(&address, &Subscription::all().since(oldest - 1)).await;
@@ -245,7 +245,7 @@ async fn what_is_older_than_the_history_kept_is_refused_before_the_stream_starts
         let put = stream.expect("put", SOON).await.json();
         assert_eq!(put["revision"], *revision);
     }
-    // One before is gone.
+    // The revision before the oldest has been compacted.
     let opened = EventStream::open(&address, &Subscription::all().since(oldest - 2)).await;
     assert!(
         matches!(&opened, Ok(SseResponse::Refused(answer)) if answer.status == 410),

@@ -17,7 +17,7 @@ const WRITERS: usize = 4;
 const PACE: Duration = Duration::from_millis(20);
 /// Large enough that the history soon exceeds what a node keeps in memory.
 const VALUE_BYTES: usize = 48 << 10;
-/// What a node keeps, and after how much a snapshot takes the place of its log.
+/// Flags for a short history and early log compaction.
 const KEEPS_LITTLE: [&str; 6] = [
     "-history-revisions",
     "50",
@@ -78,7 +78,7 @@ async fn a_gap_is_always_announced() {
     let watchers: Vec<_> = plans(start, seed)
         .into_iter()
         .map(|plan| match plan.breaks {
-            // Its stream is open while the node gets a snapshot.
+            // This watcher's stream stays open while the node installs a snapshot.
             Break::Never => Watcher::start(&addresses[victim..=victim], plan),
             _ => Watcher::start(&addresses, plan),
         })
@@ -130,8 +130,8 @@ async fn a_gap_is_always_announced() {
     assert!(gaps > 0 && states > 0, "nobody was late");
 }
 
-/// Keeps a node away until it needs a snapshot, again and again, and returns what was written to that
-/// end.
+/// Repeatedly takes a node offline until it needs a snapshot. Returns the
+/// writes made to force this.
 async fn give_snapshots(
     cluster: &mut Cluster,
     victim: usize,
@@ -143,7 +143,7 @@ async fn give_snapshots(
     for number in 0..faults {
         written(writers, BETWEEN).await;
         let missed = cluster[victim].status_number("last_log_index").await;
-        // A stopped node goes on with its watchers, and without what it missed.
+        // A paused node resumes with its watchers still connected, but without the entries it missed.
         let stopped = number % 2 == 0;
         if stopped {
             cluster[victim].pause();
@@ -219,7 +219,7 @@ async fn written(writers: &WatchedWrites, more: u64) {
 
 #[tokio::test]
 async fn a_watcher_that_does_not_read_for_half_a_minute_is_closed() {
-    /// More than all buffers on the way hold.
+    /// Enough writes to fill every buffer between node and client.
     const WRITES: usize = 2_000;
     if rounds(0, 1) == 0 {
         return skipped(

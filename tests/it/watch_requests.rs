@@ -39,7 +39,7 @@ async fn a_stream_begins_at_once_with_hello() {
             panic!("nothing at once from {}", node.name());
         };
         let body = hello.json();
-        // It can be resumed from before anything has happened.
+        // The `hello` event provides a resume point before any change occurs.
         let place = hello.id.as_ref().and_then(|id| id.parse::<u64>().ok());
         assert!(hello.name == "hello" && place >= Some(newest), "{hello:?}");
         assert_eq!(body["node"], node.name(), "{hello:?}");
@@ -67,7 +67,7 @@ async fn heartbeats_come_only_to_those_who_want_them() {
     assert!(events.iter().all(|event| event.name != "hb"), "{events:?}");
 }
 
-/// Members are asked beside the stream, for as many heartbeats as it lasts.
+/// Members are polled concurrently with the stream, so a slow poll does not delay heartbeats.
 #[tokio::test]
 async fn heartbeats_come_at_the_pace_that_was_asked_for_also_while_a_member_is_down() {
     let mut cluster = Cluster::start().await;
@@ -81,7 +81,7 @@ async fn heartbeats_come_at_the_pace_that_was_asked_for_also_while_a_member_is_d
             .expect_until("hb", SOON, |event| event.name == "hb")
             .await;
     }
-    // At the usual pace the sixth would come after 10 s.
+    // At the default interval, the sixth heartbeat would arrive after 10 s.
     let took = begin.elapsed();
     assert!(took < Duration::from_secs(9), "{took:?}");
 }
@@ -131,7 +131,7 @@ async fn other_methods_open_no_stream() {
         head.expect_header("content-type")
             .starts_with("text/event-stream")
     );
-    // Nothing follows it: the connection serves the next request.
+    // No body follows, so the connection can serve the next request.
     let next = client.send(&Request::get("/livez")).await;
     next.expect("an answer").expect_status(200);
     assert_eq!(cluster[0].status_number("watchers").await, 0);
@@ -156,7 +156,7 @@ async fn a_watcher_that_leaves_is_forgotten() {
     .await;
 }
 
-/// As after a restore from a backup: whoever waited for the revision would miss all changes up to it.
+/// Happens after a restore from backup: a client waiting for the future revision would miss earlier changes.
 #[tokio::test]
 async fn a_place_that_the_cluster_has_not_come_to_is_refused() {
     let cluster = Cluster::start().await;
@@ -174,7 +174,7 @@ async fn a_place_that_the_cluster_has_not_come_to_is_refused() {
         let is_synced = |event: &Event| event.name == "synced";
         stream.expect_until("synced", SOON, is_synced).await;
     }
-    // A node that is only behind the others is waited for.
+    // A node that is merely lagging waits until it has caught up.
     let behind = cluster.followers().await[0];
     let next = put(&cluster[0], "a", "2").await;
     let mut stream = open(&cluster[behind], &Subscription::all().since(next)).await;

@@ -1,9 +1,9 @@
-//! Who may use what.
+//! Allowed dependencies between modules and crates.
 
-/// Modules of `server/src`, and which of the others each may name with `crate::`. A file may have a
-/// line of its own; the longest name that fits a file counts.
+/// Modules of `server/src` and the modules each may import with `crate::`. A
+/// file may have its own entry; the longest match wins.
 pub(super) const MODULES: &[(&str, &[&str])] = &[
-    // Defects for the tests of the tests. It is no part of the node, so that every module may name it.
+    // Deliberate defects for mutation testing. Not part of the node, so any module may use it.
     ("mutants", &[]),
     ("state", &[]),
     ("clock", &[]),
@@ -12,12 +12,12 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("signals", &[]),
     ("text", &[]),
     ("units", &[]),
-    // Recording only, so that everybody may.
+    // Only records metrics, so any module may use it.
     ("metrics", &["clock"]),
-    // The runtime below the three that the simulation runs as well.
+    // The runtime abstraction for the modules that also run in the simulation.
     ("runtime", &[]),
     ("raft", &["state", "runtime"]),
-    // The rules, without any way to ask or to write.
+    // Pure logic, with no network or disk I/O.
     ("formation", &["raft"]),
     ("discovery", &[]),
     ("events", &["state", "runtime"]),
@@ -44,7 +44,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "state", "storage", "clock", "runtime", "encoding", "metrics",
         ],
     ),
-    // It carries requests between the services of two nodes, so it knows their types.
+    // `network` carries requests between nodes' services, so it needs their types.
     (
         "network",
         &[
@@ -60,7 +60,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "runtime",
         ],
     ),
-    // It declares the traits that `network` fulfils.
+    // `node` declares the traits that `network` implements.
     (
         "node",
         &["raft", "state", "clock", "runtime", "metrics", "events"],
@@ -125,12 +125,12 @@ pub(super) const EVERYTHING: &[&str] = &[
     "app",
 ];
 
-/// Foreign crates that have owners: the modules, or files of them, that may name them.
+/// Restricted external crates, with the modules or files that may use them.
 pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("axum", &["http"]),
     ("tower", &["http"]),
     ("tower_http", &["http"]),
-    // `app` asks other nodes over HTTP before there is any service; `tools` ask nodes.
+    // `app` calls other nodes over HTTP before any service exists; `tools` is an HTTP client too.
     ("hyper", &["http", "app/client", "tools/client"]),
     ("hyper_util", &["http", "app/client", "tools/client"]),
     ("mdns_sd", &["discovery"]),
