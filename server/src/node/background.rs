@@ -21,7 +21,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// Factor by which log retention grows while a member still needs old entries.
 const PATIENCE: u64 = 4;
 
-/// The running tasks of a node; they stop with this value.
+/// A node's background tasks. Dropping this value stops them.
 #[derive(Debug)]
 pub struct BackgroundTasks {
     _facts: Task,

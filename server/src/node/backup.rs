@@ -30,17 +30,17 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Returns its size.
+    /// Returns the snapshot's size in bytes.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.file.bytes
     }
 
-    /// Reads a chunk at a position; an empty one is the end.
+    /// Reads the chunk at byte offset `position`. An empty chunk marks the end of the snapshot.
     ///
     /// # Errors
     ///
-    /// The disk fails.
+    /// Reading the snapshot file fails.
     pub async fn read(&self, position: u64) -> io::Result<Bytes> {
         let file = self.file.clone();
         let read = move || {
@@ -84,7 +84,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `DiskFull` without room for it. Raft has stopped, or the snapshot was not there after 60 s.
+    /// `DiskFull` if the snapshot does not fit. Also fails if Raft has stopped or the build takes over 60 s.
     pub async fn snapshot(&self) -> Result<u64, ServiceError> {
         let consensus = &self.0.consensus;
         let wanted = consensus.published().position().applied_index;

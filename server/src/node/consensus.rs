@@ -1,5 +1,5 @@
-//! The service's view of Raft: propose, read index, facts. The only file of `node` that knows
-//! openraft; its errors end here.
+//! The service's interface to Raft: proposals, read indexes, leadership and membership. The rest of `node` never sees
+//! openraft's types or errors.
 
 mod changes;
 mod facts;
@@ -40,7 +40,7 @@ pub(super) use facts::{Facts, Leader};
 pub(super) type FactChanges =
     openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 
-/// Numbers that change with every entry.
+/// Log positions, which change with every entry.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LogProgress {
     pub last_log: u64,
@@ -62,11 +62,11 @@ pub struct Follower {
 pub(super) enum ProposeError {
     /// Not appended; the leader is elsewhere or unknown.
     NotLeader,
-    /// Not appended; this leader waits for its quorum or hands over.
+    /// Not appended: this leader is waiting for a quorum or transferring leadership.
     Busy,
     /// May or may not be applied.
     Unknown(String),
-    /// Not appended: this leader's disk has no room for it.
+    /// Not appended: this leader's disk is full.
     DiskFull,
     /// Refused before it was appended.
     Refused(String),
@@ -172,7 +172,7 @@ impl Consensus {
         self
     }
 
-    /// Returns what is known of this node's disk.
+    /// Returns this node's disk space tracker.
     #[must_use]
     pub const fn disk(&self) -> &DiskSpace {
         &self.disk
@@ -197,7 +197,7 @@ impl Consensus {
         self.id
     }
 
-    /// Returns what is known of leadership and membership.
+    /// Returns the last known leadership and membership.
     #[must_use]
     pub fn facts(&self) -> Arc<Facts> {
         self.facts.load_full()
@@ -363,7 +363,7 @@ impl Consensus {
         };
         match (committed_term == own_term, alone) {
             (false, _) => None,
-            // The only voter is its own quorum, and sends no heartbeats to anybody.
+            // A sole voter is its own quorum, so it needs no heartbeat replies.
             (true, true) => Some((own_term, Duration::ZERO)),
             (true, false) => Some((own_term, openraft::Instant::elapsed(&*acked?))),
         }
@@ -383,7 +383,7 @@ impl Consensus {
         state.err().map(|error| error.to_string()).or_else(ended)
     }
 
-    /// Hands commands to Raft as one batch; the stream has an outcome for each, in order.
+    /// Submits commands to Raft as one batch. The stream yields one outcome per command, in order.
     pub(super) async fn submit(&self, commands: Vec<Command>) -> Outcomes {
         let count = commands.len();
         let bytes = commands.iter().map(|command| command.op.bytes()).sum();
@@ -461,7 +461,7 @@ fn propose_error(error: WriteError) -> ProposeError {
             ProposeError::Unknown(error.to_string())
         }
         RaftError::APIError(error) => ProposeError::Refused(error.to_string()),
-        // Raft has stopped: what it had appended may still be committed by others.
+        // Raft has stopped, but other nodes may still commit the entries that it appended.
         RaftError::Fatal(error) => ProposeError::Unknown(error.to_string()),
     }
 }

@@ -44,7 +44,7 @@ pub struct Beat {
 /// The leader's end of one connection for heartbeats.
 #[derive(Debug, Default)]
 pub struct BeatSender {
-    /// When the reply to the last heartbeat had come.
+    /// When the reply to the last heartbeat arrived.
     replied: Option<Instant>,
 }
 
@@ -59,7 +59,7 @@ impl BeatSender {
         }
     }
 
-    /// Notes that the reply to a heartbeat has come.
+    /// Records the arrival of a heartbeat reply.
     pub fn replied(&mut self) {
         self.replied = Some(clock::now());
     }
@@ -68,21 +68,21 @@ impl BeatSender {
 /// The follower's end of one connection for heartbeats.
 #[derive(Debug, Default)]
 pub struct BeatReceiver {
-    /// When the reply to the last heartbeat was about to leave.
+    /// The time just before the last heartbeat reply was sent.
     replied: Option<Instant>,
 }
 
 impl BeatReceiver {
     /// Records the leader's freshness guarantee, if the heartbeat's earliest send time is known.
     pub fn received(&self, beat: Beat, contact: &Contact) {
-        // The leader had our reply before it sent this.
+        // The leader received our previous reply before it sent this heartbeat.
         let sent = self.replied.zip(beat.since_reply);
         if let Some(((replied, after), freshness)) = sent.zip(beat.freshness) {
             contact.note_freshness(replied + after, freshness);
         }
     }
 
-    /// Notes that the reply to a heartbeat is about to leave.
+    /// Records that a heartbeat reply is about to be sent.
     pub fn replying(&mut self) {
         self.replied = Some(clock::now());
     }
@@ -124,8 +124,8 @@ impl Contact {
         let Some(round_began) = sent.checked_sub(freshness.quorum_age) else {
             return;
         };
-        // Keep the oldest, so that a state that keeps falling behind still reaches one. Keep the newest for a state
-        // that is up to date but has not been read for a long time.
+        // Keep the oldest heartbeat, so that a lagging state eventually reaches a recorded index. Keep the newest for a
+        // state that is up to date but has not been read for a long time.
         if inner.ahead.len() == REMEMBERED {
             inner.ahead.remove(1);
         }
@@ -167,7 +167,7 @@ impl Contact {
         inner.last_contact.map(|_| inner.commit_index)
     }
 
-    /// Returns the time since any heartbeat.
+    /// Returns the time since the last heartbeat arrived.
     #[must_use]
     pub fn since_last_contact(&self) -> Option<Duration> {
         self.0.lock().last_contact.map(clock::since)

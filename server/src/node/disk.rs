@@ -40,7 +40,7 @@ impl FullDisks {
 }
 
 impl Node {
-    /// Fails unless this node, which leads, may propose.
+    /// Checks that this leader and a majority of voters have disk space for a proposal.
     ///
     /// # Errors
     ///
@@ -60,7 +60,7 @@ impl Node {
         }
     }
 
-    /// Hands leadership to a voter whose disk has room, when this leader's has none.
+    /// If this leader's disk is full, transfers leadership to a voter with free space.
     pub(super) async fn make_way(&self, facts: &Facts) {
         if self.0.consensus.has_room(self.0.consensus.id()) {
             return;
@@ -84,7 +84,7 @@ impl Node {
         }
     }
 
-    /// Returns whether enough voters' disks have room for anything to be committed.
+    /// Returns whether a majority of voters has disk space for new entries.
     fn quorum_has_room(&self, facts: &Facts) -> bool {
         let consensus = &self.0.consensus;
         let able = facts.voters.iter().filter(|id| consensus.has_room(**id));

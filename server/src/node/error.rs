@@ -11,10 +11,10 @@ use crate::state::RequestId;
 pub enum ServiceError {
     #[error("{0}")]
     InvalidArgument(String),
-    /// Not applied, and it never will be.
+    /// The request was not applied and never will be.
     #[error("no leader is known or reachable: {reason}")]
     NoLeader { reason: String, retry_after_ms: u64 },
-    /// The caller asked not to be forwarded.
+    /// The caller requested a redirect instead of forwarding.
     #[error("the leader is `{}`", leader.node)]
     Redirect { leader: MemberAddress },
     /// May or may not be applied (invariant 9).
@@ -45,7 +45,7 @@ pub enum ServiceError {
     /// The pinned revision of a paged listing is gone.
     #[error("the listing at revision {revision} can no longer be continued; start again")]
     CursorExpired { revision: u64 },
-    /// Not applied, and it never will be.
+    /// The request was not applied and never will be.
     #[error("the disks of the leader or of a majority are full; reads still work")]
     DiskFull,
     /// The text is for the log, not for the client.
@@ -96,7 +96,7 @@ pub enum ServiceError {
 }
 
 impl ServiceError {
-    /// Returns the stable code; `Redirect` has none of its own because it is no failure.
+    /// Returns the stable code; `Redirect` has none of its own because it is not a failure.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {

@@ -13,7 +13,7 @@ use crate::clock;
 use crate::raft::NodeId;
 use crate::runtime;
 
-/// A leader that is asked to hand over waits this long for its successor.
+/// Longest wait for a new leader during a requested leadership transfer.
 const TRANSFER_WAIT: Duration = Duration::from_secs(2);
 /// Interval between checks that another voter is still reachable.
 const LOOK: Duration = Duration::from_millis(100);
@@ -86,7 +86,7 @@ impl Node {
         if target == me {
             return Ok(name);
         }
-        // From here on others may elect a leader although this one's lease has not run out.
+        // From now on another leader may be elected before this leader's lease expires.
         self.0.handing_over.store(facts.term, Ordering::SeqCst);
         self.0
             .consensus
@@ -114,7 +114,7 @@ impl Node {
         self.hand_over(facts, target).await
     }
 
-    /// Hands over before a clean stop, unless no other voter runs: a cluster may be stopped as a whole.
+    /// Transfers leadership before shutdown, unless no other voter is running, as when the whole cluster stops.
     pub async fn hand_over_to_stop(&self) {
         let facts = self.facts();
         if !self.is_leader(&facts) || facts.voters.len() < 2 {
@@ -133,7 +133,7 @@ impl Node {
         }
     }
 
-    /// Waits until no other voter can be reached, or for ever.
+    /// Waits, without a timeout, until no other voter is reachable.
     async fn left_alone(&self, facts: &Facts) {
         let me = self.0.consensus.id();
         loop {

@@ -14,7 +14,7 @@ use crate::runtime;
 
 /// Default interval between heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_secs(2);
-/// Age up to which a heartbeat's view of the cluster is shared by all watchers.
+/// How long a collected cluster status is cached and shared by all watchers.
 const HEARTBEAT_SHARED: Duration = Duration::from_millis(900);
 
 /// The cluster status at one moment.
@@ -41,7 +41,7 @@ impl Node {
         .boxed()
     }
 
-    /// Asks the members, at most about once a second for all watchers.
+    /// Queries every member's status, at most about once a second. All watchers share the result.
     async fn ask_members(&self) -> Arc<ClusterSample> {
         let mut last = self.0.heartbeat.lock().await;
         if let Some(last) = last.as_ref()

@@ -40,7 +40,7 @@ impl HistoryAccess {
     ///
     /// # Errors
     ///
-    /// `Overloaded` when there is none in time.
+    /// `Overloaded` if the wait times out.
     async fn permit(&self) -> Result<OwnedSemaphorePermit, ServiceError> {
         let permit = self.permits.clone().acquire_owned();
         match runtime::timeout(PERMIT_WAIT, permit).await {
@@ -53,9 +53,9 @@ impl HistoryAccess {
 /// A point in the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HistoryPoint {
-    /// After this revision.
+    /// The state right after this revision.
     Revision(u64),
-    /// After the newest revision whose wall time, milliseconds since 1970, is not later.
+    /// The state after the last revision made at or before this Unix time, in milliseconds.
     WallTime(u64),
 }
 
@@ -70,8 +70,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// As [`Self::get`]; `RevisionGone` when nothing is kept here; `Overloaded`; `TooFarBack`. Cancel
-    /// safe.
+    /// As [`Self::get`]; `RevisionGone` when this node keeps no history; `Overloaded`; `TooFarBack`. Cancel safe.
     pub async fn versions(
         &self,
         options: &ReadOptions,
@@ -97,8 +96,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// As [`Self::get`]; `RevisionGone` when that is no longer kept here; `NotCaughtUp` for a
-    /// revision that is still to come; `Overloaded`; `TooFarBack`. Cancel safe.
+    /// As [`Self::get`]; `RevisionGone` when this node no longer has that version; `NotCaughtUp` for a future revision;
+    /// `Overloaded`; `TooFarBack`. Cancel safe.
     pub async fn get_historical(
         &self,
         options: &ReadOptions,

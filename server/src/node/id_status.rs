@@ -22,7 +22,7 @@ const CONFIRMATIONS: u8 = 2;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IdStatus {
     Member,
-    /// It was removed, or never added, and never will be.
+    /// The id was removed or never added, and can never become a member.
     Removed,
     /// The queried node cannot determine the state.
     Unsure,
@@ -101,7 +101,7 @@ impl Node {
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
             None => Ok(self.local_member_state(id).await),
-            // Passed on once: only by the node that was asked first.
+            // Forward at most once: only if the query came directly from node `id`.
             Some(leader) if from == id && leader.id != id => {
                 let asked = self
                     .0
@@ -126,7 +126,7 @@ impl Node {
         }
         match self.0.consensus.facts().members.contains_key(&id) {
             true => IdStatus::Member,
-            // An entry that is not committed may be taken back by the next leader.
+            // The next leader may roll back an uncommitted membership entry.
             false if !self.0.consensus.is_membership_committed() => IdStatus::Unsure,
             false => IdStatus::Removed,
         }

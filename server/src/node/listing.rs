@@ -1,4 +1,4 @@
-//! Frozen views that paged listings continue from.
+//! Pinned state views, so that all pages of a listing come from the same revision.
 //!
 //! Defines the page cursor and which revisions stay pinned. Pins are local and in memory: a restart loses them, and
 //! another node accepts a cursor only while it is at the same revision.
@@ -57,7 +57,7 @@ impl Cursor {
     }
 }
 
-/// The kept views. Time comes from the caller.
+/// The pinned views. Callers pass in the current time.
 #[derive(Debug, Default)]
 pub struct Pins(Mutex<Vec<Pin>>);
 
@@ -106,8 +106,8 @@ impl Pins {
         })
     }
 
-    /// Drops the views that have not been used for [`PIN_TTL`]. Blocks: the last owner of a view frees all
-    /// that was overwritten since.
+    /// Drops the views that have not been used for [`PIN_TTL`]. May block: dropping the last reference to a view frees
+    /// all data overwritten since the view was taken.
     pub fn sweep(&self, now: Instant) {
         let is_unused = |pin: &mut Pin| now.saturating_duration_since(pin.used_at) >= PIN_TTL;
         let unused: Vec<_> = self.lock().extract_if(.., is_unused).collect();

@@ -40,7 +40,7 @@ pub enum ClaimState {
     Holds {
         token: u64,
     },
-    /// Gone, or perhaps gone: it could not be renewed for as long as its TTL.
+    /// The claim has ended, or may have expired because no renewal succeeded within its TTL.
     Lost,
 }
 
@@ -58,14 +58,14 @@ struct RenewedClaim {
     number: u64,
     lock: LockName,
     ttl: Duration,
-    /// When it is renewed next.
+    /// When the next renewal is due.
     due: Instant,
-    /// The claim certainly lives until a TTL after this moment.
+    /// The claim cannot expire earlier than one TTL after this time.
     confirmed: Instant,
     claim_state: watch::Sender<ClaimState>,
 }
 
-/// Keeps a claim alive until it is dropped. The claim itself is not ended by that.
+/// Keeps renewing a claim. Dropping the guard stops the renewals but does not release the claim.
 #[derive(Debug)]
 pub struct RenewalGuard {
     keeper: Arc<ClaimRenewer>,
@@ -85,13 +85,13 @@ impl Drop for RenewalGuard {
 }
 
 impl RenewalGuard {
-    /// Returns whether another request for the same claim keeps it now.
+    /// Returns whether a later request has taken over renewing this claim.
     fn is_superseded(&self) -> bool {
         self.claim_state.has_changed().is_err()
     }
 
-    /// Returns a moment after which the claim certainly lived for a TTL; `None` when another request
-    /// keeps it.
+    /// Returns the time from which the claim is guaranteed to last one TTL, or `None` if a later request has taken over
+    /// renewing it.
     fn confirmed(&self) -> Option<Instant> {
         let claims = self.keeper.claims.lock();
         let kept = claims.get(&self.session);
@@ -99,7 +99,7 @@ impl RenewalGuard {
             .map(|kept| kept.confirmed)
     }
 
-    /// Waits until the claim is no longer in `known` standing, and returns the new one. Cancel safe.
+    /// Waits until the claim's state differs from `known`, and returns the new state. Cancel safe.
     pub async fn changed(&mut self, known: ClaimState) -> ClaimState {
         match self
             .claim_state
@@ -113,7 +113,7 @@ impl RenewalGuard {
     }
 }
 
-/// A claim that a client asks for.
+/// A client's request to acquire a lock.
 #[derive(Debug)]
 pub struct ClaimRequest {
     pub lock: LockName,
@@ -128,9 +128,9 @@ pub struct ClaimRequest {
 impl Node {
     /// Claims a lock and waits for the grant.
     ///
-    /// Answers `LockGranted`, or `LockQueued` when the time is up: then the claim stays in the queue
-    /// for its TTL. `frame` carries the request id, the client's label and the routing; its operation
-    /// is not used. A dropped future leaves the claim in the queue until its TTL is over.
+    /// Returns `LockGranted`, or `LockQueued` on timeout, in which case the claim stays in the queue for its TTL.
+    /// `frame` carries the request id, the client's label and the routing; its operation is not used. A dropped future
+    /// leaves the claim in the queue until its TTL expires.
     ///
     /// # Errors
     ///
@@ -243,7 +243,7 @@ impl Node {
         }
     }
 
-    /// Looks a kept claim up in the state.
+    /// Refreshes a tracked claim from the applied state.
     fn look_up(&self, session: SessionId) {
         let claims = self.0.keeper.claims.lock();
         let Some(kept) = claims.get(&session) else {
@@ -326,7 +326,7 @@ fn claim_state_after(change: &ClaimChange) -> Option<ClaimState> {
     }
 }
 
-/// Renews the claims that are kept. Runs until it is dropped.
+/// Renews the tracked claims. Runs until dropped.
 pub(super) async fn keep_claims(node: Node) {
     loop {
         let (due, next) = node.0.keeper.take_due();
@@ -341,7 +341,7 @@ pub(super) async fn keep_claims(node: Node) {
 }
 
 impl ClaimRenewer {
-    /// Returns the claims that are due, with the time until the next ones are or may be lost.
+    /// Returns the claims due for renewal, and the time until the next renewal or possible expiry.
     fn take_due(&self) -> (Vec<(LockName, SessionId)>, Duration) {
         let now = clock::now();
         let (mut due, mut next) = (Vec::new(), IDLE);
@@ -404,7 +404,7 @@ async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
 mod tests {
     use super::*;
 
-    /// Enters a claim that lives for `left` and is due for renewal only after that.
+    /// Registers a claim that expires in `left`, before its renewal is due.
     fn claim(keeper: &ClaimRenewer, left: Duration) -> watch::Receiver<ClaimState> {
         let now = clock::now();
         let ttl = Duration::from_secs(10);
@@ -429,7 +429,7 @@ mod tests {
         assert_eq!(*cursor.borrow(), ClaimState::Holds { token: 7 });
         assert!(next <= Duration::from_millis(200), "{next:?}");
 
-        // The next look would be too late.
+        // The claim would expire before the next check.
         let cursor = claim(&keeper, TOGETHER);
         keeper.take_due();
         assert_eq!(*cursor.borrow(), ClaimState::Lost);

@@ -13,8 +13,7 @@ use crate::clock;
 #[derive(Debug, Default)]
 pub(super) struct LogClock(Mutex<Option<Base>>);
 
-/// Log time is never further ahead of what is applied than this, milliseconds: twice the time between two
-/// ticks.
+/// How far log time may run ahead of the last applied log time, in milliseconds: twice the tick interval.
 const MOST_AHEAD_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -25,8 +24,8 @@ struct Base {
 }
 
 impl LogClock {
-    /// Returns the log time for a proposal in `term`, which never goes back; `applied_ms` looks up the
-    /// newest log time applied.
+    /// Returns the log time for a proposal in `term`; the result never decreases. `applied_ms` returns the latest
+    /// applied log time.
     pub(super) fn now_ms(&self, term: u64, applied_ms: impl FnOnce() -> u64) -> u64 {
         let mut base = self.0.lock();
         // Read under the lock: an older reading would set the clock back.
@@ -40,7 +39,7 @@ impl LogClock {
             }),
         };
         let own = base.log_time_ms + clock::millis(now.saturating_duration_since(base.since));
-        // It may have been elected before it had applied what an earlier leader had committed.
+        // This node may have been elected before applying all entries committed by the previous leader.
         let allowed = own.clamp(applied_ms, applied_ms + MOST_AHEAD_MS);
         if allowed != own {
             (base.log_time_ms, base.since) = (allowed, now);

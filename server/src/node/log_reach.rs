@@ -6,14 +6,14 @@ use std::collections::VecDeque;
 /// Samples of the log's size, used to find the purge index.
 #[derive(Debug)]
 pub(super) struct LogReach {
-    /// Log index and bytes applied up to there, oldest first.
+    /// Samples as (log index, total bytes applied up to that index), oldest first.
     marks: VecDeque<(u64, u64)>,
     /// The newest index that is followed by enough retained bytes.
     upto: u64,
 }
 
 impl LogReach {
-    /// Begins at the snapshot that the node started from: what it applies is counted from there.
+    /// Starts counting applied bytes at the index of the snapshot loaded at startup.
     pub(super) fn since(snapshot: u64) -> Self {
         Self {
             marks: VecDeque::from([(snapshot, 0)]),

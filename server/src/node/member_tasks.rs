@@ -74,7 +74,7 @@ impl Node {
         }
     }
 
-    /// Makes the next change of the membership that is due.
+    /// Applies the next pending membership change, if any.
     pub(super) async fn keep_membership(&self) {
         let Ok(_turn) = runtime::timeout(TURN, self.0.membership.lock()).await else {
             return;

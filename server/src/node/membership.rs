@@ -1,4 +1,4 @@
-//! Adding members, and their addresses. One change at a time, on the leader.
+//! Adding members and updating their addresses. The leader applies one change at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,8 +23,8 @@ const TURN_WAIT: Duration = Duration::from_secs(10);
 const JOIN_WAIT: Duration = Duration::from_secs(25);
 
 impl Node {
-    /// Adds a member, here or through the leader. It starts as a learner and becomes a voter by
-    /// itself once it has caught up.
+    /// Adds a member, locally or through the leader. It starts as a learner and is promoted automatically once it has
+    /// caught up.
     ///
     /// # Errors
     ///
@@ -52,7 +52,7 @@ impl Node {
         }
     }
 
-    /// Waits until this node is certainly a member, or for ever.
+    /// Waits, without a timeout, until a committed membership contains this node.
     pub async fn added(&self) {
         let mut changes = self.0.consensus.fact_changes();
         while !self.0.consensus.is_committed_member() {
@@ -93,7 +93,7 @@ impl Node {
         }
     }
 
-    /// Adds a member; this node must lead.
+    /// Adds a member. This node must be the leader.
     pub(super) async fn add_here(&self, request: JoinRequest) -> Result<JoinOutcome, ServiceError> {
         check_request(&request)?;
         let _turn = self.turn().await?;
@@ -243,7 +243,7 @@ impl Node {
         }
     }
 
-    /// Writes a member's addresses; this node must lead.
+    /// Updates a member's addresses. This node must be the leader.
     pub(super) async fn update_here(&self, id: NodeId, member: Member) -> Result<(), ServiceError> {
         let _turn = self.turn().await?;
         let facts = self.leading()?;
@@ -258,7 +258,7 @@ impl Node {
         }
     }
 
-    /// Writes this node's own addresses through the log where they differ. True when they agree.
+    /// Updates this node's addresses in the membership if they are outdated. Returns true once they match.
     ///
     /// A leader elected while this node was down cannot reach its new address, so every member is tried in turn.
     pub(super) async fn announce_addresses(&self) -> bool {

@@ -91,9 +91,9 @@ use log_clock::LogClock;
 use proposals::Proposals;
 use rounds::Rounds;
 
-/// KiB of proposals under way; further writes are refused with `overloaded`.
+/// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
 const WRITE_KIB: usize = 64 << 10;
-/// A proposal without an outcome for this long is answered as unknown.
+/// Proposal timeout, after which the outcome is reported as unknown.
 const WRITE_WAIT: Duration = Duration::from_secs(5);
 /// Pause between attempts to find a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(20);
@@ -103,7 +103,7 @@ const LEADER_PAUSE: Duration = Duration::from_millis(20);
 pub struct NodeOptions {
     pub cluster: ClusterId,
     pub env: String,
-    /// Name and addresses as configured; the membership follows them.
+    /// The configured name and addresses. The membership is updated to match them.
     pub member: Member,
     pub raft: RaftOptions,
     /// Build of the dashboard, shown in the status.
@@ -124,15 +124,15 @@ struct NodeInner {
     peers: Arc<dyn PeerClient>,
     contact: Contact,
     log_clock: LogClock,
-    /// Shared read-index rounds of the two levels that need one.
+    /// Shared read-index rounds for `default` and `consistent` reads.
     lease_rounds: Rounds<Result<u64, Arc<str>>>,
     quorum_rounds: Rounds<Result<u64, Arc<str>>>,
     write_kib: Arc<Semaphore>,
     proposals: Proposals,
-    /// One membership change at a time.
+    /// Serializes membership changes.
     membership: Mutex<()>,
-    /// Term in which this leader has asked another node to take over; 0 for none. From then on the
-    /// lease proves nothing.
+    /// The term in which this leader started a leadership transfer, or 0. The lease cannot be trusted for the rest of
+    /// that term.
     handing_over: AtomicU64,
     /// This node was removed from the cluster, which is permanent.
     removed: AtomicBool,
@@ -145,7 +145,7 @@ struct NodeInner {
     commits: stalled_commits::Commits,
     started: Instant,
     request_ids: RequestIds,
-    /// The newest heartbeat of change streams; the lock is held while one is taken.
+    /// The cached cluster status for stream heartbeats. The lock is held while collecting a new status.
     heartbeat: Mutex<Option<Arc<heartbeat::ClusterSample>>>,
     keeper: Arc<locks::ClaimRenewer>,
     /// Limits concurrent backups.
@@ -166,7 +166,7 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Puts the service together. `peers` reaches the other members, `contact` is fed by them.
+    /// Creates the service. `peers` sends requests to other members; `contact` records received heartbeats.
     #[must_use]
     pub fn new(
         options: NodeOptions,
@@ -282,8 +282,8 @@ impl Node {
     /// Reads this node's state with a bound on its age. A leader uses its latest quorum round; other nodes use the
     /// last recorded freshness guarantee.
     fn dated<T>(&self, read: impl FnOnce(&StateView) -> T) -> DatedRead<T> {
-        // Read the round before the state: a later round proves nothing about it. Read the clock before both, so
-        // that any pause in between adds to the age.
+        // Read the round before the state: a later round proves nothing about an earlier state. Read the clock before
+        // both, so that any pause in between adds to the age.
         let asked = clock::now();
         let leads = self.0.consensus.last_known_role() == Role::Leader;
         let round = leads.then(|| self.0.consensus.quorum()).flatten();
@@ -344,7 +344,7 @@ fn redirect(leader: &Leader, facts: &Facts) -> ServiceError {
     }
 }
 
-/// Makes request ids: a random part per process and a number.
+/// Generates request ids from a random per-process part and a counter.
 #[derive(Debug)]
 struct RequestIds {
     process: u64,

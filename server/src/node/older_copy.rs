@@ -19,11 +19,11 @@ const LOOK: Duration = Duration::from_secs(2);
 pub(crate) struct MissingEntries {
     /// Last log index that this node has confirmed.
     pub(crate) confirmed: u64,
-    /// Last index of its log.
+    /// Last index in this node's log.
     pub(crate) last: u64,
 }
 
-/// The leader's status, as far as it is about this node.
+/// The part of the leader's status that concerns this node.
 #[derive(Debug, Clone, Copy)]
 struct LeaderSample {
     leader: NodeId,
@@ -32,7 +32,7 @@ struct LeaderSample {
 }
 
 impl Node {
-    /// Waits until entries are missing here that the leader counts as confirmed.
+    /// Waits until this node's log is found to lack entries that it has already confirmed to the leader.
     pub(crate) async fn older_copy(&self) -> MissingEntries {
         let mut before: Option<LeaderSample> = None;
         loop {

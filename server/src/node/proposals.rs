@@ -1,5 +1,4 @@
-//! Proposals gathered into batches, so that a quorum round, its syncs and its wake-ups are paid for
-//! once per batch.
+//! Batches proposals, so that the cost of a quorum round, its disk syncs and its task wake-ups is paid once per batch.
 //!
 //! One batch is in flight at a time, and proposals that arrive meanwhile form the next. A single writer is never
 //! delayed, and batches grow with the number of writers.
@@ -17,9 +16,9 @@ use super::consensus::{AppliedProposal, ProposeError};
 use crate::runtime::{self, Elapsed, Task};
 use crate::state::Command;
 
-/// Proposals that may wait for the next batch; each node bounds the bytes of its own.
+/// Maximum proposals queued for the next batch. Each node separately limits the total size of its own proposals.
 const WAITING: usize = 65_536;
-/// Proposals of one batch.
+/// Maximum proposals per batch.
 const BATCH: usize = 512;
 /// After this time a slow batch (no quorum, high latency) stops blocking the next one.
 const PATIENCE: Duration = Duration::from_millis(50);
@@ -28,7 +27,7 @@ const QUEUED: u8 = 0;
 const SUBMITTED: u8 = 1;
 const WITHDRAWN: u8 = 2;
 
-/// Outcomes of one batch, in its order.
+/// The outcomes of a batch, in proposal order.
 pub(super) type Outcomes = BoxStream<'static, Result<AppliedProposal, ProposeError>>;
 
 struct QueuedProposal {
@@ -47,7 +46,7 @@ struct Proposer {
     _room: Option<MemoryPermit>,
 }
 
-/// Gathers proposals; the task stops with this value.
+/// Batches proposals in a background task. Dropping this value stops the task.
 #[derive(Debug)]
 pub(super) struct Proposals {
     queue: mpsc::Sender<QueuedProposal>,
@@ -55,7 +54,7 @@ pub(super) struct Proposals {
 }
 
 impl Proposals {
-    /// Gathers for `submit`, which hands a batch to Raft and returns the outcomes to come.
+    /// Starts batching. `submit` passes a batch to Raft and returns a stream of its outcomes.
     pub(super) fn new(
         submit: impl Fn(Vec<Command>) -> BoxFuture<'static, Outcomes> + Send + Sync + 'static,
     ) -> Self {
@@ -66,9 +65,9 @@ impl Proposals {
         }
     }
 
-    /// Proposes a command and waits at most `limit` for its outcome. Keeps `room` until it has one.
+    /// Proposes a command and waits at most `limit` for the outcome. Holds `room` until the outcome is known.
     ///
-    /// A dropped future does not take the proposal back.
+    /// Dropping the future does not withdraw the proposal.
     pub(super) async fn propose(
         &self,
         command: Command,
@@ -139,7 +138,7 @@ async fn settle(outcomes: Outcomes, writers: Vec<Proposer>) {
         let outcome = outcomes.next().await;
         let outcome =
             outcome.unwrap_or_else(|| Err(ProposeError::Unknown("raft has stopped".to_owned())));
-        // A writer that gave up needs no answer.
+        // Sending fails only if the writer has stopped waiting.
         drop(writer.answer.send(outcome));
     }
 }
@@ -223,7 +222,7 @@ mod tests {
             let gate = gate.clone();
             move |_commands| {
                 let gate = gate.clone();
-                // Like Raft's own stream it must not be asked again after its end.
+                // Like Raft's own stream, this stream must not be polled after it ends.
                 let once = stream::unfold(true, move |goes_on| {
                     let gate = gate.clone();
                     async move {

@@ -11,8 +11,8 @@ use super::without_entries::StallDetector;
 use crate::clock;
 use crate::raft::NodeId;
 
-/// A member that has not answered its leader for this long counts as dead: it is reported, and may be
-/// replaced under its name.
+/// A member that has not responded to the leader for this long is reported as dead, and a new node with the same name
+/// may replace it.
 pub(super) const SILENT: Duration = Duration::from_secs(10);
 
 /// A longer gap between checks means that the leader was frozen, so its observations start over.
@@ -25,7 +25,7 @@ const FIRST_ANSWERS: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct QuorumMonitor {
     term: u64,
-    /// When each was first seen in the membership.
+    /// When each member first appeared in the membership.
     members: BTreeMap<NodeId, Instant>,
     /// Start of the current uninterrupted period with a quorum.
     quorum: Option<Instant>,
@@ -112,12 +112,12 @@ impl Node {
         })
     }
 
-    /// Returns for how long this node has led; `None` when it does not.
+    /// Returns how long this node has been the leader, or `None` if it is not the leader.
     pub(super) fn led_for(&self) -> Option<Duration> {
         self.0.elected.lock().map(|(_, at)| clock::since(at))
     }
 
-    /// Returns whether a member has answered this leader lately, within two election timeouts.
+    /// Returns whether a member has responded to this leader within the last two election timeouts.
     pub(super) fn answers(&self, id: NodeId) -> bool {
         let followers = self.0.consensus.followers();
         let found = followers.iter().find(|follower| follower.id == id);
@@ -129,7 +129,7 @@ impl Node {
         follower.last_ack.is_some_and(|age| age < recent)
     }
 
-    /// Notes what this node has applied. To be called often.
+    /// Samples this node's apply progress. Call frequently.
     pub(super) fn note_applied(&self) {
         let published = self.0.consensus.published();
         let bytes = published.applied_bytes();
@@ -167,7 +167,7 @@ impl Node {
         self.led_for().is_none_or(|time| time < FIRST_ANSWERS)
     }
 
-    /// Returns whether a member answers and has nearly all of the log.
+    /// Returns whether a member is reachable and nearly up to date.
     pub(super) fn is_caught_up(&self, id: NodeId) -> bool {
         let lease = self.0.options.raft.lease();
         let followers = self.0.consensus.followers();
@@ -193,7 +193,7 @@ impl Node {
         id == self.0.consensus.id() || found.is_some_and(is_able)
     }
 
-    /// Counts voters, as this leader sees them.
+    /// Returns the quorum status of `voters`, based on this leader's view of their health.
     pub(super) fn tally(&self, voters: &[NodeId]) -> QuorumStatus {
         let healthy = voters.iter().filter(|id| self.is_healthy(**id)).count() as u64;
         quorum(voters.len() as u64, healthy)

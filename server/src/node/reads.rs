@@ -166,7 +166,7 @@ impl Node {
         self.next_round(level).await
     }
 
-    /// A stale read whose bound does not hold becomes a `default` read.
+    /// Upgrades a `stale` read to `default` if its staleness bound cannot be met.
     async fn effective_level(&self, options: &ReadOptions) -> Result<ReadLevel, ServiceError> {
         let (ReadLevel::Stale, Some(bound)) = (options.level, options.max_stale) else {
             return Ok(options.level);
@@ -220,7 +220,7 @@ impl Node {
         if let Some(requested) = options.min_revision {
             self.reach(requested, options.wait).await?;
         }
-        // Read before the lease is checked: while the lease held, this was the newest state.
+        // Read first, then check the lease: if the lease is still valid, the state was current when read.
         let dated = self.dated(&read);
         if self.lease_holds(facts, dated.position.applied_term) {
             return Ok(self.answer(ReadLevel::Default, dated));
@@ -233,8 +233,8 @@ impl Node {
         Ok(answer)
     }
 
-    /// Returns true when no other node can have become leader before this call, judged without
-    /// asking anybody: a quorum answered within half a lease, and nobody was asked to take over.
+    /// Returns true if no other leader can have been elected yet. The check is local: a quorum responded within half a
+    /// lease, and no leadership transfer has started.
     fn lease_holds(&self, facts: &Facts, applied_term: u64) -> bool {
         let half = self.0.consensus.common_lease() / 2;
         self.is_leader(facts)
@@ -252,7 +252,7 @@ impl Node {
     }
 
     pub(super) async fn next_round(&self, level: ReadLevel) -> Result<u64, ServiceError> {
-        // A round sends heartbeats, which would keep the others from taking over.
+        // A read-index round sends heartbeats, which would keep the other voters from electing a leader.
         self.check_not_silent()?;
         let rounds = match level {
             ReadLevel::Stale => return Ok(0),
@@ -324,8 +324,7 @@ impl Node {
         }
     }
 
-    /// Waits a little before the next attempt, or gives the failure back when it is final or the
-    /// time is up.
+    /// Sleeps briefly before a retry. Returns the error instead if it is not retryable or the deadline has passed.
     pub(super) async fn pause(
         &self,
         deadline: Instant,
@@ -340,7 +339,7 @@ impl Node {
     }
 }
 
-/// One read-index round: on the leader by Raft, elsewhere by asking the leader, within `limit`.
+/// Runs one read-index round within `limit`. The leader uses Raft directly; other nodes query the leader.
 pub(super) async fn round(
     consensus: Consensus,
     peers: Arc<dyn PeerClient>,

@@ -26,7 +26,7 @@ struct LogMark {
 /// Recent apply progress, covering the largest lag that still counts as up to date.
 #[derive(Debug)]
 pub(super) struct RecentLog {
-    /// The oldest first; at most [`CAUGHT_UP_ENTRIES`] and those of [`ON_ITS_WAY`].
+    /// Oldest first. Spans at most [`CAUGHT_UP_ENTRIES`] entries plus those applied within [`ON_ITS_WAY`].
     marks: VecDeque<LogMark>,
     /// Bytes applied since startup, as of the last sample.
     bytes: u64,
@@ -34,7 +34,7 @@ pub(super) struct RecentLog {
 }
 
 impl RecentLog {
-    /// Begins without any log; `answer` is the longest wait for a member's answer.
+    /// Creates an empty tracker. `answer` is the timeout for a member's response.
     pub(super) fn new(answer: Duration) -> Self {
         Self {
             marks: VecDeque::new(),
@@ -76,14 +76,14 @@ impl RecentLog {
         };
         let mut older = self.marks.iter().rev();
         let has = older.find(|mark| mark.index <= matched);
-        // A member older than every mark has an unknown but large lag.
+        // A member behind every mark has an unknown but large lag.
         let lacks_few = has.is_some_and(|mark| self.is_little(mark, newest.index));
         let mut settled = self.marks.iter().rev();
         let settled = settled.find(|mark| !self.is_on_its_way(mark, now));
         lacks_few || settled.is_some_and(|mark| matched >= mark.index.max(changed))
     }
 
-    /// Returns whether little was applied after a mark, up to the index `newest`.
+    /// Returns whether the entries from `since` to index `newest` are within the lag limits.
     fn is_little(&self, since: &LogMark, newest: u64) -> bool {
         since.index == newest
             || newest - since.index < CAUGHT_UP_ENTRIES && self.bytes - since.bytes < LITTLE_BYTES
@@ -101,8 +101,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// Looks at a log every 50 ms, and returns it with the moment of the last look; `entries` has an
-    /// index and its bytes for each look.
+    /// Simulates one sample every 50 ms from `entries`, given as (index, bytes). Returns the tracker and the time of
+    /// the last sample.
     fn log(entries: impl IntoIterator<Item = (u64, u64)>) -> (RecentLog, Instant) {
         let (mut log, mut now, mut bytes) = (RecentLog::new(Duration::ZERO), clock::now(), 0);
         for (index, size) in entries {
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn a_batch_that_is_being_applied_counts_as_lacking() {
-        // Its bytes are counted before its end is shown.
+        // A batch's bytes are counted before its last index is published.
         let (log, now) = log([(5, 500), (10, 50 * MIB), (60, 0)]);
         assert!(!log.lacks_little(10, 0, now + ON_ITS_WAY));
     }

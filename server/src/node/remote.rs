@@ -1,8 +1,7 @@
 //! Requests between nodes other than Raft's own, and the two traits that connect them to the peer protocol.
 //!
-//! `network` implements [`PeerClient`] and calls a [`PeerHandler`]; neither side knows the other.
-//! The messages are positional on the wire: variants are only appended, and anything else takes a
-//! new protocol version.
+//! `network` implements [`PeerClient`] and calls a [`PeerHandler`]; neither side knows the other. The messages are
+//! positional on the wire: variants are only appended, and anything else requires a new protocol version.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,9 +19,9 @@ use crate::state::{Guard, Key, Op, Outcome, Record, RequestId};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Proposal {
     pub request_id: RequestId,
-    /// Log index that the origin had applied when it took the write.
+    /// The origin node's applied index when it received the write.
     pub taken_at: u64,
-    /// Name of the node that took the write from its client.
+    /// Name of the node that received the write from its client.
     pub origin: Arc<str>,
     pub client: Option<Arc<str>>,
     pub guard: Option<Guard>,
@@ -32,7 +31,7 @@ pub struct Proposal {
 /// A request from one node to another.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum PeerRequest {
-    /// The receiver proposes it, or answers `NoLeader`; it never passes it on.
+    /// The receiver proposes the write or replies `NoLeader`. It never forwards the write again.
     Write(Proposal),
     /// A read of one key at `default` on the leader.
     Get {
@@ -40,7 +39,7 @@ pub enum PeerRequest {
         min_revision: Option<u64>,
         wait: Duration,
     },
-    /// The log index up to which a reader must have applied for `level` to hold.
+    /// Requests the log index that a node must apply before serving a read at `level`.
     ReadIndex {
         level: ReadLevel,
     },
@@ -74,7 +73,7 @@ pub enum PeerReply {
     Written(Answer<Outcome>),
     Got(Answer<Option<Arc<Record>>>),
     ReadIndex(u64),
-    /// `NodeStatus` as JSON, so that nodes of different versions understand each other's.
+    /// `NodeStatus` as JSON, so that nodes of different versions understand each other.
     Status(Vec<u8>),
     Joined(JoinOutcome),
     Transferred(String),
@@ -84,7 +83,7 @@ pub enum PeerReply {
     IdStatus(IdStatus),
 }
 
-/// Why a peer has not answered.
+/// Why a request to a peer got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The request never left this node: it had no effect.
@@ -95,7 +94,7 @@ pub enum CallError {
     Lost(String),
 }
 
-/// A leader's offer to a node that waits to be joined.
+/// A leader's invitation to a node that is waiting to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
     pub cluster: ClusterId,
@@ -113,7 +112,7 @@ pub type MakeInvitation = Box<
         + Sync,
 >;
 
-/// Asks peers. Implemented by the peer protocol.
+/// Sends requests to peers. Implemented by the peer protocol.
 pub trait PeerClient: Send + Sync {
     /// Sends a request to a member. Dropping the future does not cancel the request.
     fn call(
@@ -132,7 +131,7 @@ pub trait PeerClient: Send + Sync {
     ) -> BoxFuture<'_, Result<(Member, NodeId), ServiceError>>;
 }
 
-/// Answers peers. Implemented by the service.
+/// Handles requests from peers. Implemented by the service.
 pub trait PeerHandler: Send + Sync {
     fn handle(
         &self,

@@ -18,10 +18,10 @@ use crate::raft::NodeId;
 
 /// Longest wait for the leader to apply a change, including the wait for a previous change.
 const ANSWER_WAIT: Duration = Duration::from_secs(22);
-/// Longest search for a leader that makes the change, while leadership moves.
+/// How long to keep retrying a change while the leader is changing.
 const SEARCH: Duration = Duration::from_secs(8);
 
-/// Which member is meant.
+/// Identifies the target member of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberRef {
     /// During a replacement two members share a name. Promotion selects the newer one; removal selects the older
@@ -30,7 +30,7 @@ pub enum MemberRef {
     Id(NodeId),
 }
 
-/// A change of one member.
+/// A request to remove or promote one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeRequest {
     pub action: MemberAction,
@@ -41,7 +41,7 @@ pub struct ChangeRequest {
     pub dry_run: bool,
 }
 
-/// A change and why it is refused.
+/// A planned change and the reason for refusing it, if any.
 struct PlannedChange {
     plan: MemberPlan,
     refusal: Option<ServiceError>,
@@ -53,8 +53,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `MemberNotFound`, `LastVoter`, `WouldLoseQuorum`, `AlreadyVoter`, `TooManyVoters`,
-    /// `MembershipConflict`, `NoLeader`: nothing has changed. `ChangeUnfinished`: it may have.
+    /// `MemberNotFound`, `LastVoter`, `WouldLoseQuorum`, `AlreadyVoter`, `TooManyVoters`, `MembershipConflict`,
+    /// `NoLeader`: nothing has changed. `ChangeUnfinished`: the outcome is unknown.
     pub async fn change_member(
         &self,
         mut request: ChangeRequest,
@@ -125,7 +125,7 @@ impl Node {
         .await
     }
 
-    /// Makes a change; this node must lead.
+    /// Applies a membership change. This node must be the leader.
     pub(super) async fn change_here(
         &self,
         request: &ChangeRequest,

@@ -13,7 +13,7 @@ use crate::state::{Guard, Op, RequestId};
 #[derive(Debug, Clone)]
 pub struct ReadOptions {
     pub level: ReadLevel,
-    /// Bound on the age of a `stale` answer; an older one becomes a forwarded `default` read.
+    /// Maximum staleness of a `stale` read. If exceeded, the read is forwarded as a `default` read.
     pub max_stale: Option<Duration>,
     /// The serving node must have applied this log index.
     pub min_revision: Option<u64>,
@@ -39,28 +39,28 @@ impl ReadOptions {
 /// What a node that is not the leader does with a request for the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Routing {
-    /// Passes it on over the peer protocol and answers as the leader would.
+    /// Forwards the request over the peer protocol and returns the leader's response.
     #[default]
     Forward,
-    /// Answers [`ServiceError::Redirect`](super::ServiceError::Redirect).
+    /// Returns [`ServiceError::Redirect`](super::ServiceError::Redirect).
     Redirect,
 }
 
-/// A write as a client asked for it.
+/// A client's write request.
 #[derive(Debug, Clone)]
 pub struct WriteRequest {
     pub op: Op,
-    /// The client's own id (`Idempotency-Key`); without one the node makes one.
+    /// The client-supplied id (`Idempotency-Key`). If absent, the node generates an id.
     pub request_id: Option<RequestId>,
     /// The client's label (`Conclave-Client`), at most 64 bytes.
     pub client: Option<Arc<str>>,
-    /// What must be held for the write to be applied (`Conclave-Lock`).
+    /// The lock that must be held for the write to be applied (`Conclave-Lock`).
     pub guard: Option<Guard>,
     pub routing: Routing,
 }
 
 impl WriteRequest {
-    /// Returns a write of the node itself: no client asked for it, and no lock guards it.
+    /// Returns an internal write, which has no client and no lock guard.
     #[must_use]
     pub const fn own(op: Op) -> Self {
         Self {
@@ -89,7 +89,7 @@ pub struct AnswerMeta {
     pub level: ReadLevel,
     pub term: u64,
     pub applied_index: u64,
-    /// Log time of that state; remaining TTLs are computed from it.
+    /// Log time of the state that was read; remaining TTLs are computed from it.
     pub log_time_ms: u64,
     /// Name of the node whose state was read, or that proposed the write.
     pub served_by: SmolStr,
@@ -97,28 +97,28 @@ pub struct AnswerMeta {
     pub leader: Option<SmolStr>,
     /// Upper bound, plus one message delay, on the age of the state; `None` when nothing is known.
     pub last_contact: Option<Duration>,
-    /// Another node served it.
+    /// The request was forwarded to another node.
     pub forwarded: bool,
     /// Id of the write; `None` for a read.
     pub request_id: Option<RequestId>,
     /// The write was a retry, and this is the original outcome.
     pub replayed: bool,
-    /// Where the time went, for `Server-Timing`.
+    /// Latency breakdown for the `Server-Timing` header.
     pub timing: Timing,
 }
 
-/// Parts of the time a request took; `None` where the part did not happen.
+/// The duration of each phase of a request; `None` for a skipped phase.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Timing {
     /// Waiting until the state satisfies the read level.
     pub read_index: Option<Duration>,
     /// From the proposal to its outcome.
     pub commit: Option<Duration>,
-    /// The whole trip to another node and back.
+    /// Round trip of a forwarded request.
     pub forward: Option<Duration>,
 }
 
-/// A node that wants to be, or is to be made, a member.
+/// A request to add a node to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {
     pub name: String,

@@ -6,7 +6,7 @@ use super::{Answer, Node, ReadOptions, Routing, ServiceError, WriteRequest};
 use crate::state::{Op, Outcome, RequestId, SettledRequest};
 
 impl Node {
-    /// Looks a request id up, at `consistent`.
+    /// Looks up a request's outcome with a `consistent` read.
     ///
     /// `None` means that the request may still be in flight or that its outcome has expired; [`Self::settle`] gives
     /// a final answer.

@@ -7,24 +7,24 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::runtime::{self, Task};
 
-/// Reads that may wait for the next round; further ones are refused at once.
+/// Maximum reads queued for the next round. Further reads are refused at once.
 const WAITING: usize = 8_192;
 
 type RoundWaiter<T> = oneshot::Sender<T>;
 
-/// Shares rounds of one kind. The rounds stop with this value.
+/// Shares read-index rounds among concurrent reads. Dropping this value stops the rounds.
 #[derive(Debug)]
 pub(super) struct Rounds<T> {
     waiters: mpsc::Sender<RoundWaiter<T>>,
     _task: Task,
 }
 
-/// There is no room to wait, or the node is stopping.
+/// The queue is full, or the node is stopping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RoundRefusal;
 
 impl<T: Clone + Send + 'static> Rounds<T> {
-    /// Shares the rounds that `round` makes.
+    /// Starts a task that calls `round` once per batch of waiting reads.
     pub(super) fn new<F>(round: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = T> + Send,
@@ -39,7 +39,7 @@ impl<T: Clone + Send + 'static> Rounds<T> {
                 }
                 let result = round().await;
                 for waiter in gathered.drain(..) {
-                    // A reader that gave up needs no answer.
+                    // Sending fails only if the reader has stopped waiting.
                     drop(waiter.send(result.clone()));
                 }
             }

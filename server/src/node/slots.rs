@@ -6,19 +6,19 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slots {
     pub(super) origin: Instant,
-    /// Not zero.
+    /// Must not be zero.
     pub(super) length: Duration,
 }
 
 impl Slots {
-    /// Returns when the slot of a moment began.
+    /// Returns the start of the slot that contains `now`.
     pub(super) fn began(self, now: Instant) -> Instant {
         let since = now.saturating_duration_since(self.origin).as_nanos();
         let into = since % self.length.as_nanos();
         now - Duration::from_nanos(u64::try_from(into).unwrap_or(0))
     }
 
-    /// Returns when it ends.
+    /// Returns the end of the slot that contains `now`.
     pub(super) fn end(self, now: Instant) -> Instant {
         self.began(now) + self.length
     }

@@ -17,13 +17,13 @@ use super::quorum::{has_majority, quorum};
 use super::{Node, ServiceError};
 use crate::clock;
 
-/// Longest time without a commit, while entries wait and a majority answers.
+/// Commits count as stalled after this long without progress, while entries are pending and a majority responds.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 /// Minimum time between the starts of two silences; raised to four times the length of a silence if that is longer.
 const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// Length of a silence in election timeouts: time for two elections, of which the first one may fail.
 const SILENT_FOR: u32 = 6;
-/// Time until a majority answers again after a silence.
+/// Grace period for a majority to respond after heartbeats resume.
 const ANSWERS_AFTER: Duration = Duration::from_secs(3);
 /// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
 const LOOKED_AWAY: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ struct SilentPeriod {
     ended: Option<Instant>,
 }
 
-/// The commits of this node while it leads.
+/// Stall detection state, used while this node is the leader.
 #[derive(Debug, Default)]
 pub(super) struct Commits {
     watch: Mutex<CommitWatch>,
@@ -58,7 +58,7 @@ struct CommitWatch {
     /// Since when entries have been pending without progress.
     waits_since: Option<Instant>,
     looked: Option<Instant>,
-    /// The newest silence.
+    /// The most recent heartbeat pause.
     silence: Option<SilentPeriod>,
     is_reported: bool,
 }
@@ -75,7 +75,7 @@ impl CommitWatch {
         self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
     }
 
-    /// Returns for how long nothing was committed, once that is too long.
+    /// Returns how long commits have been stalled, or `None` below the stall threshold.
     fn stalled_for(&self, now: Instant) -> Option<Duration> {
         let time = now.saturating_duration_since(self.waits_since?);
         (time >= STALLED_AFTER).then_some(time)
@@ -92,7 +92,7 @@ impl CommitWatch {
         })
     }
 
-    /// Returns whether a new silence of length `most` may begin.
+    /// Returns whether a new heartbeat pause of length `most` may begin.
     fn may_fall_silent(&self, most: Duration, now: Instant) -> bool {
         let pause = SILENT_AGAIN_AFTER.max(4 * most);
         self.silence
@@ -106,7 +106,7 @@ impl CommitWatch {
         });
     }
 
-    /// Returns whether the silence has lasted for `most`, or has no reason any more.
+    /// Returns whether heartbeats must resume: the pause has lasted `most`, or the stall is over.
     fn must_speak(&self, most: Duration, now: Instant) -> bool {
         let lasted = |silence: SilentPeriod| now.saturating_duration_since(silence.began) >= most;
         self.is_silent() && (self.waits_since.is_none() || self.silence.is_some_and(lasted))
@@ -180,7 +180,7 @@ impl Node {
         }
     }
 
-    /// Returns for how long this leader has committed nothing although it should; see
+    /// Returns how long this leader's commits have been stalled; see
     /// [`conclave_shared::NodeStatus::commit_stalled_ms`].
     pub(super) fn commit_stalled_for(&self) -> Option<Duration> {
         self.0.commits.watch.lock().stalled_for(clock::now())
@@ -237,7 +237,7 @@ mod tests {
         }
     }
 
-    /// Looks at a log until the time is over, and returns that moment.
+    /// Samples a simulated log for the given duration, and returns the end time.
     fn watch(
         watch: &mut CommitWatch,
         from: Instant,

@@ -16,7 +16,7 @@ use crate::state::StateView;
 /// Longest wait for one member's status.
 const MEMBER_WAIT: Duration = Duration::from_millis(800);
 
-/// What the status shows of the state.
+/// State machine statistics shown in the status.
 struct StateStats {
     applied_index: u64,
     revision: u64,
@@ -42,7 +42,7 @@ impl StateStats {
 }
 
 impl Node {
-    /// Returns this node's own view. Never waits for anybody.
+    /// Returns this node's status without contacting any peer.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let inner = &*self.0;

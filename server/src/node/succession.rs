@@ -14,7 +14,7 @@ use crate::clock;
 use crate::raft::NodeId;
 use crate::runtime;
 
-/// Length of a turn: time for the votes, a sync on each side included.
+/// Time allotted to each voter's campaign: a vote round trip, including a disk sync on each side.
 const TURN: Duration = Duration::from_millis(50);
 
 impl Node {
@@ -65,7 +65,7 @@ fn position(me: NodeId, leader: NodeId, voters: &[NodeId]) -> Option<SuccessorRa
         return None;
     }
     let before = others.iter().filter(|id| ***id < me).count();
-    // A membership has few voters: it fits.
+    // The number of voters always fits in a `u32`.
     let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
     Some(SuccessorRank {
         before: count(before),

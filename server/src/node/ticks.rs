@@ -1,9 +1,8 @@
 //! The leader's tick: advances log time and expires keys and lock sessions.
 //!
-//! Deadlines are log time, which only commands carry (invariant 1). So while a key or a claim has
-//! one, the leader commits a tick at least every [`INTERVAL`], and at once when something is due by
-//! its own clock. Without a leader log time stands still: nothing expires, and everything lives on
-//! for that long.
+//! Deadlines are log time, which only commands carry (invariant 1). So while a key or a claim has a deadline, the
+//! leader commits a tick at least every [`INTERVAL`], and at once when something is due by its own clock. Without a
+//! leader log time stands still: nothing expires, and all TTLs are extended by the outage.
 
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use crate::clock;
 use crate::runtime;
 use crate::state::{Op, Outcome};
 
-/// Longest time without a command while anything has a deadline.
+/// Longest interval between commands while any key or claim has a deadline.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between expiry checks. A TTL can expire this much late.
 const LOOK: Duration = Duration::from_millis(100);
@@ -26,7 +25,7 @@ pub(super) async fn keep_ticking(node: Node) {
                 // More has expired than one command can remove.
                 Ok(true) => {}
                 Ok(false) => break,
-                // The leader has no quorum, or leads no more.
+                // This node has lost its quorum or its leadership.
                 Err(error) => {
                     tracing::debug!(%error, "a tick was not committed: {error}");
                     break;
@@ -37,8 +36,7 @@ pub(super) async fn keep_ticking(node: Node) {
 }
 
 impl Node {
-    /// Returns true when something is due by this leader's clock, or log time has stood still for a
-    /// while.
+    /// Returns true if a deadline has passed on this leader's clock, or log time has not advanced for a tick interval.
     fn must_tick(&self) -> bool {
         let facts = self.facts();
         if !self.is_leader(&facts) {

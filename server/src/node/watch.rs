@@ -38,7 +38,7 @@ const GATHER_LEAST: Duration = Duration::from_millis(1);
 const STATE: usize = 64;
 /// Time limit for sending the state, which pins its memory. A slower client gets `Lagged`.
 const STATE_LIMIT: Duration = Duration::from_secs(120);
-/// Time without an id after which the client gets one to resume from.
+/// A client that has received no event id for this long is sent a progress event as a resume point.
 const PROGRESS: Duration = Duration::from_secs(5);
 /// Longest interval between checks for a leader change.
 const LOOK: Duration = Duration::from_secs(1);
@@ -68,13 +68,13 @@ pub enum WatchEvent {
     Progress(u64),
     /// The changes after `since` are no longer kept: the matching state follows, as of `revision`.
     Reset { revision: u64, oldest: u64 },
-    /// A part of that state.
+    /// One part of the state that follows a `Reset`.
     State(StatePart),
     /// The state is complete; changes after this revision follow.
     Synced(u64),
     /// The leader has changed or was lost.
     Leader { leader: Option<SmolStr>, term: u64 },
-    /// This node as it is now, and the cluster as it was when all members were last asked.
+    /// This node's current status and the most recently collected cluster status.
     Heartbeat(Box<NodeStatus>, Arc<ClusterSample>),
     /// The last event: the changes after `resume` were compacted before the client read them, or `resume` is ahead
     /// of the cluster.
@@ -95,7 +95,7 @@ pub struct WatchStart {
     pub oldest: u64,
 }
 
-/// A part of a state, in the order of names.
+/// One part of the state, sorted by name.
 #[derive(Debug, Default)]
 pub struct StatePart {
     pub revision: u64,
@@ -112,14 +112,14 @@ pub struct Watch {
     stage: WatchStage,
     /// Every change up to this revision was sent or filtered out.
     sent_upto: u64,
-    /// When the client last got an id.
+    /// When the client was last sent an event id.
     id_given: Instant,
     /// The client is up to date; new changes are batched until this time.
     gathers_until: Option<Instant>,
     heartbeat_due: Instant,
     /// The cluster status query in progress. An unreachable member makes it slow, so changes do not wait for it.
     sampling: Option<BoxFuture<'static, Arc<ClusterSample>>>,
-    /// The result of that query, to be sent next.
+    /// The result of the cluster status query, to be sent next.
     sample: Option<Arc<ClusterSample>>,
     /// Whether the resume point is ahead of the cluster. `None` until a quorum can decide.
     is_foreign: Option<bool>,
@@ -140,7 +140,7 @@ enum WatchStage {
 struct StateCursor {
     view: Arc<StateView>,
     began: Instant,
-    /// Where the next part starts; `None` when all were sent.
+    /// The key at which the next part starts; `None` once all keys are sent.
     keys_from: Option<String>,
     locks_from: Option<String>,
 }
@@ -155,14 +155,13 @@ impl std::fmt::Debug for Watch {
 }
 
 impl Node {
-    /// Starts a stream of what is applied on this node from now on, or after `since`.
+    /// Streams the changes applied on this node, from now on or after revision `since`.
     ///
     /// # Errors
     ///
-    /// `RevisionGone` when the changes after `since` are no longer kept and `RevisionAhead` when the
-    /// cluster has not come that far, unless the client asked for the state instead; `TooManyStreams`;
-    /// `Removed`, unless it asked for heartbeats.
-    /// Cancel safe.
+    /// `RevisionGone` if the changes after `since` were compacted, or `RevisionAhead` if `since` is ahead of the
+    /// cluster, unless the client requested a reset instead. `TooManyStreams` at the stream limit. `Removed` on a
+    /// removed node, unless the client requested heartbeats. Cancel safe.
     pub async fn watch(&self, request: WatchRequest) -> Result<Watch, ServiceError> {
         if self.is_removed() && request.heartbeat.is_none() {
             return Err(ServiceError::Removed);
@@ -432,7 +431,7 @@ impl Watch {
         None
     }
 
-    /// Returns the slots in which changes gather; `None` when there are few watchers.
+    /// Returns the time slots for batching changes; `None` when there are too few watchers to batch.
     fn slots(&self) -> Option<Slots> {
         let watchers = self.node.0.options.metrics.watchers();
         let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);
@@ -482,7 +481,7 @@ impl Watch {
                 () = facts_changed, if self.request.leader => {}
             }
         };
-        // If the time ran out, something is due now.
+        // A timeout is not an error: it means that a periodic check or event is due.
         let (Ok(()) | Err(runtime::Elapsed)) = runtime::timeout(limit, something).await;
     }
 }

@@ -1,4 +1,4 @@
-//! Followers that answer heartbeats and get no log entries, as when large packets are lost on the way to them.
+//! Detects followers that respond to heartbeats but receive no entries, for example because large packets are dropped.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -47,7 +47,7 @@ impl StallDetector {
         is_late && !std::mem::replace(&mut progress.is_reported, is_late)
     }
 
-    /// Returns whether a follower gets no entries.
+    /// Returns whether replication to a follower has stalled.
     pub(super) fn has(&self, id: NodeId) -> bool {
         self.0.get(&id).is_some_and(|progress| progress.is_reported)
     }

@@ -16,9 +16,9 @@ use crate::state::{Command, Op, Outcome, Rejection};
 use crate::{clock, runtime};
 
 impl Node {
-    /// Applies a write, here or through the leader, and answers once it is applied.
+    /// Proposes a write, locally or through the leader, and waits until it is applied.
     ///
-    /// A refusal of the state machine is an outcome, not an error (invariant 2).
+    /// A rejection by the state machine is an outcome, not an error (invariant 2).
     ///
     /// # Errors
     ///
@@ -47,7 +47,7 @@ impl Node {
                 Err(ServiceError::OutcomeUnknown { .. }) if mutants::is(Mutant::RetryWithoutId) => {
                     proposal.request_id = self.0.request_ids.make();
                 }
-                // Only what was certainly not applied is tried again.
+                // Retry only writes that were definitely not applied.
                 Err(failure) => self.pause(deadline, failure).await?,
             }
         }
@@ -82,7 +82,7 @@ impl Node {
         Ok(Answer { value, meta })
     }
 
-    /// Returns a proposal of this node itself.
+    /// Returns an internal proposal, which has no client.
     pub(super) fn own_proposal(&self, op: Op) -> Proposal {
         Proposal {
             request_id: self.0.request_ids.make(),
@@ -101,8 +101,8 @@ impl Node {
         self.0.log_clock.now_ms(term, applied)
     }
 
-    /// Proposes on this node. Fails with `NoLeader` unless it leads and has its quorum, and with
-    /// `DiskFull` where there is no room for it.
+    /// Proposes on this node. Fails with `NoLeader` unless this node is a leader with a quorum, and with `DiskFull` if
+    /// there is no disk space for the entry.
     pub(super) async fn propose(
         &self,
         proposal: Proposal,
@@ -180,7 +180,7 @@ impl Node {
         let began = clock::now();
         let request_id = proposal.request_id.clone();
         let request = PeerRequest::Write(proposal);
-        // A little longer than the leader's own limit, so that its answer can still arrive.
+        // A little longer than the leader's own timeout, so that its response can still arrive.
         let limit = WRITE_WAIT + self.leader_wait();
         match self.0.peers.call(leader.id, request, limit).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {

@@ -15,7 +15,7 @@ use crate::storage::SnapshotFile;
 
 /// Longest wait for a change to commit. The change may still commit afterwards.
 const CHANGE_WAIT: Duration = Duration::from_secs(10);
-/// Longest wait for this node's own facts to show a change that is committed.
+/// Longest wait for a committed change to appear in this node's `Facts`.
 const SHOWN_WAIT: Duration = Duration::from_secs(1);
 
 /// A promotion and removals, applied as one membership change.
@@ -83,7 +83,7 @@ impl Consensus {
         self.change(on.version, ChangeMembers::Batch(changes)).await
     }
 
-    /// Makes a voter, and removes others, in one change.
+    /// Promotes a learner and removes other members in a single change.
     pub(in crate::node) async fn swap(&self, on: &Facts, swap: Swap) -> Result<(), ProposeError> {
         let changes = vec![
             ChangeMembers::AddVoterIds(swap.promoted.into_iter().collect()),
@@ -110,7 +110,7 @@ impl Consensus {
             .await
     }
 
-    /// Makes a change, and returns when this node's facts show it.
+    /// Applies a membership change and waits until this node's `Facts` reflect it.
     async fn change(
         &self,
         on: MembershipVersion,
@@ -153,7 +153,7 @@ impl Consensus {
         }
     }
 
-    /// Returns when the facts are those of the membership at `log_id`, or a later one.
+    /// Waits until this node's `Facts` reflect the membership at `log_id` or a later one.
     async fn shows(&self, log_id: LogId) {
         let mut changes = self.fact_changes();
         loop {
@@ -165,14 +165,14 @@ impl Consensus {
         }
     }
 
-    /// Returns whether the membership that the facts show is committed, so that it stays.
+    /// Returns whether the membership in `Facts` is committed and so cannot be rolled back.
     pub(in crate::node) fn is_membership_committed(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.log_id() == metrics.committed_membership_config.log_id()
     }
 
-    /// Asks a voter to take over. Does not wait for it.
+    /// Starts a leadership transfer to a voter, without waiting for it to finish.
     pub async fn hand_over(&self, to: NodeId) -> Result<(), String> {
         self.raft
             .trigger()
@@ -189,7 +189,7 @@ impl Consensus {
         &self,
         leader: NodeId,
     ) -> Result<bool, String> {
-        // Raft itself is asked: the facts show a vote only once it is on the disk.
+        // Query Raft directly: `Facts` reflect a vote only after it is persisted.
         let follows = self.raft.with_raft_state(move |state| {
             let vote = state.vote_ref();
             vote.committed && vote.leader_id.voted_for == leader
@@ -202,14 +202,14 @@ impl Consensus {
         Ok(follows)
     }
 
-    /// Sends heartbeats, if this node leads. Does not wait for the answers.
+    /// Sends heartbeats if this node is the leader, without waiting for replies.
     pub(in crate::node) async fn beat(&self) -> Result<(), String> {
         let sent = self.raft.trigger().heartbeat().await;
         sent.map_err(|error| error.to_string())
     }
 
-    /// Sets whether Raft itself sends heartbeats while this node leads. Without any, the lease of a leader
-    /// runs out, and another voter is elected.
+    /// Enables or disables Raft's own heartbeats. If a leader sends no heartbeats at all, its lease expires and another
+    /// voter is elected.
     pub(in crate::node) fn send_heartbeats(&self, enabled: bool) {
         self.raft.runtime_config().heartbeat(enabled);
     }

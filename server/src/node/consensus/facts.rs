@@ -67,7 +67,7 @@ impl Facts {
             .map(|(id, member)| (*id, member))
     }
 
-    /// Returns a member's name, or its id where it has none any more.
+    /// Returns a member's name, or the id as text if it is no longer a member.
     #[must_use]
     pub fn name_of(&self, id: NodeId) -> String {
         let member = self.members.get(&id);

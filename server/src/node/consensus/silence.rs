@@ -12,7 +12,7 @@ use super::Consensus;
 use crate::clock;
 use crate::raft::NodeId;
 
-/// Since when a leader of a term has waited for its first quorum.
+/// The leader's term, and when the leader started waiting for its first quorum in that term.
 #[derive(Debug, Default)]
 pub(super) struct FirstQuorum(Option<(u64, Instant)>);
 

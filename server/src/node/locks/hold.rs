@@ -81,8 +81,8 @@ impl Node {
         }
     }
 
-    /// Makes a claim under a request id, or finds the one that an earlier attempt made under it. `None`
-    /// when that one has ended meanwhile.
+    /// Creates a claim, or finds the claim created by an earlier attempt with the same request id. Returns `None` if
+    /// that earlier claim has since ended.
     async fn claim_to_hold(
         &self,
         lock: &LockName,
