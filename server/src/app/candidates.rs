@@ -35,7 +35,7 @@ pub(super) struct PollRound {
     pub(super) problems: Vec<String>,
 }
 
-/// `GET /api/cluster/here`.
+/// The response of `GET /api/cluster/here`.
 #[derive(Debug, Deserialize)]
 struct CandidateAddress {
     raft: String,

@@ -34,7 +34,7 @@ pub(super) async fn send(
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
         .map_err(no_http)?;
-    // Ends with the connection, which this function owns through `sender`.
+    // The task ends when the connection closes, at the latest when this function returns.
     let connection = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(connection));
     let message = match body {
         Some(_) => Request::post(path).header("content-type", "application/json"),

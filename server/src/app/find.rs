@@ -18,7 +18,7 @@ use crate::runtime;
 /// Polling interval and request timeout.
 const POLL: Duration = Duration::from_secs(1);
 
-/// `GET /api/cluster/here` of a running node.
+/// A running node's response to `GET /api/cluster/here`.
 #[derive(Debug, Deserialize)]
 pub(super) struct NodeLocation {
     pub(super) node: String,

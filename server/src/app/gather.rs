@@ -60,7 +60,7 @@ fn candidates<'a>(parts: &'a NodeParts<'_>) -> Candidates<'a> {
     }
 }
 
-/// Looks for the others until this node is a member.
+/// Polls the other nodes until this node is a member.
 ///
 /// # Errors
 ///

@@ -331,10 +331,10 @@ mod tests {
         }
     }
 
-    /// Answers the one request of a connection.
+    /// Serves a single request on the connection.
     async fn answer(mut stream: TcpStream, refusal: Option<ErrorCode>) -> io::Result<()> {
         let mut request = Vec::new();
-        // Its body is one JSON object.
+        // The request body is a single JSON object.
         while !request.ends_with(b"}") {
             if stream.read_buf(&mut request).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());

@@ -47,7 +47,7 @@ pub(super) async fn both(config: &Config) -> anyhow::Result<Listeners> {
 ///
 /// # Errors
 ///
-/// The name is unknown, or an address is taken or not this machine's; the text names the flag.
+/// The name does not resolve, or an address is in use or not local. The error message includes the flag.
 async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>> {
     let until = clock::now() + NETWORK_WITHIN;
     let mut has_warned = false;
@@ -72,13 +72,13 @@ async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>
     }
 }
 
-/// Binds those addresses that this machine has.
+/// Binds the addresses that are available on this machine.
 async fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     for one in resolved {
         match TcpListener::bind(*one).await {
             Ok(listener) => listeners.push(listener),
-            // `localhost` may name ::1 on a machine without IPv6.
+            // `localhost` may resolve to ::1 on a machine without IPv6.
             Err(error) if error.kind() == std::io::ErrorKind::AddrNotAvailable => {
                 tracing::debug!(address = %one, %error, "not bound");
             }

@@ -1,5 +1,5 @@
-//! The composition root: builds every component, owns the order of starting and stopping. The
-//! only place that knows them all.
+//! The composition root: builds every component and controls the startup and shutdown order. No other module depends on
+//! all components.
 
 mod candidates;
 mod client;
@@ -262,7 +262,7 @@ async fn serve(
     }
 }
 
-/// Begins to advertise this node, with `-discover`.
+/// Starts advertising this node over mDNS if `-discover` is set.
 fn discover(config: &Config) -> anyhow::Result<Option<Discovery>> {
     let FormationMode::Discover { .. } = config.forming else {
         return Ok(None);

@@ -23,7 +23,7 @@ const ANSWER: Duration = Duration::from_secs(2);
 
 type MoveResult = Result<JoinOutcome, ServiceError>;
 
-/// Moves the node, or leaves it as it was; returns the node that runs now.
+/// Moves the node to another cluster, rolling back on failure. Returns the node that is running afterwards.
 ///
 /// # Errors
 ///
@@ -167,7 +167,7 @@ async fn check(
     peers: &[String],
 ) -> Result<Vec<HostPort>, ServiceError> {
     if !node.is_removed() {
-        // After a start the newest writes may be in the log only.
+        // Right after startup, the newest writes may be in the log but not yet applied.
         node.view(&ReadOptions::level(ReadLevel::Consistent))
             .await?;
     }

@@ -47,7 +47,7 @@ pub(super) struct Presence {
 }
 
 impl Presence {
-    /// Answers through the peer protocol from now on.
+    /// Starts serving bootstrap requests over the peer protocol.
     pub(super) fn start(member: Member, environment: &str, peers: &PeerServer) -> Self {
         let this = Self {
             state: Arc::new(Mutex::new(PresenceState::Elsewhere(
@@ -139,7 +139,7 @@ impl Presence {
     ///
     /// # Errors
     ///
-    /// The disk fails; this node must not go on.
+    /// A disk write fails; this node must stop.
     pub(super) async fn decide(&self, replies: Vec<Reply>) -> std::io::Result<SeekerStep> {
         let state = self.state.clone();
         let now: Instant = clock::now();

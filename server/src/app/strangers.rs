@@ -25,7 +25,7 @@ const QUESTIONS: usize = 60;
 ///
 /// # Errors
 ///
-/// The text says how to join the other cluster.
+/// The flags point to another cluster. The error message explains how to join it.
 pub(super) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
     if members_named(config).is_empty() {
         return Ok(());
@@ -67,7 +67,7 @@ pub(super) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
     )
 }
 
-/// Warns once when the flags name a node of another cluster.
+/// Warns once when the flags point to a node of another cluster.
 pub(super) async fn warn(config: Config, node: Node) {
     if members_named(&config).is_empty() {
         return;
@@ -98,7 +98,7 @@ fn named(other: &NodeLocation) -> String {
     )
 }
 
-/// Asks the nodes that the flags name, and returns those that are members of any cluster.
+/// Queries the nodes listed in `-join` or `-cluster`, and returns those that belong to any cluster.
 async fn members(config: &Config) -> Vec<NodeLocation> {
     let own = member(config);
     let named = members_named(config);

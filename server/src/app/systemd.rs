@@ -32,7 +32,7 @@ pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHan
         while !stop.is_cancelled() {
             let state = edge.waits_for().unwrap_or_else(|| "running".to_owned());
             if state != last {
-                // A line break would begin another assignment.
+                // systemd would parse text after a newline as a separate assignment.
                 send(&format!("STATUS={}", state.replace('\n', " ")));
                 last = state;
             }
@@ -43,7 +43,7 @@ pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHan
     Some(AbortOnDropHandle::new(tokio::spawn(tell)))
 }
 
-/// Returns a socket to the manager that the environment names.
+/// Returns a socket to the service manager given by `NOTIFY_SOCKET`.
 fn manager() -> Option<UnixDatagram> {
     #[expect(clippy::disallowed_methods, reason = "systemd's own variable")]
     let name = std::env::var_os(SOCKET).filter(|name| !name.is_empty())?;

@@ -30,7 +30,7 @@ pub struct Advert {
     /// Name of the node.
     pub id: String,
     pub env: String,
-    /// Its cluster's id, once it has one.
+    /// The node's cluster id, once it belongs to a cluster.
     pub cluster: Option<String>,
     /// Addresses of the client API and of the peer protocol, `host:port`.
     pub haddr: String,
@@ -61,7 +61,7 @@ pub struct Discovery {
     /// The mDNS instance name of this process.
     instance: String,
     found: Arc<Mutex<BTreeMap<String, Advert>>>,
-    /// Whether others are searched for.
+    /// Whether the search for other nodes is enabled.
     searches: watch::Sender<bool>,
     search: tokio::task::JoinHandle<()>,
 }
@@ -75,7 +75,7 @@ impl std::fmt::Debug for Discovery {
 }
 
 impl Discovery {
-    /// Begins to advertise.
+    /// Starts advertising this node.
     ///
     /// # Errors
     ///
@@ -109,7 +109,7 @@ impl Discovery {
     ///
     /// # Errors
     ///
-    /// The advert does not fit, or the library has stopped.
+    /// The advert is too large, or the mDNS daemon has stopped.
     pub fn advertise(&self, advert: &Advert) -> Result<(), DiscoveryError> {
         let entries = [
             ("id", advert.id.as_str()),
@@ -140,7 +140,7 @@ impl Discovery {
         adverts
     }
 
-    /// Ends the search, until the next call of [`found`](Self::found). This node is still found by others.
+    /// Ends the search, until the next call of [`found`](Self::found). This node stays discoverable.
     pub fn rest(&self) {
         self.search(false);
     }

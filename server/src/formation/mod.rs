@@ -157,7 +157,7 @@ pub struct Founding {
     pub cluster: ClusterId,
     /// The attempt that formed the cluster.
     pub attempt: u64,
-    /// The first one led the attempt.
+    /// The first founder led the attempt.
     pub founders: Vec<Founder>,
 }
 
@@ -183,7 +183,7 @@ pub struct FormRequest {
 }
 
 impl FormRequest {
-    /// Returns a question that pledges nothing.
+    /// Returns a request without a pledge, used only to identify the receiver.
     #[must_use]
     pub fn who(member: Member) -> Self {
         Self {
@@ -198,7 +198,7 @@ impl FormRequest {
 /// A bootstrap reply: the node's identity and state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// `None` for a member whose cluster was not formed in this way.
+    /// `None` for a member whose cluster was not formed by this bootstrap protocol.
     pub from: Option<DirectoryId>,
     pub member: Member,
     pub state: FormationState,
@@ -207,15 +207,15 @@ pub struct Reply {
 /// A node's bootstrap state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FormationState {
-    /// It is empty, and looks for others.
+    /// The node is empty and searching for other nodes.
     Seeking {
         group: Group,
-        /// Its attempt, while it leads one.
+        /// The attempt that the node leads, if any.
         leads: Option<u64>,
-        /// The name of the node that it is pledged to.
+        /// The name of the node that holds this node's pledge.
         pledged_to: String,
     },
-    /// It belongs to a cluster.
+    /// The node belongs to a cluster.
     Member {
         cluster: ClusterId,
         environment: String,

@@ -14,7 +14,7 @@ use crate::raft::{ClusterId, Member, NodeId};
 
 /// A pledge counts for this long after the last contact, so that the new cluster starts with a live quorum.
 const FRESH: Duration = Duration::from_secs(3);
-/// Raft id of the first founder; the others have the next ones.
+/// Raft id of the first founder. The other founders get consecutive ids.
 const FIRST_ID: NodeId = 1;
 /// Maximum number of pledges tracked.
 const PLEDGES: usize = 256;
@@ -25,7 +25,7 @@ pub trait PledgeStore: Send {
     ///
     /// # Errors
     ///
-    /// The disk fails; the node must not go on.
+    /// A disk write fails; the node must stop.
     fn keep(&mut self, seeking: &SeekerState) -> io::Result<()>;
 }
 
@@ -34,13 +34,13 @@ pub trait PledgeStore: Send {
 pub enum SeekerStep {
     /// Poll again later; the text describes what the node is waiting for.
     Wait(String),
-    /// Something has changed: ask again at once.
+    /// The state has changed: poll again immediately.
     Again,
     /// This directory formed the cluster. The caller must persist the record before announcing it.
     Found(Founding),
     /// Another directory formed the cluster, with this one as a founder.
     Adopt(Founding),
-    /// There is a cluster: ask these members to be added.
+    /// A cluster already exists: join it through these members.
     Join(Vec<Member>),
 }
 
@@ -55,13 +55,13 @@ struct ReceivedPledge {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SeekerActivity {
     Seeking,
-    /// It asks a cluster to be added, and leads no attempt meanwhile.
+    /// The node is joining an existing cluster and leads no attempt meanwhile.
     Joining,
-    /// It has decided to form a cluster, which cannot be undone.
+    /// The node has decided to form a cluster, which cannot be undone.
     Founding,
 }
 
-/// An empty directory that looks for its cluster.
+/// The bootstrap state machine of an empty directory.
 #[derive(Debug)]
 pub struct Seeker<L> {
     me: Member,
@@ -171,7 +171,7 @@ impl<L: PledgeStore> Seeker<L> {
     ///
     /// # Errors
     ///
-    /// The disk fails; the node must not go on.
+    /// A disk write fails; the node must stop.
     pub fn decide(&mut self, replies: &[Reply], now: Instant) -> io::Result<SeekerStep> {
         if let Some(founding) = self.founding_with_me(replies) {
             return Ok(SeekerStep::Adopt(founding));

@@ -9,16 +9,16 @@ use super::*;
 use crate::clock;
 use crate::testing::Xorshift;
 
-/// Repeats the runs of an earlier test.
+/// Environment variable that sets the random seed, to reproduce an earlier run.
 const SEED: &str = "CONCLAVE_FORMATION_SEED";
 
-/// What survives a crash.
+/// The simulated disk: the state that survives a crash.
 #[derive(Debug, Default)]
 struct SeekerDisk {
     seeking: Option<SeekerState>,
     cluster: Option<ClusterId>,
     founding: Option<Founding>,
-    /// The next write fails: 1 before it, 2 after it.
+    /// Fault injected into the next write: 1 fails before the data is stored, 2 fails after.
     fault: u8,
 }
 
@@ -26,7 +26,7 @@ struct SeekerDisk {
 struct SharedDisk(Arc<Mutex<SeekerDisk>>);
 
 impl SharedDisk {
-    /// Runs a write that may be cut off.
+    /// Runs a write, applying any injected fault.
     fn write(&self, write: impl FnOnce(&mut SeekerDisk)) -> io::Result<()> {
         let mut disk = self.0.lock().unwrap();
         match std::mem::take(&mut disk.fault) {
@@ -348,7 +348,7 @@ fn a_list_forms_one_cluster_and_never_another_while_one_has_data() {
         world.settle(seed);
         let formed = world.clusters.clone();
         assert_eq!(formed.len(), 1, "seed {seed}");
-        // Two of three lose their disks, and the third one is away or not.
+        // Two of three nodes lose their disks; the third may or may not be down.
         let keeps = world.below(3);
         for index in (0..3).filter(|index| *index != keeps) {
             world.wipe(index);
@@ -416,7 +416,7 @@ fn whoever_was_counted_is_not_after_the_attempt_is_over() {
     let reply = b.answer(&c.question(), now);
     assert_eq!(c.decide(&[reply], now).unwrap(), SeekerStep::Again);
     b.answer(&c.question(), now);
-    // `b` has enough, but `a` leads before it: the attempt that `c` is pledged to is over.
+    // `b` has enough pledges, but `a` sorts first, so `b` ends the attempt that `c` is pledged to.
     let reply = a.answer(&b.question(), now);
     assert_eq!(
         b.decide(std::slice::from_ref(&reply), now).unwrap(),

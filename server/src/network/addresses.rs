@@ -86,7 +86,7 @@ impl Addresses {
             .collect()
     }
 
-    /// Returns a member by its name.
+    /// Returns the id of the member with this name.
     #[must_use]
     pub fn id_of(&self, name: &str) -> Option<NodeId> {
         let inner = self.inner.read();

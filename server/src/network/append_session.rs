@@ -20,13 +20,13 @@ use super::wire::{AppendReply, Connection, decode, encode};
 use crate::clock;
 use crate::raft::{NodeId, TypeConfig, Vote};
 
-/// Unanswered requests on one append connection.
+/// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
 /// How long a commit index update waits to be sent along with entries. Under load this saves one request per
 /// follower and batch; otherwise followers see the commit this much later.
 const COMMIT_ALONE: Duration = Duration::from_millis(1);
 
-/// Sends what openraft wants to replicate until it ends or the connection breaks.
+/// Sends openraft's append requests until the input stream ends or the connection breaks.
 async fn send_appends<S>(
     input: S,
     mut sink: SplitSink<Connection, bytes::Bytes>,
@@ -62,7 +62,7 @@ async fn send_appends<S>(
             break;
         }
     }
-    // The peer sees the end of the stream; if that fails it is gone anyway.
+    // Signal end of stream. An error only means that the peer has already disconnected.
     drop(sink.close().await);
 }
 
@@ -107,7 +107,7 @@ impl AppendSession {
         }
     }
 
-    /// Returns the next reply for openraft, and the session unless that was its last one.
+    /// Returns the next reply for openraft, plus the session if more replies can follow.
     pub(super) async fn next(mut self) -> Option<(Result<AppendReply, RpcError>, Option<Self>)> {
         loop {
             let Some(frame) = self.receive().await else {
@@ -138,7 +138,7 @@ impl AppendSession {
         }
     }
 
-    /// Sends until a frame has come; `None` at the end of the connection.
+    /// Keeps sending requests until a reply frame arrives. Returns `None` when the connection closes.
     async fn receive(&mut self) -> Option<io::Result<BytesMut>> {
         let look = self.stall / LOOKS;
         loop {

@@ -37,7 +37,7 @@ impl Callbacks {
         self.0.offered.notify_waiters();
     }
 
-    /// Returns the connection that a member has offered, unless it has ended.
+    /// Takes the callback connection opened by a member, unless the connection has closed.
     fn take(&self, of: NodeId) -> Option<Connection> {
         let mut connection = self.0.connections.lock().remove(&of)?;
         // The peer sends nothing unsolicited, so a readable connection has closed.
@@ -78,8 +78,8 @@ impl Callbacks {
     }
 }
 
-/// Offers connections to members while this node leads, and answers what they ask over them. `returned` names
-/// each member that answers heartbeats over a new connection.
+/// While this node is the leader, opens callback connections to members and serves their requests. `returned` yields
+/// each member that replies to a heartbeat on a new connection.
 pub async fn offer_callbacks(
     peers: Peers,
     handler: Arc<dyn PeerHandler>,
@@ -116,7 +116,7 @@ pub async fn offer_callbacks(
     }
 }
 
-/// Connects to a member and answers what it asks, until the connection ends.
+/// Connects to a member and serves its requests until the connection closes.
 async fn answer(peers: &Peers, member: NodeId, handler: Arc<dyn PeerHandler>) {
     let dialler = &peers.dialler;
     // Earlier versions do not support callback connections.

@@ -31,13 +31,13 @@ use crate::node::{
 };
 use crate::raft::{Member, NodeId};
 
-/// Requests waiting to be written to one peer; further ones are refused at once.
+/// Maximum requests queued per peer. Further requests are refused at once.
 const QUEUE: usize = 4_096;
-/// Requests of one peer that are answered at the same time.
+/// Maximum requests handled concurrently per peer.
 const CONCURRENT: usize = 4_096;
 /// Pause before a peer that could not be reached is dialled again.
 const RECONNECT: Duration = Duration::from_millis(50);
-/// Bytes gathered into one write.
+/// Target size of one batched socket write.
 const WRITE_BYTES: usize = 256 << 10;
 
 type PeerResult = Result<PeerReply, ServiceError>;
@@ -59,7 +59,7 @@ impl PendingCalls {
 
     fn fail_all(&self, reason: &str) {
         for (_, answer) in self.0.lock().drain() {
-            // A caller that gave up needs no answer.
+            // Sending fails only if the caller has stopped waiting.
             drop(answer.send(Err(CallError::Lost(reason.to_owned()))));
         }
     }
@@ -78,7 +78,7 @@ pub struct Peers {
 
 struct CallLink {
     queue: mpsc::Sender<PeerCall>,
-    /// Stopped with the last handle.
+    /// Aborted when the last handle is dropped.
     _task: AbortOnDropHandle<()>,
 }
 
@@ -91,11 +91,11 @@ impl std::fmt::Debug for Peers {
 }
 
 impl Peers {
-    /// Returns a handle whose connections are served on the runtime that this is called on.
+    /// Returns a handle whose connections run on the current tokio runtime.
     ///
     /// # Panics
     ///
-    /// It is called outside of a tokio runtime: a bug.
+    /// If called outside a tokio runtime.
     #[must_use]
     pub fn new(local: LocalNode, addresses: Addresses) -> Self {
         Self {
@@ -176,7 +176,7 @@ impl PeerClient for Peers {
     }
 }
 
-/// Keeps one connection to a member, from the first request on.
+/// Maintains one connection to a member, opened on the first request.
 async fn run_link(
     dialler: Dialler,
     callbacks: Callbacks,
@@ -198,7 +198,7 @@ async fn run_link(
     }
 }
 
-/// Refuses requests at once for a while: many callers must not dial a dead peer all the time.
+/// Fails all requests immediately during `pause`, so that callers do not keep dialling a dead peer.
 async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<PeerCall>, reason: &str) {
     let refuse_all = async {
         while let Some(call) = calls.recv().await {
@@ -210,7 +210,7 @@ async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<PeerCall>, reaso
 }
 
 fn refuse(call: PeerCall, reason: &str) {
-    // A caller that gave up needs no answer.
+    // Sending fails only if the caller has stopped waiting.
     drop(call.answer.send(Err(CallError::NotSent(reason.to_owned()))));
 }
 
@@ -271,7 +271,7 @@ async fn session(
     pending.fail_all(&reason);
 }
 
-/// Appends a request's frame and remembers who waits for its answer.
+/// Appends a request's frame to `buffer` and registers the caller in `pending`.
 fn gather(call: PeerCall, buffer: &mut BytesMut, pending: &PendingCalls) {
     let PeerCall { frame, answer } = call;
     match put_frame(buffer, &frame) {
@@ -311,7 +311,7 @@ async fn read_replies<R: tokio::io::AsyncRead + Unpin>(
         match reply {
             Ok(reply) => {
                 if let Some(answer) = pending.0.lock().remove(&reply.number) {
-                    // A caller that gave up needs no answer.
+                    // Sending fails only if the caller has stopped waiting.
                     drop(answer.send(Ok(reply.result)));
                 }
             }
@@ -350,10 +350,10 @@ pub(super) async fn serve_calls(
             .await
             .map_err(io::Error::other)?;
         let (replies, handler) = (replies.clone(), handler.clone());
-        // Ends with its answer; the requests have deadlines of their own.
+        // The task needs no timeout: every request has its own deadline.
         tokio::spawn(async move {
             let result = handler.handle(from, request).await;
-            // The peer may be gone; it will then ask about the outcome elsewhere.
+            // If the peer has disconnected, it must look up the outcome separately.
             drop(replies.send(ReplyFrame { number, result }).await);
             drop(permit);
         });

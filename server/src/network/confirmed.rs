@@ -1,7 +1,7 @@
 //! The entries that members have confirmed to this leader.
 //!
-//! A member that later does not have such an entry has lost data that counts as safe, for example because its directory
-//! is an older copy. openraft does not handle that answer, so it becomes an error: the member counts as down.
+//! A member that later lacks such an entry has lost acknowledged data, for example because its directory is an older
+//! copy. openraft cannot handle that reply, so it is turned into an error and the member counts as down.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use crate::raft::{LogId, NodeId, Vote};
 
-/// The newest confirmed entry of each member, and the leadership to which it was confirmed.
+/// Each member's newest confirmed entry, with the vote of the leader that received the confirmation.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ConfirmedEntries(Arc<Mutex<BTreeMap<NodeId, (Vote, LogId)>>>);
 
@@ -25,7 +25,7 @@ impl ConfirmedEntries {
         }
     }
 
-    /// Checks an answer that says that the member does not have an entry.
+    /// Validates a member's reply that it lacks `entry`.
     ///
     /// # Errors
     ///

@@ -18,7 +18,7 @@ use super::wire::{
 use super::{Addresses, names};
 use crate::raft::{Member, NodeId};
 
-/// Attempts to reach one member at the same time.
+/// Maximum concurrent connection attempts per member.
 const ATTEMPTS: usize = 6;
 /// Time limit for all attempts together; the next caller then starts over.
 const DIAL: Duration = Duration::from_secs(10);
@@ -29,10 +29,10 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Pause after the node at a member's address refused the handshake.
 const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
-/// Dials members in this node's name; clones share what they remember.
+/// Dials members using this node's identity. Clones share their state.
 ///
-/// Each member is dialled in a separate task with a separate time limit. A caller may have less time than a
-/// slow resolver needs: dialling then goes on, and the next call gets the connection.
+/// Each member is dialled in a separate task with a separate time limit. A caller may have less time than a slow
+/// resolver needs: dialling then continues, and the next call gets the connection.
 #[derive(Debug, Clone)]
 pub(super) struct Dialler {
     shared: Arc<DialContext>,
@@ -94,7 +94,7 @@ impl Dialler {
     ) -> io::Result<Connection> {
         let there = async {
             loop {
-                // Another caller may have taken the connection: then it is dialled again.
+                // If another caller has taken the connection, dial again.
                 let outcome = self.dial(to, added_as, purpose);
                 let there = outcome.there.notified();
                 if let Some(result) = self.take(&outcome, (to, purpose)) {
@@ -290,7 +290,7 @@ impl DialContext {
     }
 }
 
-/// Why one address did not lead to the member.
+/// Why dialling one of a member's addresses failed.
 #[derive(Debug)]
 struct DialFailure {
     error: io::Error,

@@ -46,7 +46,7 @@ impl ControlLink {
         }
     }
 
-    /// Returns whether an answer has come over this connection.
+    /// Returns whether any reply has arrived on this connection.
     pub(super) const fn has_answered(&self) -> bool {
         self.has_answered
     }

@@ -15,7 +15,7 @@ use super::wire::{
 ///
 /// # Panics
 ///
-/// There is a defect.
+/// If the input exposes a bug.
 pub fn peer_frame(bytes: &[u8]) {
     every_message(bytes);
     let (mut frames, mut stream) = (codec().new_codec(), BytesMut::from(bytes));
@@ -167,7 +167,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// The seeds of Raft's own messages.
+    /// Returns the seed corpus for Raft messages.
     fn raft_seeds() -> Vec<Seed> {
         let freshness = Freshness {
             quorum_age: Duration::from_millis(40),

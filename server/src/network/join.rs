@@ -15,7 +15,7 @@ use super::wire::{
 use crate::node::{JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
 use crate::raft::{Member, NodeId};
 
-/// The invited node writes and syncs its identity and starts Raft in this time.
+/// Time allowed for the invited node to persist its identity and start Raft.
 const ADOPT_WAIT: Duration = Duration::from_secs(10);
 
 /// Runs on the leader; see [`crate::node::PeerClient::invite`].
@@ -67,11 +67,11 @@ pub enum AskError {
     Refused(ServiceError),
 }
 
-/// Asks a member to be added, over the peer protocol. Runs on the new node.
+/// Sends a join request to a member over the peer protocol. Runs on the new node.
 ///
 /// # Errors
 ///
-/// Nobody answers at the address, what answers is no Conclave node, or the cluster refuses.
+/// The address is unreachable or is not a Conclave node, or the cluster refuses the join.
 pub async fn ask_to_join(
     address: &str,
     request: &JoinRequest,
@@ -86,7 +86,7 @@ pub async fn ask_to_join(
         let (mut connection, answer) = dial(address, &hello, &local).await?;
         match answer.message {
             HelloAck::Welcome => {}
-            // Another version of the protocol: asking again would not help.
+            // Protocol version mismatch: a retry would not help.
             HelloAck::Refused(reason) => return Ok(Err(ServiceError::InvalidArgument(reason))),
             HelloAck::NotYet(reason) => {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));

@@ -23,7 +23,7 @@ struct SocketCounts {
     waiting: u32,
 }
 
-/// Watches one connection.
+/// Tracks the send progress of one connection.
 #[derive(Debug)]
 pub(super) struct Movement {
     ends: Option<(SocketAddr, SocketAddr)>,
@@ -40,7 +40,7 @@ impl Movement {
         }
     }
 
-    /// Notes that something has come from the peer.
+    /// Records that data has arrived from the peer.
     pub(super) fn record_progress(&mut self) {
         self.moved = clock::now();
     }
@@ -136,7 +136,7 @@ fn ask(local: SocketAddr, remote: SocketAddr) -> Option<SocketCounts> {
     .ok()?;
     send(&diag, &request, SendFlags::empty()).ok()?;
     let mut reply = [0; 1_024];
-    // The kernel has answered, if only with an error, before `send` returned.
+    // The kernel queues its reply or an error before `send` returns, so there is no need to block.
     let (_, length) = recv(&diag, &mut reply[..], RecvFlags::DONTWAIT).ok()?;
     let reply = reply.get(..length)?;
     if u16::from_ne_bytes(reply.get(4..6)?.try_into().ok()?) != SOCK_DIAG_BY_FAMILY {
@@ -152,12 +152,12 @@ fn ask(local: SocketAddr, remote: SocketAddr) -> Option<SocketCounts> {
             let taken = u64::from_ne_bytes(taken.try_into().ok()?);
             return Some(SocketCounts { taken, waiting });
         }
-        // Aligned to four bytes; an empty one would never end.
+        // Attributes are 4-byte aligned. Always advance, or a zero length would loop forever.
         attributes = attributes.get(length.max(4).next_multiple_of(4)..)?;
     }
 }
 
-/// Returns an address in the sixteen bytes that both families have.
+/// Encodes an IPv4 or IPv6 address as the 16-byte field that `sock_diag` expects.
 fn address(ip: IpAddr) -> [u8; 16] {
     let mut bytes = [0; 16];
     match ip {
@@ -190,7 +190,7 @@ mod tests {
         other.read_exact(&mut [0; 5_000]).await.unwrap();
         let ends = (one.local_addr().unwrap(), one.peer_addr().unwrap());
         let mut sent = ask(ends.0, ends.1).unwrap();
-        // The last acknowledgement may be on its way, and the first byte is the handshake's.
+        // The last ACK may still be in flight. The TCP handshake counts as one byte.
         while sent.waiting > 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
             sent = ask(ends.0, ends.1).unwrap();
@@ -198,7 +198,7 @@ mod tests {
         assert!((5_000..=5_001).contains(&sent.taken), "{sent:?}");
     }
 
-    /// The reader takes less than a tenth of the message within the limit.
+    /// The reader consumes less than a tenth of the message within the limit.
     #[tokio::test]
     async fn a_long_message_is_waited_for_and_one_that_stands_still_is_not() {
         const BYTES: usize = 64 << 20;

@@ -27,19 +27,19 @@ use crate::runtime::{self, Task};
 /// Minimum and maximum interval between reports.
 const REPORT: Duration = Duration::from_millis(100);
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
-/// A connection without a report for this long is given up.
+/// A connection without a report for this long is closed.
 const SILENT: Duration = Duration::from_secs(5);
 /// Idle timeout while receiving a full copy.
 const COPY_SILENT: Duration = Duration::from_secs(30);
 /// Interval between checks for membership changes and for other nodes' changes to relay.
 const LOOK: Duration = Duration::from_millis(100);
-/// Longest time to dial, and the bounds of the pause after a connection has ended.
+/// Dial timeout, and the minimum and maximum reconnect delay.
 const DIAL: Duration = Duration::from_secs(5);
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
 type Sink = SplitSink<Connection, bytes::Bytes>;
 
-/// Sends to all other members until it is dropped.
+/// Replicates changes to all other members. Runs until dropped.
 pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses) {
     let dialler = Dialler::new(local.clone(), addresses.clone());
     let mut senders: BTreeMap<NodeId, Task> = BTreeMap::new();

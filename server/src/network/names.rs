@@ -18,11 +18,11 @@ use tokio::net::TcpStream;
 
 use crate::{clock, hosts};
 
-/// Head start of each address before the next one is tried beside it (RFC 8305, section 5).
+/// Delay before the next address is tried in parallel (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(100);
 /// How long a lookup result is cached.
 const FRESH: Duration = Duration::from_secs(1);
-/// Addresses of one name that are tried.
+/// Maximum addresses tried per name.
 const ADDRESSES: usize = 16;
 /// Maximum cached names. The cache is cleared when full.
 const NAMES: usize = 1_024;
@@ -31,7 +31,7 @@ type LookupResult = Result<Vec<SocketAddr>, Arc<io::Error>>;
 
 #[derive(Default)]
 struct DnsEntry {
-    /// The last one that worked comes first.
+    /// The address that last worked comes first.
     addresses: Vec<SocketAddr>,
     answered: Option<Instant>,
     lookup: Option<Shared<BoxFuture<'static, LookupResult>>>,
@@ -44,7 +44,7 @@ static NAMES_KNOWN: LazyLock<Mutex<HashMap<String, DnsEntry>>> = LazyLock::new(M
 ///
 /// # Errors
 ///
-/// The name has no address, or none of them can be connected to.
+/// The name does not resolve, or connecting fails for all of its addresses.
 pub async fn connect(address: &str) -> io::Result<TcpStream> {
     if let Ok(address) = address.parse::<SocketAddr>() {
         return TcpStream::connect(address).await;
@@ -73,7 +73,7 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Looks a name up and connects to an address that was not known; `None` where it has no other ones.
+/// Resolves a name and connects to an address not in `known`. Returns `None` if there is no such address.
 async fn race_others(address: &str, known: &[SocketAddr]) -> Option<io::Result<TcpStream>> {
     let mut others = match look_up(address).await {
         Ok(found) => found,
@@ -103,7 +103,7 @@ fn with_name<T>(address: &str, change: impl FnOnce(&mut DnsEntry) -> T) -> T {
     change(names.entry(address.to_owned()).or_default())
 }
 
-/// Returns the addresses of a name, from the resolver unless it has just answered.
+/// Resolves a name, using the cached result if it is fresh.
 async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
     let lookup = with_name(address, |name| {
         let is_fresh = name.answered.is_some_and(|at| clock::since(at) < FRESH);
@@ -119,7 +119,7 @@ async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
     found.map_err(|error| io::Error::new(error.kind(), error.to_string()))
 }
 
-/// Begins to ask the resolver, in a task that ends with its answer.
+/// Starts a DNS lookup in a background task.
 fn ask_resolver(address: String) -> Shared<BoxFuture<'static, LookupResult>> {
     let host = address.clone();
     let asking = tokio::spawn(async move {
@@ -133,7 +133,7 @@ fn ask_resolver(address: String) -> Shared<BoxFuture<'static, LookupResult>> {
             name.lookup = None;
             let Ok(found) = &found else { return };
             name.answered = Some(clock::now());
-            // The last one that worked stays the first, if the name still has it.
+            // Keep the last working address first, if the name still resolves to it.
             let first = name.addresses.first().copied();
             name.addresses.clone_from(found);
             name.addresses.sort_by_key(|one| Some(*one) != first);
@@ -176,7 +176,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns an address that answers no SYN: that of a listener with a full queue.
+    /// Returns an address that drops SYNs, because its listener's accept queue is full.
     async fn silent() -> (TcpListener, Vec<TcpStream>, SocketAddr) {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -39,7 +39,7 @@ pub struct NetworkFactory {
     freshness: FreshnessSource,
     returned: ReconnectHook,
     is_silent: SilenceCheck,
-    /// A connection on which nothing has moved for this long is given up.
+    /// A connection that makes no progress for this long is closed.
     stall: Duration,
     full_disks: FullDisks,
     confirmed: ConfirmedEntries,
@@ -54,7 +54,7 @@ impl std::fmt::Debug for NetworkFactory {
 }
 
 impl NetworkFactory {
-    /// Returns a factory; `stall` is the time after which a connection without movement is given up.
+    /// Returns a factory whose connections are closed after `stall` without progress.
     pub fn new(
         local: LocalNode,
         addresses: Addresses,
@@ -72,7 +72,7 @@ impl NetworkFactory {
         }
     }
 
-    /// Notes in `full_disks` which members' disks have no room.
+    /// Records in `full_disks` which members report a full disk.
     #[must_use]
     pub fn noting(mut self, full_disks: FullDisks) -> Self {
         self.full_disks = full_disks;
@@ -87,7 +87,7 @@ impl NetworkFactory {
         self
     }
 
-    /// Sends no heartbeats while `is_silent` says so.
+    /// Suppresses heartbeats while `is_silent` returns true.
     #[must_use]
     pub fn silent_while(mut self, is_silent: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.is_silent = Arc::new(is_silent);
@@ -121,12 +121,12 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     }
 }
 
-/// One of openraft's clients of one member.
+/// An openraft network client for one member.
 #[derive(Debug)]
 pub struct PeerLink {
     network: NetworkFactory,
     to: NodeId,
-    /// Used until the membership that added the member is known here.
+    /// Fallback address, used until this node's membership contains the member.
     added_as: Member,
     purpose: Purpose,
     control: Option<ControlLink>,
@@ -174,7 +174,7 @@ impl PeerLink {
         }
     }
 
-    /// One request and its reply on the control connection.
+    /// Sends one request on the control connection and waits for the reply.
     async fn control(
         &mut self,
         request: Control,
@@ -247,7 +247,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             let reason = "heartbeats are paused so that the other voters can elect a leader";
             return Err(broken(io::Error::other(reason)));
         }
-        // openraft names the newest entry that it knows the member to have.
+        // `prev_log_id` is the newest entry that openraft has recorded as replicated to the member.
         let (vote, known) = (rpc.vote, rpc.prev_log_id);
         let confirmed = self.network.confirmed.clone();
         confirmed.note(self.to, vote, known);
@@ -343,7 +343,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         let transfer = async {
             let connection = self.connect(Purpose::Snapshot, limit).await?;
             let round_trips = self.network.dialler.addresses().round_trips();
-            // Earlier versions take a snapshot from its start only.
+            // Earlier versions cannot resume a snapshot transfer.
             let resumes = round_trips.has(self.to);
             snapshot_transfer::send_snapshot(connection, (vote, snapshot), limit, resumes).await
         };
@@ -371,7 +371,7 @@ mod tests {
     use crate::clock;
     use crate::raft::{ClusterId, Entry, LogId, Payload};
 
-    /// Returns a node's link to whoever listens.
+    /// Returns a peer link that dials `listener`.
     async fn link_to(listener: &TcpListener, stall: Duration) -> PeerLink {
         let local = LocalNode {
             cluster: ClusterId([1; 16]),
@@ -391,7 +391,7 @@ mod tests {
         LogId::new_term_index(3, index)
     }
 
-    /// A request with the entries after one index up to another.
+    /// Returns a request with the entries after index `prev`, up to and including `last`.
     fn request(prev: u64, last: u64) -> AppendRequest {
         let blank = |index| Entry {
             log_id: log_id(index),
@@ -541,7 +541,7 @@ mod tests {
         }
     }
 
-    /// openraft paces its attempts by when it gives the first request.
+    /// openraft backs off by delaying the first request.
     #[tokio::test]
     async fn nothing_is_dialled_before_there_is_something_to_send() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

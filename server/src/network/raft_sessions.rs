@@ -27,13 +27,13 @@ pub(super) async fn append_session(
     disk: &DiskSpace,
 ) -> io::Result<()> {
     let (mut sink, frames) = connection.split();
-    // Raft reads in a task of its own, which holds the connection until it has no more requests.
+    // Raft reads requests in its own task, which keeps the connection open until the request stream ends.
     let ended = CancellationToken::new();
     let _ended = ended.clone().drop_guard();
     let under_way = Arc::new(Reservations::default());
     let (disk, requested) = (disk.clone(), under_way.clone());
-    // The first frame that cannot be read ends the session, and so do entries without room on the
-    // disk: openraft pauses before it sends them again, up to a second.
+    // The session ends on an unreadable frame, or on entries that do not fit on the disk. openraft then backs off for
+    // up to a second before resending.
     let requests = frames
         .take_until(ended.cancelled_owned())
         .map(|frame| frame.and_then(|frame| decode::<AppendRequest>(&frame)).ok())
@@ -76,8 +76,8 @@ impl Reservations {
     }
 }
 
-/// Answers heartbeats, votes and transfers of `from`, one after the other. Returns some time after
-/// the connection has ended, if heartbeats came over it.
+/// Serves heartbeats, votes and leadership transfers from peer `from`, in order. If the connection carried heartbeats,
+/// runs fast failover after it closes, which delays the return.
 pub(super) async fn control_session(
     connection: Connection,
     from: NodeId,

@@ -29,14 +29,14 @@ use crate::node::{ForeignNode, Invitation, PeerHandler};
 use crate::raft::{Member, NodeId};
 use crate::storage::{DiskSpace, Raft, Snapshots};
 
-/// Connections at once; a cluster of 7 needs about 5 per peer.
+/// Maximum concurrent connections; a cluster of 7 needs about 5 per peer.
 const CONNECTIONS: usize = 512;
 /// Refusals remembered so that each is logged once.
 const REFUSALS: usize = 256;
 /// Pause after a failed accept, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Takes an invitation: makes the identity durable and starts Raft; answers when it runs.
+/// Accepts an invitation: persists the identity, starts Raft, and completes once Raft is running.
 pub type InviteHandler =
     Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
@@ -65,12 +65,12 @@ impl std::fmt::Debug for PeerServices {
     }
 }
 
-/// What the listener can do at the moment.
+/// The node's lifecycle phase, which determines the requests that the listener accepts.
 #[derive(Clone)]
 enum ServerPhase {
-    /// No identity yet, or Raft must stay silent; the text says which.
+    /// The node has no identity yet, or must not take part in Raft. The string gives the reason.
     Starting(&'static str),
-    /// Empty, and waits for a leader's invitation.
+    /// The node is empty and waiting for a leader's invitation.
     Waiting {
         member: Member,
         adopt: InviteHandler,
@@ -80,7 +80,7 @@ enum ServerPhase {
 }
 
 impl ServerPhase {
-    /// Returns who this node is, for a refusal.
+    /// Describes this node for a refusal message.
     fn name(&self) -> String {
         match self {
             Self::Starting(_) => "this node".to_owned(),
@@ -97,7 +97,7 @@ pub struct PeerServer {
     forming: Arc<ArcSwapOption<FormHandler>>,
     /// Refusals already logged, so that retries do not log them again.
     refusals: Arc<Mutex<BTreeSet<(NodeId, String)>>>,
-    /// Named to HTTP clients that dial this port.
+    /// Included in the error sent to HTTP clients that connect to this port by mistake.
     http_address: Arc<str>,
     sessions: Sessions,
     incoming: SnapshotInbox,
@@ -112,7 +112,7 @@ impl std::fmt::Debug for PeerServer {
 }
 
 impl PeerServer {
-    /// Serves the listeners, refusing everything until it is told otherwise.
+    /// Starts accepting connections. All requests are refused until a phase or handler is set.
     #[must_use]
     pub fn start(listeners: Vec<TcpListener>, http_address: &str) -> Self {
         let server = Self {
@@ -160,7 +160,7 @@ impl PeerServer {
         self.enter(ServerPhase::Waiting { member, adopt });
     }
 
-    /// Answers peers from now on.
+    /// Starts serving peer requests.
     pub fn run(&self, running: PeerServices) {
         self.enter(ServerPhase::Running(
             Box::new(running),
@@ -168,7 +168,7 @@ impl PeerServer {
         ));
     }
 
-    /// Closes the listeners and all connections, and waits for them.
+    /// Closes the listeners and all connections, and waits for their tasks.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.tasks.close();
@@ -236,7 +236,7 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
     }
     match &*phase {
         ServerPhase::Starting(why) => {
-            // Peers try again; this is no error.
+            // Not an error: the peer will retry.
             send(&mut connection, &HelloAck::NotYet((*why).to_owned())).await
         }
         ServerPhase::Waiting { member, adopt } => match hello.purpose {
@@ -420,7 +420,7 @@ fn shown_name(name: &str) -> String {
     }
 }
 
-/// Returns why a connection is not for this node; both sides are named.
+/// Returns an error message naming both sides if the handshake is meant for another node or cluster.
 fn mismatch(hello: &Handshake, local: &LocalNode) -> Option<String> {
     let (me, cluster) = (&local.name, local.cluster);
     match hello.purpose {

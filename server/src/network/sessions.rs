@@ -22,7 +22,7 @@ struct Session {
     end: CancellationToken,
 }
 
-/// The sessions that run, oldest first; clones share them.
+/// The active sessions, oldest first; clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sessions(Arc<Mutex<Vec<Arc<Session>>>>);
 

@@ -15,13 +15,13 @@ use crate::raft::{SnapshotMeta, TypeConfig, Vote};
 use crate::storage::{DiskSpace, IncomingSnapshot, Raft, Snapshot, SnapshotFile, Snapshots};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// A sender that is silent for longer has gone.
+/// Timeout for the next chunk, after which the sender is considered disconnected.
 const CHUNK_WAIT: Duration = Duration::from_secs(30);
-/// Verifying, syncing and loading a large snapshot takes the receiver this long at most.
+/// Time allowed for the receiver to verify, sync and load a snapshot.
 const INSTALL_WAIT: Duration = Duration::from_secs(300);
 
-/// Sends a snapshot, or what the receiver lacks of it if it `resumes`. TCP holds a fast sender back; a
-/// transfer on which nothing moves for `limit` is given up.
+/// Sends a snapshot. With `resumes`, skips the bytes that the receiver already has. TCP provides backpressure; the
+/// transfer fails after `limit` without progress.
 pub(super) async fn send_snapshot(
     mut connection: Connection,
     (vote, snapshot): (Vote, Snapshot),
@@ -95,14 +95,14 @@ struct PartialSnapshot {
 }
 
 impl SnapshotInbox {
-    /// Forgets what was received, and ends a transfer that is under way.
+    /// Discards the partial snapshot and aborts any transfer in progress.
     pub(super) async fn clear(&self) {
         let mut slot = self.0.lock().await;
         slot.transfer += 1;
         slot.partial = None;
     }
 
-    /// Returns the slot while a transfer owns it.
+    /// Locks the slot, or fails if `transfer` no longer owns it.
     async fn of(&self, transfer: u64) -> io::Result<OwnedMutexGuard<TransferSlot>> {
         let slot = self.0.clone().lock_owned().await;
         match slot.transfer == transfer {
@@ -114,7 +114,7 @@ impl SnapshotInbox {
         }
     }
 
-    /// Begins a transfer; returns its number and how many bytes are there already.
+    /// Starts a transfer. Returns its number and the count of bytes already received.
     async fn begin(
         &self,
         (meta, announced): (&SnapshotMeta, u64),
@@ -166,8 +166,8 @@ impl SnapshotInbox {
     }
 }
 
-/// Receives a snapshot that the disk has room for, verifies it whole, and hands it to Raft. What is damaged
-/// is deleted and never loaded. A sender that `resumes` is told how much is there already.
+/// Receives a snapshot if it fits on the disk, verifies it, and passes it to Raft. A corrupt snapshot is deleted
+/// without being loaded. With `resumes`, first replies with the offset at which to resume.
 pub(super) async fn receive_snapshot(
     mut connection: Connection,
     (raft, snapshots, disk): (&Raft, &Snapshots, &DiskSpace),
@@ -254,7 +254,7 @@ mod tests {
         incoming.write(first, chunk.clone()).await.unwrap();
         let (second, has) = begin(8, true).await;
         assert_eq!(has, 4);
-        // The connection of the first one may live on.
+        // The first transfer's connection may still be open.
         let late = incoming.write(first, chunk.clone()).await.unwrap_err();
         assert_eq!(late.kind(), io::ErrorKind::ConnectionAborted);
         incoming.write(second, chunk.clone()).await.unwrap();

@@ -1,5 +1,5 @@
-//! Frames and messages of the peer protocol. Positional: variants are only appended, anything else
-//! takes a new [`PROTOCOL`] number.
+//! Frames and messages of the peer protocol. The encoding is positional: variants may only be appended, and any other
+//! change requires a new [`PROTOCOL`] number.
 
 use std::io;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub struct LocalNode {
     pub name: String,
     /// The current Raft address; empty for a non-member.
     pub raft: String,
-    /// Its value of `-round-trip`.
+    /// This node's `-round-trip` setting.
     pub round_trip: Duration,
 }
 
@@ -58,7 +58,7 @@ impl Default for LocalNode {
 }
 
 impl LocalNode {
-    /// Returns the time after which a connection without any movement is given up.
+    /// Returns how long a connection may make no progress before it is closed.
     #[must_use]
     pub fn stall(&self) -> Duration {
         20 * self.round_trip
@@ -78,12 +78,12 @@ pub(super) enum Purpose {
     /// `Forward` in reverse, for members that cannot dial their leader. Offered only to members that sent an
     /// introduction.
     Callback,
-    /// Multi-master keys. Earlier versions do not know it, and end the connection.
+    /// Replication of multi-master keys. Earlier versions do not support it and close the connection.
     Multi,
 }
 
-/// First frame: both sides' identity. For `Invite` the receiver has none, for `Join` the sender, and
-/// for `Form` perhaps neither.
+/// The first frame, which identifies both sides. The receiver of an `Invite` and the sender of a `Join` have no
+/// identity yet; with `Form`, either side may lack one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Handshake {
     magic: [u8; 4],
@@ -117,7 +117,7 @@ impl Handshake {
 /// fields go at the end and are absent in frames from earlier versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
-    /// The address at which it can be dialled now.
+    /// The sender's current Raft address.
     pub(super) raft: String,
     round_trip_ms: u32,
 }
@@ -139,7 +139,7 @@ impl Introduction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum HelloAck {
     Welcome,
-    /// The text names both sides.
+    /// The handshake was refused. The message identifies both nodes.
     Refused(String),
     /// Reply to `Invite`: the receiver is empty and waiting to join with this name and these addresses.
     Waiting(Member),
@@ -149,7 +149,7 @@ pub(super) enum HelloAck {
     Invited(Member, NodeId),
 }
 
-/// A heartbeat with the facts that bound the age of the follower's state.
+/// A heartbeat with the data that bounds the follower's staleness.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct BeatRequest {
     pub(super) rpc: AppendEntriesRequest<TypeConfig>,
@@ -173,7 +173,7 @@ pub(super) enum ControlReply {
     TransferLeader(TransferLeaderResponse<TypeConfig>),
     /// Raft has stopped on the receiver.
     Stopped(String),
-    /// `Append` of a node whose disk has no room.
+    /// As `Append`, but also reports that the replying node's disk is full.
     AppendWithoutRoom(AppendEntriesResponse<TypeConfig>),
 }
 
@@ -209,7 +209,7 @@ pub(super) struct CallFrame {
     pub(super) request: PeerRequest,
 }
 
-/// Its answer; answers come in any order.
+/// The reply to a `CallFrame`. Replies may arrive in any order.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ReplyFrame {
     pub(super) number: u64,
@@ -324,7 +324,7 @@ pub(super) async fn receive<T: DeserializeOwned>(connection: &mut Connection) ->
     }
 }
 
-/// Bounds a future; the time running out is an `io::Error` of kind `TimedOut`.
+/// Runs a future with a timeout, reported as an `io::Error` of kind `TimedOut`.
 pub(super) async fn within<T>(
     limit: Duration,
     future: impl Future<Output = io::Result<T>>,
@@ -339,7 +339,7 @@ pub(super) async fn within<T>(
 mod tests {
     use super::*;
 
-    /// Nodes of one protocol number must understand each other's first frame for ever.
+    /// The first frame's encoding must never change within a protocol version.
     #[test]
     fn the_first_frame_has_these_bytes() {
         let local = LocalNode {

@@ -1,7 +1,7 @@
 //! Our instantiation of openraft: the type configuration and the aliases everybody else uses.
 //!
-//! openraft's own types stay in `raft`, `storage`, `network` and `node::consensus`; they never
-//! reach the wire of clients, and its errors never reach any wire.
+//! openraft's own types stay in `raft`, `storage`, `network` and `node::consensus`; they are never sent to clients. Its
+//! errors are never sent to clients or peers.
 
 mod options;
 
@@ -37,7 +37,7 @@ impl fmt::Display for Member {
 openraft::declare_raft_types!(
     /// One leader per term, so that a log id is (term, index) as in the Raft paper.
     pub TypeConfig:
-        // Shared, as each entry is in the log's cache, on the way to every follower, and applied.
+        // An `Arc`, because the log cache, replication and the state machine all share each entry.
         D = Arc<Command>,
         R = Outcome,
         NodeId = NodeId,
@@ -58,7 +58,7 @@ pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub struct ClusterId(pub [u8; 16]);
 
 impl ClusterId {
-    /// Makes a new identity.
+    /// Generates a random cluster id.
     #[must_use]
     pub fn random() -> Self {
         Self(rand::random())

@@ -18,13 +18,13 @@ pub struct RaftOptions {
     pub election_min: Duration,
     /// Longest election timeout; also the leader's lease.
     pub election_max: Duration,
-    /// Log bytes applied since the last snapshot that start the next one (or twice that
-    /// snapshot's size, whichever is more).
+    /// A snapshot is triggered once this many log bytes were applied since the last snapshot, or twice that snapshot's
+    /// size if that is larger.
     pub snapshot_log_bytes: u64,
     /// Entries kept below a snapshot, so that a briefly absent follower can catch up from the log. Their size is
     /// limited to the larger of the snapshot's size and `snapshot_log_bytes`.
     pub snapshot_log_keep: u64,
-    /// A leader removes a member that has not answered for this long; `None` never does.
+    /// The leader removes a member that is unreachable for this long. `None` disables automatic removal.
     pub remove_dead_after: Option<Duration>,
 }
 
@@ -89,14 +89,14 @@ pub fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, S
         enable_leader_restore: Some(false),
         max_payload_entries: 1_024,
         max_append_entries: Some(4_096),
-        // By size, not by count: `node::background` triggers it.
+        // `node::background` triggers snapshots by log size instead of entry count.
         snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: CAUGHT_UP_ENTRIES,
         max_in_snapshot_log_to_keep: options.snapshot_log_keep,
         purge_batch_size: 4_096,
         // Retry quickly after a short outage, and once a second for a dead member.
         backoff: "50ms 100ms 200ms ...1s".to_owned(),
-        // The network uses it for one chunk, not for the whole snapshot.
+        // The network layer applies this timeout per chunk, not to the whole snapshot.
         install_snapshot_timeout: 10_000,
         api_channel_size: Some(8_192),
         ..Config::default()
