@@ -8,10 +8,10 @@
 //!   large append;
 //! - *forward*: client requests and read indexes, multiplexed by number;
 //! - *snapshot*: one file, streamed;
-//! - *invite* and *join*: the two ways a new node is talked to before it has an id;
-//! - *callback*: as *forward*, in the other direction: the leader dials, and the member asks;
-//! - *multi*: changes of multi-master keys one way, and reports of what the receiver has the other;
-//! - *form*: one question between nodes that may become one cluster, in any state.
+//! - *invite* and *join*: exchanges with a new node that has no id yet;
+//! - *callback*: as *forward*, in the other direction: the leader dials, and the member sends requests;
+//! - *multi*: multi-master key changes in one direction, progress reports in the other;
+//! - *form*: one bootstrap request and its reply, served in every phase of the node.
 
 mod addresses;
 mod append_session;
