@@ -94,7 +94,7 @@ fn counted_once(notes: &Notes, view: &StateView) -> Vec<String> {
     COUNTERS.iter().filter_map(judge).collect()
 }
 
-/// Returns the revision that a completed operation proves to exist, and the level of a read.
+/// Returns the revision that a completed operation proves to exist.
 const fn proves(saw: Observation) -> u64 {
     match saw {
         Observation::Wrote { revision } | Observation::Read { revision, .. } => revision,

@@ -23,7 +23,7 @@ use crate::network::{Endpoint, Network, Rtts, SimLinks, SimNode, WeakNet};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sabotage {
     Nothing,
-    /// A restarted leader goes on without an election.
+    /// A restarted leader resumes leadership without an election.
     LeaderRestore,
     /// A restarted voter does not wait for the lease that it may have granted.
     NoSilence,
@@ -33,7 +33,7 @@ pub(crate) enum Sabotage {
     EarlySync,
     /// A leader uses its own lease even when a voter grants a shorter one.
     OwnLease,
-    /// A leader without a quorum sends heartbeats all the time.
+    /// A leader without a quorum never stops sending heartbeats.
     NeverSilent,
     /// A mutant is enabled in the server code.
     Mutant(Mutant),
@@ -92,7 +92,7 @@ pub(crate) struct SimCluster {
     pub(crate) ids: Vec<NodeId>,
     machines: Arc<Mutex<BTreeMap<NodeId, SimMachine>>>,
     next_number: Arc<Mutex<u64>>,
-    /// While it is set, clients only read.
+    /// While this flag is set, clients only read.
     pub(crate) quiet: Arc<AtomicBool>,
     calm: Arc<AtomicBool>,
     pub(crate) ledger: Ledger,
@@ -241,7 +241,7 @@ impl SimCluster {
         config
     }
 
-    /// Crashes a node: the process is gone, and with it what was not synced.
+    /// Crashes a node: stops its process and may lose its unsynced writes.
     pub(crate) async fn crash(&self, id: NodeId) {
         let process = self.network.stop(id);
         {

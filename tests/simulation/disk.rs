@@ -61,7 +61,7 @@ impl Image {
 struct SimDiskInner {
     /// What the running process reads.
     cache: Image,
-    /// What survives a crash for certain.
+    /// The contents guaranteed to survive a crash.
     durable: Image,
     /// Written and not synced, oldest first.
     pending: Vec<DiskWrite>,

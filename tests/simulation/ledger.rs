@@ -66,7 +66,7 @@ impl Ledger {
 /// The committed entries and their effects.
 pub(crate) struct CommitHistory {
     pub(crate) entries: BTreeMap<u64, Entry>,
-    /// The changes of those entries that made any.
+    /// Changes by log index, for entries that changed the state.
     pub(crate) changes: BTreeMap<u64, Arc<events::RingEntry>>,
     /// State digests by applied index.
     hashes: BTreeMap<u64, u64>,

@@ -43,7 +43,7 @@ struct ModelClaim {
     lock: LockName,
     ttl_ms: u64,
     deadline_ms: u64,
-    /// Time since its deadline in which it could have been ended.
+    /// Time past the deadline during which a leader could have ended the claim.
     overdue_ms: u64,
 }
 
@@ -52,7 +52,7 @@ struct ModelClaim {
 struct ModelLock {
     /// Session and token.
     holder: Option<(SessionId, u64)>,
-    /// In the order of their claims.
+    /// Waiting sessions, oldest claim first.
     queue: VecDeque<SessionId>,
     newest_token: u64,
 }
@@ -65,7 +65,7 @@ struct Model {
     times: BTreeMap<u64, u64>,
     /// Log time up to which a proposer had applied.
     known_ms: u64,
-    /// How far the newest entry advanced that time, after capping.
+    /// How far the newest entry advanced `known_ms`, after capping.
     step_ms: u64,
     lines: BTreeMap<LockName, ModelLock>,
     claims: BTreeMap<SessionId, ModelClaim>,

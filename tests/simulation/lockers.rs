@@ -17,7 +17,7 @@ use crate::workload::{ATTEMPTS, PutOutcome, RequestEnd, SimClient, fate, put};
 
 /// The locks that the clients compete for.
 const LOCKS: [&str; 2] = ["lock/a", "lock/b"];
-/// TTLs of their claims, milliseconds. Short, so that all of them end within a run.
+/// Claim TTLs, in milliseconds. Short, so that every claim ends within a run.
 const TTLS_MS: [u64; 3] = [500, 800, LONGEST_TTL_MS];
 /// Longest TTL of a claim that is not tied to a connection, in milliseconds.
 pub(crate) const LONGEST_TTL_MS: u64 = 1_500;
@@ -212,7 +212,7 @@ impl Locker {
         self.client.notes.lock().locks.tenures.extend(held.tenures);
     }
 
-    /// Renews a claim; false when it may be gone.
+    /// Renews a claim. Returns false if the claim may have been lost.
     async fn renew(&self, held: &mut SimGrant) -> bool {
         let op = Op::RenewLock {
             lock: name(held.lock),
@@ -252,7 +252,7 @@ impl Locker {
         }
     }
 
-    /// Writes under a token; false unless it was applied.
+    /// Writes with a fencing token. Returns true only if the write was applied.
     async fn write_guarded(&mut self, lock: &str, token: u64) -> bool {
         let key = format!("guarded/{lock}");
         let value = self.client.next_id().as_str().to_owned();

@@ -83,7 +83,7 @@ struct SimCounts {
     settled: u64,
     /// Lock grants that a client received.
     grants: usize,
-    /// Writes under a token.
+    /// Writes with a fencing token.
     guarded: usize,
     streams: u64,
     /// Deliveries of changes to watchers, and notices of missed changes.

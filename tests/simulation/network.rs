@@ -107,7 +107,7 @@ impl WeakNet {
 }
 
 impl Network {
-    /// Lets a new process of a node send.
+    /// Allows a node's new process to send messages.
     pub(crate) fn connect(&self, id: NodeId, number: u64) {
         self.0.alive.lock().insert(id, number);
     }
@@ -299,7 +299,7 @@ pub(crate) struct SimLinks {
     /// Set once Raft has started.
     pub(crate) consensus: Arc<std::sync::OnceLock<Consensus>>,
     pub(crate) reported: Rtts,
-    /// Whether a leader may be silent so that the others can elect another one.
+    /// Whether a leader may stop its heartbeats so that the other nodes can elect a new leader.
     pub(crate) may_be_silent: bool,
 }
 
@@ -324,7 +324,7 @@ impl RaftNetworkFactory<TypeConfig> for SimLinks {
     }
 }
 
-/// One of openraft's clients of one member.
+/// An openraft network client for one peer.
 pub(crate) struct SimLink {
     links: SimLinks,
     to: NodeId,

@@ -2,7 +2,7 @@
 
 use conclave_server::runtime;
 
-/// Returns a number below `bound`; 0 when there is none.
+/// Returns a number below `bound`; 0 if `bound` is 0.
 pub(crate) fn below(bound: u64) -> u64 {
     runtime::random().checked_rem(bound).unwrap_or(0)
 }

@@ -27,7 +27,7 @@ pub(crate) const REGISTERS: [&str; 4] = ["register/a", "register/b", "register/c
 pub(crate) const COUNTERS: [&str; 2] = ["counter/a", "counter/b"];
 /// The client's timeout for one response.
 const ANSWER: Duration = Duration::from_secs(3);
-/// Attempts under one id before a client settles it.
+/// Maximum attempts with one request id before the client settles the request.
 pub(crate) const ATTEMPTS: u32 = 4;
 
 /// The result that a client observed.

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub struct Random(u64);
 
 impl Random {
-    /// Returns the generator of a seed.
+    /// Creates a generator from a seed.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
@@ -28,7 +28,7 @@ impl Random {
         usize::try_from(self.number() % end).unwrap_or(0)
     }
 
-    /// Returns true once in `n` times.
+    /// Returns true with probability 1/`n`.
     pub fn one_in(&mut self, n: usize) -> bool {
         self.below(n) == 0
     }
@@ -43,7 +43,7 @@ impl Random {
     ///
     /// # Panics
     ///
-    /// There are none.
+    /// `choices` is empty.
     pub fn pick<'a, T: ?Sized>(&mut self, choices: &[&'a T]) -> &'a T {
         choices[self.below(choices.len())]
     }
@@ -57,7 +57,7 @@ impl Random {
     }
 }
 
-/// Differs between runs and between processes that start at the same moment.
+/// Returns a seed that differs between runs, even for processes that start at the same moment.
 pub(crate) fn fresh_seed() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let nanos = since.map_or(0, |time| time.subsec_nanos());

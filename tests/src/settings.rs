@@ -56,12 +56,12 @@ pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
     files.find(|file| file.is_file())
 }
 
-/// Returns the binary to test, when one is named.
+/// Returns the binary in `CONCLAVE_BIN`, if set.
 pub(crate) fn binary() -> Option<PathBuf> {
     env::var_os(BINARY).map(PathBuf::from)
 }
 
-/// Returns the server of an earlier commit, when one is named.
+/// Returns the older server binary in `CONCLAVE_EARLIER_BIN`, if set.
 ///
 /// # Panics
 ///

@@ -16,7 +16,7 @@ impl Spread {
         Self(times)
     }
 
-    /// Returns the number of times.
+    /// Returns the number of samples.
     #[must_use]
     pub const fn count(&self) -> usize {
         self.0.len()

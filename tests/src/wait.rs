@@ -12,7 +12,7 @@ const POLL: Duration = Duration::from_millis(20);
 /// Polling interval for short-lived states.
 const CLOSE_POLL: Duration = Duration::from_millis(1);
 
-/// Waits until `condition` gives a value, and returns it.
+/// Polls until `condition` succeeds, and returns its value.
 ///
 /// The condition's error describes the observed state. Its future is cancelled at the deadline.
 ///
@@ -64,7 +64,7 @@ async fn look_for<T>(
     }
 }
 
-/// Pauses a client before it tries or asks again.
+/// Sleeps briefly before a client retries.
 pub async fn before_retry() {
     sleep(POLL).await;
 }

@@ -15,7 +15,7 @@ pub enum Dialect {
 }
 
 impl Dialect {
-    /// Returns the request of a call.
+    /// Builds the HTTP request for a call.
     pub(crate) fn request(self, key: &str, call: &Call, level: &str) -> Request {
         match self {
             Self::Conclave => request(key, call, level),

@@ -29,7 +29,7 @@ struct KeySlot {
     seen: [u64; 2],
 }
 
-/// The keys in use; it is shared by the clients.
+/// The keys in use, shared by all clients.
 #[derive(Debug)]
 pub(super) struct KeyPool {
     prefix: String,

@@ -18,7 +18,7 @@ const STAY: usize = 100;
 /// Time allowed for a key to accept a write after all faults are healed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(20);
 
-/// What the clients do.
+/// Parameters of the client workload.
 #[derive(Debug, Clone)]
 pub(super) struct LoadPlan {
     pub(super) seed: u64,
@@ -66,7 +66,7 @@ impl Pace {
     }
 }
 
-/// What all clients of one campaign share.
+/// State shared by all clients of a campaign.
 #[derive(Debug, Clone)]
 struct LoadContext {
     seed: u64,
@@ -226,7 +226,7 @@ impl FinishedLoad {
     ///
     /// # Panics
     ///
-    /// This does not succeed for some key within [`SETTLED_WITHIN`].
+    /// Some key cannot be read and written within [`SETTLED_WITHIN`].
     pub(super) async fn settle(mut self, addresses: &[String]) -> CallHistory {
         self.setting.addresses = addresses.to_vec();
         let clients = self.setting.clients;
@@ -239,7 +239,7 @@ impl FinishedLoad {
             let worker = self.setting.worker(number);
             tokio::spawn(settle(worker, keys))
         });
-        // All are started before the first is awaited.
+        // Spawn all tasks before awaiting any, so that they run concurrently.
         let tasks: Vec<_> = tasks.collect();
         let mut history = joined(tasks).await;
         history.extend(self.history);

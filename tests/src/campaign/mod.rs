@@ -27,7 +27,7 @@ pub use worker::Worker;
 
 /// On a busy machine a campaign may run this many times its length to reach its target of responses.
 const LONGER: u32 = 3;
-/// Lower bound of that extended time limit, for short campaigns.
+/// Lower bound of the extended time limit (see `LONGER`), for short campaigns.
 const LONGER_AT_LEAST: Duration = Duration::from_secs(60);
 /// A campaign must get at least its target number of responses divided by this.
 const LEAST_SHARE: usize = 5;
@@ -168,7 +168,7 @@ impl Campaign {
 ///
 /// # Panics
 ///
-/// None is found in ten campaigns.
+/// No stale read is found in ten campaigns.
 pub async fn find_stale_read(cluster: &mut impl System, seed: u64) -> (CampaignRecord, String) {
     let mut random = Random::new(seed);
     for _ in 0..STALE_WITHIN {
@@ -188,12 +188,12 @@ pub async fn find_stale_read(cluster: &mut impl System, seed: u64) -> (CampaignR
     panic!("no stale read in {STALE_WITHIN} campaigns (seed {seed})");
 }
 
-/// What happened in a campaign.
+/// The results of a campaign.
 #[derive(Debug)]
 pub struct CampaignRecord {
     pub seed: u64,
     pub level: &'static str,
-    /// How long clients and faults went on.
+    /// Duration of the load and fault phase.
     pub took: Duration,
     /// Operations during the faults; `history` also includes the settling phase.
     pub counts: Counts,

@@ -6,15 +6,14 @@ use super::system::System;
 use crate::random::Random;
 use crate::wait;
 
-/// What is done to a node.
+/// A kind of fault injected into a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FaultKind {
-    /// `kill -9`, and a start some time later.
+    /// Kills the node with `kill -9` and restarts it later.
     Kill,
     /// `SIGSTOP`, and `SIGCONT` some time later.
     Pause,
-    /// A cut of its links, both ways or one way, to all others or to one, and healed some time
-    /// later.
+    /// Cuts the node's links, in one or both directions, to one or all peers. Heals them later.
     Cut,
 }
 
@@ -85,7 +84,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Plans the faults of a seed.
+    /// Creates the schedule for a random seed.
     #[must_use]
     pub fn new(seed: u64, kinds: &[FaultKind]) -> Self {
         Self {
@@ -145,7 +144,7 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// Waits, does one fault, waits and undoes it. Never more than one node has a fault.
+    /// Waits, injects one fault, waits and undoes it. At most one node is faulty at a time.
     ///
     /// # Panics
     ///

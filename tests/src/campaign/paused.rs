@@ -20,14 +20,14 @@ use crate::wait::{self, before_retry, wait_for};
 
 /// Number of continuous readers, and also of readers that send one late read.
 const READERS: u32 = 8;
-/// Writes of another leader before the late reads are sent.
+/// Writes that the new leader must acknowledge before the late reads are sent.
 const NEWER_WRITES: usize = 3;
-/// Timeout for those writes; allows for an election on a busy machine.
+/// Timeout for the new leader's writes; allows for an election on a busy machine.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 /// A read must outlast the pause.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 
-/// What the clocks of a leader do while it is frozen.
+/// How a leader's clocks behave while it is paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clocks {
     Run,
@@ -38,7 +38,7 @@ pub enum Clocks {
     StandStillAlone,
 }
 
-/// What happened in the rounds.
+/// The results of all pause rounds.
 #[derive(Debug)]
 pub struct PauseReport {
     pub history: CallHistory,

@@ -25,11 +25,11 @@ pub trait System {
     /// Kills a node as `kill -9` does.
     fn kill_node(&mut self, node: usize);
 
-    /// Starts a node that is down, with the data that it had, and waits until it is ready.
+    /// Restarts a stopped node with its existing data and waits until it is ready.
     ///
     /// # Panics
     ///
-    /// It does not get ready.
+    /// The node does not become ready.
     fn start_node(&mut self, node: usize) -> impl Future<Output = ()>;
 
     /// Freezes a node (`SIGSTOP`).

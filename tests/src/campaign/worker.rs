@@ -9,7 +9,7 @@ use crate::http::{Client, Request};
 /// Response timeout, after which the outcome is unknown.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// A client of all nodes, with the history of what it did.
+/// A client that can use any node and records its operations.
 #[derive(Debug)]
 pub struct Worker {
     process: u32,
@@ -25,7 +25,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Creates worker `number` out of `of`.
+    /// Creates a worker. `number` is its index and `of` is the total number of workers.
     #[must_use]
     pub fn new(number: u32, of: u32, clock: Stopwatch, addresses: &[String]) -> Self {
         let client = |address: &String| Client::new(address).with_timeout(ANSWER_WITHIN);
@@ -49,7 +49,7 @@ impl Worker {
         self
     }
 
-    /// Sets the longest wait for an answer.
+    /// Sets the response timeout.
     pub fn set_timeout(&mut self, timeout: Duration) {
         let clients = self.clients.drain(..);
         self.clients = clients.map(|client| client.with_timeout(timeout)).collect();
@@ -102,7 +102,7 @@ impl Worker {
         end
     }
 
-    /// Gives the history.
+    /// Returns the recorded history.
     #[must_use]
     pub fn into_history(self) -> CallHistory {
         self.history

@@ -97,7 +97,7 @@ impl Builder {
         self
     }
 
-    /// Gives every node a disk of its own of that size; see [`crate::faults::loop_disk::missing`].
+    /// Gives every node its own disk of `mib` MiB; see [`crate::faults::loop_disk::missing`].
     #[must_use]
     pub const fn disks(mut self, mib: u64) -> Self {
         self.disk_mib = Some(mib);

@@ -33,11 +33,11 @@ use node::READY_WITHIN;
 pub use node::TestNode;
 pub use ports::Ports;
 
-/// Longest wait for a cluster to take writes again after a fault, on a busy machine.
+/// Time allowed for a cluster to accept writes again after a fault, on a busy machine.
 pub const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
 /// Start attempts, in case another process takes a reserved port.
 const STARTS: usize = 5;
-/// Longest time for an election, or for equal states after the last write.
+/// Timeout for an election, or for convergence after the last write.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
 /// The nodes of one test. Use one cluster at a time: two could deadlock on the limit of running nodes.
@@ -127,7 +127,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// Its directory cannot be removed.
+    /// The node's directory cannot be removed.
     pub fn wipe(&mut self, index: usize, join: &[String]) {
         let node = &mut self.nodes[index];
         node.kill();
@@ -145,7 +145,7 @@ impl Cluster {
         }
     }
 
-    /// Starts a node with an empty directory, on other ports when its own were taken meanwhile.
+    /// Starts a node with an empty directory. Retries on new ports if another process took the reserved ones.
     async fn start_fresh(&mut self, index: usize) {
         for _ in 0..STARTS {
             let node = &mut self.nodes[index];
@@ -331,8 +331,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until all running nodes have applied the same and have the same state hash, and
-    /// checks that none of them has panicked. Every cluster test ends with it.
+    /// Waits until all running nodes have the same applied index and state hash, and checks that
+    /// none has panicked. Every cluster test ends with this call.
     ///
     /// # Panics
     ///
@@ -448,7 +448,7 @@ impl Drop for Cluster {
                 eprint!("{}", node.log_tail());
             }
         }
-        // Killed before their directories are removed.
+        // Kill the nodes before their directories are removed.
         self.nodes.clear();
     }
 }

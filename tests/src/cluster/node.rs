@@ -40,7 +40,7 @@ pub struct TestNode {
     disk: Option<LoopDisk>,
     /// Lets the link proxies identify the process.
     process: ProcessId,
-    /// The host that the process runs on, when that is not this one.
+    /// The host that the process runs on; `None` for the local host.
     host: Option<Host>,
 }
 
@@ -49,7 +49,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// Its folder cannot be made.
+    /// The node's directory cannot be created.
     #[must_use]
     pub fn new(name: &str, root: &Path, ports: Ports) -> Self {
         let root = root.join(name);
@@ -103,16 +103,16 @@ impl TestNode {
         self.disk = old.disk.take();
     }
 
-    /// Gives the node a disk of its own, below its folder; its data is there from the next start on.
+    /// Mounts a dedicated disk under the node's directory. The node stores its data there from its next start.
     ///
     /// # Panics
     ///
-    /// This machine cannot do it; see [`crate::faults::loop_disk::missing`].
+    /// This machine cannot mount loop disks; see [`crate::faults::loop_disk::missing`].
     pub(crate) fn attach_disk(&mut self, mib: u64) {
         self.disk = Some(LoopDisk::create(&self.root, mib));
     }
 
-    /// Returns the disk of its own, when it has one.
+    /// Returns the node's dedicated disk, if any.
     #[must_use]
     pub const fn disk(&self) -> Option<&LoopDisk> {
         self.disk.as_ref()
@@ -141,7 +141,7 @@ impl TestNode {
         self.binary = binary.map(Path::to_owned);
     }
 
-    /// Returns the name that `-id` gives.
+    /// Returns the node's name, as passed to `-id`.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -153,13 +153,13 @@ impl TestNode {
         self.ports
     }
 
-    /// Gives the node other ports from the next start on, with the usual flags for them.
+    /// Changes the node's ports from its next start, and resets its flags to the matching defaults.
     pub fn move_to(&mut self, ports: Ports) {
         self.ports = ports;
         self.args = self.usual_args();
     }
 
-    /// Puts the process on another host, with the usual flags for there.
+    /// Moves the node to another host, and resets its flags to the matching defaults.
     pub fn live_on(&mut self, host: &Host) {
         self.host = Some(host.clone());
         self.args = self.usual_args();
@@ -215,7 +215,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// It ends or is not ready in time.
+    /// The process exits or is not ready in time.
     pub async fn start(&mut self) {
         self.spawn();
         self.wait_ready().await;
@@ -263,7 +263,7 @@ impl TestNode {
     ///
     /// # Panics
     ///
-    /// It still runs after `bound`.
+    /// The process is still running after `bound`.
     pub async fn wait_exit(&mut self, bound: Duration) -> ExitStatus {
         let what = format!("{} exits", self.name);
         wait_for(&what, bound, async || {
@@ -282,11 +282,11 @@ impl TestNode {
         self.child.kill();
     }
 
-    /// Asks the process to stop (`SIGTERM`) and waits for its end.
+    /// Sends `SIGTERM` and waits for the process to exit.
     ///
     /// # Panics
     ///
-    /// It is down, or still runs after [`STOP_WITHIN`].
+    /// The process is already down, or is still running after [`STOP_WITHIN`].
     pub async fn stop(&mut self) -> ExitStatus {
         self.terminate();
         self.wait_exit(STOP_WITHIN).await
@@ -406,7 +406,7 @@ impl TestNode {
             .unwrap_or_else(|seen| panic!("status of {seen}"))
     }
 
-    /// Returns a number of `/api/status`.
+    /// Returns a numeric field of `/api/status`.
     ///
     /// # Panics
     ///
@@ -439,7 +439,7 @@ impl TestNode {
         self.child.pid().as_raw_nonzero().get().unsigned_abs()
     }
 
-    /// Returns the scheduler's letter for the state of each thread.
+    /// Returns each thread's one-letter scheduler state, such as `R` or `D`.
     ///
     /// # Panics
     ///
@@ -456,13 +456,13 @@ impl TestNode {
         states.collect()
     }
 
-    /// Returns what the process wrote to stderr, all starts together.
+    /// Returns the stderr output, accumulated across restarts.
     #[must_use]
     pub fn stderr(&self) -> String {
         self.child.stderr()
     }
 
-    /// Returns the end of both outputs.
+    /// Returns the last lines of stdout and stderr.
     #[must_use]
     pub fn log_tail(&self) -> String {
         self.child.log_tail()

@@ -1,9 +1,8 @@
 //! Free ports for the nodes of one test.
 //!
-//! They lie below the range from which the kernel takes the local ports of outgoing connections: a
-//! port from that range could be taken by some client while its node is down. The Raft port is the
-//! HTTP port + 10,000, which is also what a node without `-raddr` uses when it is given `PORT`; the
-//! port that a node behind a proxy listens on is 5,000 above that.
+//! The ports are below the kernel's ephemeral range, where a client could take a port while its
+//! node is down. The Raft port is the HTTP port plus 10,000, which is also the default for a node
+//! given `PORT` but no `-raddr`. A node behind a proxy listens on the Raft port plus 5,000.
 
 use std::collections::HashSet;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -24,7 +23,7 @@ static TAKEN: Mutex<Option<HashSet<u16>>> = Mutex::new(None);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ports {
     pub http: u16,
-    /// What other nodes dial.
+    /// The port that peers connect to.
     pub raft: u16,
     /// Where the node listens for peers: `raft`, unless a proxy uses that port.
     pub listen: u16,
@@ -35,7 +34,7 @@ impl Ports {
     ///
     /// # Panics
     ///
-    /// Hardly any port is free.
+    /// No free ports are found.
     #[must_use]
     pub fn reserve() -> Self {
         let mut random = Random::new(fresh_seed());
@@ -67,7 +66,7 @@ fn take(port: u16) -> bool {
     taken.get_or_insert_default().insert(port)
 }
 
-/// Tries both addresses that `localhost` may have; a machine without IPv6 has no second one.
+/// Checks the IPv4 loopback address, and the IPv6 one if the machine has it.
 fn is_free(port: u16) -> bool {
     let in_use = |address: SocketAddr| {
         TcpListener::bind(address).is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)

@@ -13,7 +13,7 @@ const TAIL_LINES: usize = 60;
 #[derive(Debug)]
 pub(crate) struct Process {
     name: String,
-    /// Holds `stdout` and `stderr`, of all starts together.
+    /// Holds the `stdout` and `stderr` files, which accumulate across restarts.
     folder: PathBuf,
     child: Option<Child>,
 }
@@ -28,7 +28,7 @@ impl Process {
         }
     }
 
-    /// Starts the process, with its outputs added to those of earlier starts.
+    /// Starts the process, appending to its output files.
     ///
     /// # Panics
     ///
@@ -97,7 +97,7 @@ impl Process {
         self.child.is_some()
     }
 
-    /// Returns what the process wrote to stderr, all starts together.
+    /// Returns the stderr output, accumulated across restarts.
     pub(crate) fn stderr(&self) -> String {
         self.said("stderr")
     }
@@ -107,7 +107,7 @@ impl Process {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Returns the end of both outputs.
+    /// Returns the last lines of stdout and stderr.
     pub(crate) fn log_tail(&self) -> String {
         let mut text = String::new();
         for name in ["stdout", "stderr"] {

@@ -20,8 +20,8 @@ pub struct Exit {
 }
 
 impl Exit {
-    /// Checks that the process refused to start: non-zero, no panic, and one line of stderr that
-    /// names everything in `names` (whatever its case).
+    /// Asserts that the process refused to start: a non-zero exit code, no panic, and one stderr
+    /// line that contains all of `names`, ignoring case.
     ///
     /// # Panics
     ///
@@ -51,13 +51,13 @@ impl Exit {
 ///
 /// # Panics
 ///
-/// It cannot be started, or still runs after `bound`.
+/// The process cannot be started, or is still running after `bound`.
 pub async fn run_node<S: AsRef<str>>(args: &[S], env: &[(&str, &str)], bound: Duration) -> Exit {
     let folder = TempDir::new().expect("a temporary folder");
     run_in(folder.path(), args, env, bound).await
 }
 
-/// Like [`run_node`], in a working directory of the caller's.
+/// Like [`run_node`], but in the given working directory.
 ///
 /// # Panics
 ///

@@ -14,7 +14,7 @@ pub fn resident_bytes(process: u32) -> Option<u64> {
     memory(process, "VmRSS:")
 }
 
-/// Returns the most resident memory that a process has had; `None` when it is gone.
+/// Returns the peak resident memory of a process; `None` if it has exited.
 #[must_use]
 pub fn peak_resident_bytes(process: u32) -> Option<u64> {
     memory(process, "VmHWM:")
@@ -35,7 +35,7 @@ pub struct Times {
 }
 
 impl Times {
-    /// Returns both together.
+    /// Returns user time plus system time.
     #[must_use]
     pub const fn total(self) -> Duration {
         self.user.saturating_add(self.kernel)
@@ -69,7 +69,7 @@ pub fn cpu_time(process: u32) -> Option<Duration> {
     times(&stat).map(Times::total)
 }
 
-/// Returns the names of a process's threads with what each has used; none when it is gone.
+/// Returns the name and CPU time of each thread; empty if the process has exited.
 #[must_use]
 pub fn threads(process: u32) -> Vec<(String, Times)> {
     let Ok(tasks) = fs::read_dir(format!("/proc/{process}/task")) else {

@@ -13,7 +13,7 @@ pub(super) fn encode(bytes: &[u8]) -> String {
 ///
 /// # Errors
 ///
-/// They are not base64.
+/// The field is not valid base64.
 pub(super) fn text(value: &Value) -> Result<String, String> {
     let coded = value.as_str().unwrap_or_default();
     let bytes = STANDARD.decode(coded);

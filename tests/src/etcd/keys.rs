@@ -10,8 +10,8 @@ use crate::http::{Request, Response, SendFailure};
 /// The error of a member without a leader. The proposal was not forwarded, so it cannot be applied.
 const DROPPED: &str = "raft proposal dropped";
 
-/// Returns the request of a call. A conditional write compares the revision of the key's last change,
-/// which is 0 for no key, and reads the key when it differs.
+/// Builds the request for a call. A conditional write compares the key's last-modified revision (0
+/// if absent), and reads the key on a mismatch.
 pub(crate) fn request(key: &str, call: &Call, level: &str) -> Request {
     let key = encode(key.as_bytes());
     let (target, body) = match call {

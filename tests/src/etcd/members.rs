@@ -14,8 +14,8 @@ use crate::cluster::process::Process;
 /// Members of a cluster.
 pub(super) const MEMBERS: usize = 3;
 
-/// The members of one cluster, running or not. They are killed, and their folder is removed, when it
-/// is dropped.
+/// The members of one cluster, running or not. Dropping this value kills them and removes their
+/// directory.
 #[derive(Debug)]
 pub struct Members {
     members: Vec<EtcdMember>,
@@ -66,7 +66,7 @@ impl Members {
         members
     }
 
-    /// Starts a member that is down, with the data that it has, and does not wait for it.
+    /// Starts a stopped member with its existing data, without waiting for readiness.
     ///
     /// # Panics
     ///
@@ -110,7 +110,7 @@ impl Members {
     ///
     /// # Panics
     ///
-    /// It is down.
+    /// The member is down.
     pub fn pause(&self, index: usize) {
         self.members[index].process.signal(Signal::STOP);
     }
@@ -119,12 +119,12 @@ impl Members {
     ///
     /// # Panics
     ///
-    /// It is down.
+    /// The member is down.
     pub fn resume(&self, index: usize) {
         self.members[index].process.signal(Signal::CONT);
     }
 
-    /// Checks that no member has ended by itself.
+    /// Checks that no member has exited unexpectedly.
     ///
     /// # Errors
     ///
@@ -150,7 +150,7 @@ impl Members {
     ///
     /// # Panics
     ///
-    /// One is down.
+    /// A member is down.
     #[must_use]
     pub fn processes(&self) -> Vec<(String, u32)> {
         let process = |member: &EtcdMember| {
@@ -160,7 +160,7 @@ impl Members {
         self.members.iter().map(process).collect()
     }
 
-    /// Returns which members run.
+    /// Returns the indexes of the running members.
     pub(super) fn running(&self) -> Vec<usize> {
         let runs = |index: &usize| self.members[*index].process.is_started();
         (0..self.members.len()).filter(runs).collect()
@@ -171,7 +171,7 @@ impl Members {
         self.members.iter().map(|member| member.process.stderr())
     }
 
-    /// Returns the ends of all outputs.
+    /// Returns the last lines of every member's output.
     pub(super) fn log_tails(&self) -> String {
         let tails = self.members.iter().map(|member| member.process.log_tail());
         tails.collect()

@@ -1,8 +1,8 @@
 //! Runs etcd under the same harness, to validate the checkers against false alarms and missed violations.
 //!
-//! [`Members`] are its processes, [`EtcdCluster`] makes them a [`System`] of campaigns. Clients and
-//! watchers speak to the JSON gateway of each member (`/v3/…`), in which keys and values are base64
-//! and 64-bit numbers are strings. Nothing here is compacted and no key has a lease.
+//! [`Members`] manages the etcd processes, and [`EtcdCluster`] implements [`System`] for campaigns.
+//! Clients and watchers use each member's JSON gateway (`/v3/…`), where keys and values are base64
+//! and 64-bit numbers are strings. Compaction and leases are not used.
 
 mod json;
 mod keys;
@@ -28,9 +28,9 @@ pub use members::Members;
 pub use watch::canon;
 pub(crate) use watch::{WatchStream, watch_request};
 
-/// Longest time from the start of a process until it answers, an election included.
+/// Timeout from process start to readiness, including an election.
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// Longest time for an election, or for equal states after the last write.
+/// Timeout for an election, or for convergence after the last write.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 /// Timeout for one polling request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ pub fn binary() -> Option<PathBuf> {
     settings::on_path("etcd")
 }
 
-/// Three members as a campaign sees them.
+/// A three-member etcd cluster for campaigns.
 #[derive(Debug)]
 pub struct EtcdCluster {
     members: Members,
@@ -162,7 +162,7 @@ impl System for EtcdCluster {
         panic!("the members of etcd have no links that can be cut");
     }
 
-    /// The hash is that of all keys with their history, at the newest revision.
+    /// Compares hashes that cover all keys and their history, at the newest revision.
     async fn assert_converged(&self) {
         wait_for("equal states on all members", SETTLED_WITHIN, async || {
             let hashes = self.ask_all("/v3/maintenance/hash", &json!({})).await?;

@@ -132,7 +132,7 @@ fn a_watch_asks_for_a_range_and_kinds() {
                "prev_kv": true})
     );
     let puts = create(&Subscription::all().prefix("a/").types(&["put"]), 0);
-    // `a/` and `a0`.
+    // The range is `a/` to `a0`, in base64.
     assert_eq!(
         (&puts["key"], &puts["range_end"]),
         (&json!("YS8="), &json!("YTA="))

@@ -18,7 +18,7 @@ use crate::watch::{Message, ReferenceLog, WatchChange, WatchItem};
 
 /// Timeout for one message while replaying existing history.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
-/// All keys, as begin and end of a range.
+/// Selects all keys when used as both the start and the end of a range.
 const EVERYTHING: &[u8] = &[0];
 
 /// Returns the request of a watch that begins with the first change after a revision.

@@ -61,7 +61,7 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Makes a bridge with that many hosts; see [`crate::faults::far_host::missing`].
+    /// Creates a bridge with `count` hosts; see [`crate::faults::far_host::missing`].
     ///
     /// # Panics
     ///

@@ -17,9 +17,9 @@ use crate::wait::wait_for;
 const FILE: &str = "clock";
 /// Directories searched for the library, along with their per-architecture subdirectories.
 const FOLDERS: [&str; 3] = ["/usr/lib", "/usr/lib64", "/usr/local/lib"];
-/// Longest time until a node shows the time that it was set to.
+/// Time allowed for a node to report its adjusted time.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
-/// How far the time that a node shows may be from the one it was set to.
+/// Tolerance between a node's reported time and the expected time.
 const NEAR_MS: u64 = 60_000;
 
 /// Which of a node's clocks differ from those of the machine.

@@ -19,7 +19,7 @@ use std::time::Duration;
 use rustix::process::{Pid, geteuid, test_kill_process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// Where `ip netns` keeps the names.
+/// The directory where `ip netns` keeps named namespaces.
 const NAMES: &str = "/var/run/netns";
 /// Prefix of the namespace names, followed by the id of the creating process.
 const PREFIX: &str = "far-";
@@ -112,7 +112,7 @@ impl FarHost {
         Ok(())
     }
 
-    /// Returns the address of this host as the far one sees it.
+    /// Returns the local host's address as seen from the far host.
     #[must_use]
     pub const fn near_address(&self) -> Ipv4Addr {
         let [a, b, c] = self.network;

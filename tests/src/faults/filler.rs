@@ -7,7 +7,7 @@ use std::thread;
 
 use crate::cluster::TestNode;
 
-/// What is written at once, bytes.
+/// Size of one write, in bytes.
 const BLOCK: usize = 1 << 20;
 
 /// A file that occupies all free space on a disk until it is dropped.
@@ -19,7 +19,7 @@ impl Filler {
     ///
     /// # Panics
     ///
-    /// A node has no disk of its own, or it fails otherwise than by being full.
+    /// A node has no dedicated disk, or a write fails for a reason other than a full disk.
     #[must_use]
     pub fn fill(nodes: &[&TestNode]) -> Vec<Self> {
         let paths = nodes.iter().map(|node| {
@@ -39,12 +39,12 @@ impl Filler {
 
 impl Drop for Filler {
     fn drop(&mut self) {
-        // The disk may be gone with its node.
+        // The disk may already have been removed along with its node.
         drop(fs::remove_file(&self.0));
     }
 }
 
-/// Writes blocks of all sizes down to a byte, until not even that fits.
+/// Writes ever smaller blocks until not even one byte fits.
 fn write_all(path: &PathBuf) -> io::Result<()> {
     let mut file = File::create(path)?;
     let block = vec![0x5a; BLOCK];

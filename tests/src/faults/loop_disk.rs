@@ -1,5 +1,5 @@
-//! Disks of nodes whose power can be cut: an ext4 image on a loop device, mounted in the folder of the
-//! test. It needs root. What a killed run left mounted is unmounted by the next one.
+//! Disks for power-cut tests: an ext4 image on a loop device, mounted in the test's directory.
+//! Needs root. Mounts left behind by a killed run are cleaned up by the next run.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -74,17 +74,17 @@ impl LoopDisk {
         disk
     }
 
-    /// Returns where it is mounted.
+    /// Returns the mount point.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Unmounts it and mounts it again, which replays its journal after a cut.
+    /// Remounts the disk, which replays its journal after a power cut.
     ///
     /// # Panics
     ///
-    /// Some process holds it, or the kernel refuses.
+    /// The disk is still in use, or the kernel returns an error.
     pub async fn remount(&self) {
         wait_for("a disk to unmount", FREE_WITHIN, async || {
             run(Command::new("umount").arg(&self.folder))

@@ -46,15 +46,15 @@ pub(crate) const STALLED_SYNC: NativeProgram = NativeProgram {
     flags: &["-shared", "-fPIC"],
 };
 
-/// Makes writes or syncs of log files fail in a process that loads it, while a file in the folder
-/// [`FAILING_DISK`] says so.
+/// Makes writes or syncs of log files fail in a process that loads this library. Controlled by
+/// files in the directory named by [`FAILING_DISK`].
 pub const FAILING_LOG: NativeProgram = NativeProgram {
     name: "failing_disk.so",
     source: include_str!("native/failing_disk.c"),
     flags: &["-shared", "-fPIC"],
 };
 
-/// The variable that names that folder.
+/// The environment variable that names the control directory of `FAILING_LOG`.
 pub const FAILING_DISK: &str = "FAILING_DISK";
 
 impl NativeProgram {

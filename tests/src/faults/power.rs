@@ -29,14 +29,14 @@ pub struct PowerSwitch {
 /// The circumstances of a power cut.
 #[derive(Debug, Clone, Copy)]
 pub struct Cut {
-    /// When it began.
+    /// When the power cut began.
     pub at: Instant,
-    /// Threads that were inside of a disk operation.
+    /// Number of threads that were in disk I/O.
     pub in_disk: usize,
 }
 
 impl PowerSwitch {
-    /// Makes the tool, in `folder`.
+    /// Compiles the power-cut program into `folder`.
     ///
     /// # Panics
     ///
@@ -48,12 +48,12 @@ impl PowerSwitch {
         }
     }
 
-    /// Cuts the power of some nodes, and of `others` on their disks, at one moment and mounts their
-    /// disks again. The nodes are down then.
+    /// Cuts power simultaneously to `nodes` and to the `others` that share their disks, then
+    /// remounts the disks. The nodes stay down.
     ///
     /// # Panics
     ///
-    /// One of them is down already or has no disk of its own, or the kernel refuses.
+    /// A node is already down or has no dedicated disk, or the kernel returns an error.
     pub async fn cut(&self, cluster: &mut Cluster, nodes: &[usize], others: Vec<Neighbour>) -> Cut {
         let mut trigger = Trigger::prepare(&self.tool, cluster, nodes);
         for &node in nodes {
@@ -65,7 +65,7 @@ impl PowerSwitch {
         for &node in nodes {
             cluster[node].kill();
         }
-        // They hold the disks too.
+        // The neighbours also have files open on the disks.
         drop(others);
         for &node in nodes {
             let disk = cluster[node].disk().expect("a disk of its own");
@@ -81,7 +81,7 @@ impl PowerSwitch {
 pub struct Neighbour(Option<JoinHandle<()>>, Arc<AtomicBool>);
 
 impl Neighbour {
-    /// Starts it.
+    /// Starts a neighbour on the node's disk.
     ///
     /// # Panics
     ///

@@ -19,18 +19,18 @@ const DELAY_MS: usize = 20;
 /// Probability that a lossy link loses a chunk.
 const LOSS: f64 = 0.1;
 
-/// What is done to a cluster for a while.
+/// A temporary fault in a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// A node is cut off in both directions.
     Isolate(usize),
-    /// What one sends to the other is held.
+    /// Traffic from the first node to the second is held back.
     CutOneWay(usize, usize),
     /// Two nodes cannot reach each other.
     CutBothWays(usize, usize),
     /// All links are slow, each by up to 20 ms.
     Delay,
-    /// What two nodes send each other is lost now and then.
+    /// Random packet loss between two nodes.
     Loss(usize, usize),
     /// The connections between two nodes break.
     Reset(usize, usize),
@@ -56,7 +56,7 @@ pub struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    /// Prepares the faults of a seed; the cluster is built with links and has two nodes or more.
+    /// Creates an injector from a random seed. The cluster must have links and at least two nodes.
     #[must_use]
     pub fn new(cluster: &'a Cluster, seed: u64) -> Self {
         let links = cluster.links();

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 pub use search::SearchLimits;
 
-/// Violations that are shown in full; the others are counted.
+/// Number of violations shown in full; the rest are only counted.
 const SHOWN: usize = 3;
 
 /// A request on one key. Every write to a key has a distinct value.
@@ -65,7 +65,7 @@ pub enum CallEnd {
         at: u64,
         answer: CallResult,
     },
-    /// It certainly had no effect.
+    /// The operation definitely had no effect.
     Failed,
     /// The outcome is unknown.
     Open,
@@ -185,14 +185,14 @@ impl CallHistory {
         }
     }
 
-    /// Adds another history of the same clock.
+    /// Merges in another history that was recorded with the same clock.
     pub fn extend(&mut self, other: Self) {
         for (key, operations) in other.keys {
             self.keys.entry(key).or_default().extend(operations);
         }
     }
 
-    /// Returns the keys in their order.
+    /// Returns the keys in sorted order.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.keys.keys().map(String::as_str)
     }
@@ -210,7 +210,7 @@ impl CallHistory {
         keys.flat_map(|(key, all)| all.iter().map(move |one| (key.as_str(), one)))
     }
 
-    /// Returns how the operations ended.
+    /// Counts the operations by outcome.
     #[must_use]
     pub fn counts(&self) -> Counts {
         let mut counts = Counts::default();
@@ -229,7 +229,7 @@ impl CallHistory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
-    /// No order explains the answers; the text says where it goes wrong.
+    /// No order explains the results; the message describes the conflict.
     Violated(String),
     /// The search reached its limit.
     Undecided(String),

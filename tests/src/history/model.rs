@@ -67,7 +67,7 @@ impl ModelState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Assertion {
     Found {
-        /// Absent when nobody wrote the value.
+        /// `None` if no operation wrote the value.
         write: Option<usize>,
         revision: u64,
     },
@@ -161,7 +161,7 @@ fn claim(
     }
 }
 
-/// Returns the state after the operation at `position`, or nothing when its claim does not fit.
+/// Returns the state after the operation at `position`, or `None` if its result contradicts the state.
 ///
 /// An open operation without effect is rejected, because omitting it is equivalent.
 pub(super) fn step(state: ModelState, position: usize, claim: Assertion) -> Option<ModelState> {

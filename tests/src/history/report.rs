@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::model::{self, Assertion, ModelState};
 use super::{Call, CallEnd, CallResult, ClientOp};
 
-/// Operations shown of those already in order, and of those that could come next.
+/// Maximum number of operations shown, both for those already ordered and for the next candidates.
 const AROUND: usize = 12;
 
 /// Returns one operation as a line: instants in milliseconds, process, call and answer.
@@ -42,7 +42,7 @@ fn milliseconds(nanoseconds: u64) -> String {
     format!("{}.{:06}", nanoseconds / 1_000_000, nanoseconds % 1_000_000)
 }
 
-/// Returns the end of the longest order found, its state, and what could not come next.
+/// Describes the end of the longest order found, the resulting state, and the rejected candidates.
 pub(super) fn stuck(operations: &[&ClientOp], claims: &[Assertion], longest: &[usize]) -> String {
     let replay = |state, &at: &usize| model::step(state, at, claims[at]);
     let state = longest.iter().try_fold(ModelState::EMPTY, replay);

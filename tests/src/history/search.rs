@@ -12,7 +12,7 @@ use super::{ClientOp, Verdict, report};
 /// Steps between checks of the time limit.
 const CLOCK_STEPS: u64 = 4_096;
 
-/// How much a search of one key may cost; above it the key is undecided.
+/// Limits on the search for one key. A key that exceeds them is undecided.
 #[derive(Debug, Clone, Copy)]
 pub struct SearchLimits {
     pub steps: u64,
@@ -28,7 +28,7 @@ impl Default for SearchLimits {
     }
 }
 
-/// Searches an order of one key's operations; returns the steps that it took, too.
+/// Searches for a linearization of one key's operations. Returns the verdict and the number of steps.
 pub(super) fn search(operations: &[&ClientOp], limits: SearchLimits) -> (Verdict, u64) {
     let claims = model::claims(operations);
     let mut search = OrderSearch::new(operations, &claims);
@@ -54,7 +54,7 @@ enum SearchResult {
     Limit,
 }
 
-/// The list's head and end; entries begin at 1.
+/// The sentinel that is both head and end of the list; real entries start at index 1.
 const HEAD: usize = 0;
 
 /// A call or a return in the list of those not yet lifted.
@@ -69,9 +69,9 @@ struct SearchEntry {
 struct OrderSearch<'a> {
     claims: &'a [Assertion],
     entries: Vec<SearchEntry>,
-    /// By operation: its call and, when it has one, its return.
+    /// For each operation, the list index of its call and of its return, if any.
     places: Vec<(usize, Option<usize>)>,
-    /// Operations with an answer that are not yet in the order.
+    /// Number of completed operations not yet linearized.
     left: usize,
     chosen: Box<[u64]>,
     order: Vec<(usize, ModelState)>,
@@ -159,7 +159,7 @@ impl<'a> OrderSearch<'a> {
         SearchResult::Order
     }
 
-    /// Returns the state with the operation next, unless it does not fit or was tried before.
+    /// Returns the state after applying the operation; `None` if that is invalid or was already explored.
     fn enter(&mut self, operation: usize, state: ModelState) -> Option<ModelState> {
         let after = model::step(state, operation, self.claims[operation])?;
         self.chosen[operation / 64] |= 1 << (operation % 64);

@@ -111,7 +111,7 @@ fn what_happens_one_at_a_time_is_linearizable() {
 fn concurrent_operations_may_take_effect_in_either_order() {
     let writes = [put((0, 10), "a", 2), put((0, 10), "b", 1)];
     let [a, b] = writes;
-    // One read saw the one that came first, the next one the other.
+    // Two successive reads may see the concurrent writes one after the other.
     assert_good(&[
         a.clone(),
         b.clone(),
@@ -139,7 +139,7 @@ fn stale_reads_are_found() {
         &[a.clone(), delete((2, 3), 2), get((4, 5), "a", 1)],
         "stale read",
     );
-    // Within one read the newer value was seen: the next read must not go back.
+    // Once a read has seen the newer value, a later read must not return the older one.
     let slow = put((2, 100), "b", 2);
     assert_bad(
         &[a, slow, get((3, 4), "b", 2), get((5, 6), "a", 1)],
@@ -230,7 +230,7 @@ fn an_open_write_takes_effect_later_or_never() {
         &[put((0, 1), "a", 5), lost, get((3, 4), "b", 4)],
         "stale read",
     );
-    // It needs a revision of its own between its neighbours.
+    // The open write needs its own revision between those of the adjacent writes.
     assert_good(&[
         a.clone(),
         open(2, Call::Delete),
@@ -359,7 +359,7 @@ fn every_order(operations: &[&ClientOp], order: &mut Vec<usize>) -> bool {
 fn explains(operations: &[&ClientOp], order: &[usize]) -> bool {
     // The revisions that results report for each change.
     let mut changes: Vec<Vec<u64>> = Vec::new();
-    // The value that is there and the change that put it there.
+    // The current value and the index of the change that wrote it.
     let mut record: Option<(&str, usize)> = None;
     for &at in order {
         let operation = operations[at];

@@ -41,7 +41,7 @@ pub(crate) struct StreamedBody {
 }
 
 impl StreamedBody {
-    /// Asks `host:port` for a body of a media type.
+    /// Requests a streamed body of the given media type from `host:port`.
     ///
     /// # Errors
     ///

@@ -4,7 +4,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-/// Longest line with the size of a chunk.
+/// Maximum length of a chunk-size line.
 const SIZE_LINE: usize = 256;
 
 /// What the decoder expects next.
@@ -13,7 +13,7 @@ enum ChunkState {
     #[default]
     Size,
     Data(usize),
-    /// The line break behind the data.
+    /// The line break after the chunk data.
     Break,
     /// What follows the last chunk.
     Ended,
@@ -32,7 +32,7 @@ impl Chunks {
         matches!(self.part, ChunkState::Ended)
     }
 
-    /// Takes the next bytes and returns those of the body among them.
+    /// Decodes more input and returns the body bytes it contains.
     ///
     /// # Errors
     ///

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::{Request, Response};
 
-/// Longest head accepted.
+/// Maximum size of the status line and headers.
 const HEAD_BYTES: usize = 64 << 10;
 
 /// A TCP connection and its read buffer.
@@ -82,7 +82,7 @@ impl ClientSocket {
         self.read_body(head, method).await
     }
 
-    /// Reads status and headers of one answer, and leaves its body.
+    /// Reads a response's status and headers, leaving the body unread.
     ///
     /// # Errors
     ///
@@ -92,7 +92,7 @@ impl ClientSocket {
         parse_head(&head)
     }
 
-    /// Reads the body that follows the head of an answer to a request with `method`.
+    /// Reads the response body that follows `head`. `method` is the request's method.
     ///
     /// # Errors
     ///

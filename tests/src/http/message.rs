@@ -96,7 +96,7 @@ impl fmt::Display for Request {
 #[derive(Clone)]
 pub struct Response {
     pub status: u16,
-    /// In the order they came.
+    /// Headers in the order received.
     pub headers: Vec<(String, String)>,
     pub body: Vec<u8>,
 }
@@ -116,7 +116,7 @@ impl Response {
     ///
     /// # Panics
     ///
-    /// It is absent.
+    /// The header is missing.
     pub fn expect_header(&self, name: &str) -> &str {
         self.header(name)
             .unwrap_or_else(|| panic!("no header `{name}` in {self:?}"))
@@ -143,7 +143,7 @@ impl Response {
     ///
     /// # Panics
     ///
-    /// It is not valid JSON.
+    /// The body is not valid JSON.
     #[must_use]
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
@@ -160,7 +160,7 @@ impl Response {
         self
     }
 
-    /// Returns whether the server keeps the connection.
+    /// Returns whether the server keeps the connection alive.
     #[must_use]
     pub fn keeps_alive(&self) -> bool {
         let value = self.header("connection").unwrap_or_default();

@@ -1,7 +1,7 @@
 //! A small HTTP/1.1 client that exposes status, headers and body exactly as received.
 //!
-//! It keeps its connection, never repeats a request and follows no redirect unless asked, so that a
-//! test knows what the server got. Failures say whether the request can have reached the server.
+//! The client reuses its connection, never retries, and follows redirects only on request, so a test knows what the
+//! server received. Errors indicate whether the request may have reached the server.
 
 pub(crate) mod body;
 mod chunks;
@@ -19,7 +19,7 @@ pub use connection::ClientSocket;
 pub use message::{Request, Response};
 pub use problem::{assert_is_problem, assert_problem};
 
-/// Longest wait for an answer, unless [`Client::with_timeout`] says otherwise.
+/// Default response timeout; [`Client::with_timeout`] overrides it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 /// Redirects followed by [`Client::send_following`].
 const REDIRECTS: usize = 5;
@@ -63,7 +63,7 @@ impl Client {
         }
     }
 
-    /// Sets the longest wait for an answer.
+    /// Sets the response timeout.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -109,7 +109,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`Self::send`], and when redirects go on for too long or lead nowhere.
+    /// As [`Self::send`]; also if there are too many redirects or one has no valid location.
     pub async fn send_following(&mut self, request: &Request) -> Result<Response, SendFailure> {
         let mut response = self.send(request).await?;
         let mut request = request.clone();

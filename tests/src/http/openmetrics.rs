@@ -10,7 +10,7 @@ pub struct MetricsPage {
     families: BTreeSet<String>,
 }
 
-/// What `# HELP`, `# TYPE` and `# UNIT` say.
+/// The metadata from `# HELP`, `# TYPE` and `# UNIT` lines.
 #[derive(Debug, Default)]
 struct FamilyMeta {
     name: String,
@@ -25,7 +25,7 @@ impl MetricsPage {
     ///
     /// # Panics
     ///
-    /// The page breaks a rule: the text names the line.
+    /// The page violates the format. The message includes the offending line.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         let body = text.strip_suffix("# EOF\n").expect("`# EOF` ends the page");
@@ -141,7 +141,7 @@ impl MetricsPage {
         }
     }
 
-    /// Returns a sample; 0 when it is not there, as counters that were never used.
+    /// Returns a sample's value, or 0 if it is absent, as unused counters are.
     #[must_use]
     pub fn value(&self, sample: &str) -> f64 {
         self.samples.get(sample).copied().unwrap_or(0.0)

@@ -19,7 +19,7 @@ pub struct FeedEvent<'a> {
     pub name: &'a [u8],
     pub id: Option<u64>,
     pub data: &'a [u8],
-    /// When its end was read.
+    /// When the event's last byte was read.
     pub at: Instant,
 }
 
@@ -29,7 +29,7 @@ pub struct RawFeed {
     stream: TcpStream,
     /// Received bytes, still chunk-encoded.
     raw: Vec<u8>,
-    /// Bytes of the body up to the next chunk's size; the line end after a chunk is part of that.
+    /// Data bytes remaining in the current chunk, excluding its trailing CRLF.
     left: usize,
     /// Decoded body bytes not yet parsed.
     text: Vec<u8>,
@@ -38,7 +38,7 @@ pub struct RawFeed {
 }
 
 impl RawFeed {
-    /// Asks `host:port` for a stream and reads the head of the answer.
+    /// Requests a stream from `host:port` and reads the response headers.
     ///
     /// # Errors
     ///
@@ -48,7 +48,7 @@ impl RawFeed {
         Self::over(stream, address, target).await
     }
 
-    /// Asks for a stream over a connection.
+    /// Requests a stream over an existing connection.
     ///
     /// # Errors
     ///
@@ -75,17 +75,17 @@ impl RawFeed {
         if !is_stream {
             return Err(bad(&String::from_utf8_lossy(&feed.raw)));
         }
-        // The line end before the first chunk's size stays.
+        // Keep the last CRLF: the decoder expects one before every chunk size.
         feed.raw.drain(..head + 2);
         Ok(feed)
     }
 
-    /// Waits for more, and gives every event that is whole to `each`. Returns false at the end of the
-    /// stream. Cancel safe.
+    /// Waits for more data and passes every complete event to `each`. Returns false at the end of
+    /// the stream. Cancel safe.
     ///
     /// # Errors
     ///
-    /// The connection fails or ends without the end of the stream, or it is no stream of events.
+    /// The connection fails or closes before the last chunk, or the body is not an event stream.
     pub async fn read(&mut self, mut each: impl FnMut(FeedEvent<'_>)) -> io::Result<bool> {
         if !std::mem::take(&mut self.is_new) {
             self.fill().await?;

@@ -31,7 +31,7 @@ pub struct CounterPlan {
     pub prefix: String,
     pub clients: usize,
     pub counters: usize,
-    /// Increments of all clients together.
+    /// Total number of increments across all clients.
     pub increments: u64,
 }
 
@@ -86,7 +86,7 @@ impl Increments {
         self.finish(deadline).await
     }
 
-    /// Waits until `increments` are done in all.
+    /// Waits until the total number of completed increments reaches `increments`.
     ///
     /// # Panics
     ///
@@ -131,7 +131,7 @@ impl Drop for Increments {
 /// The clients' results.
 #[derive(Debug, Default)]
 pub struct CounterTally {
-    /// Values that were counted, with their revisions, by counter.
+    /// For each counter, the value and revision of every applied increment.
     counted: BTreeMap<String, Vec<(u64, u64)>>,
     /// Responses replayed from an earlier attempt.
     pub replays: u64,
@@ -206,7 +206,7 @@ impl CounterTally {
     }
 }
 
-/// What an answer to a write means.
+/// The outcome of one write attempt.
 enum IncrementResult {
     Applied {
         revision: u64,
@@ -220,7 +220,7 @@ enum IncrementResult {
 struct CounterClient {
     name: String,
     nodes: Vec<Client>,
-    /// Where the next request goes.
+    /// The node that receives the next request.
     node: usize,
     prefix: String,
     counters: usize,

@@ -11,7 +11,7 @@ use crate::cluster::TestNode;
 use crate::http::Client;
 use crate::wait::before_retry;
 
-/// Keys of one write.
+/// Number of keys written together.
 const MARKS: usize = 100;
 
 /// A client that writes the marks again and again.
@@ -22,7 +22,7 @@ pub struct Marks {
 }
 
 impl Marks {
-    /// Starts the client; it turns to the next address when a node fails.
+    /// Starts the client, which switches to the next address when a node fails.
     #[must_use]
     pub fn start(addresses: &[String]) -> Self {
         let stop = Arc::new(AtomicBool::new(false));

@@ -1,4 +1,4 @@
-//! What clients do to a cluster, and the check that goes with each: one file for each kind of load.
+//! Client workloads and their checks, one module per workload.
 //!
 //! A load that is judged by the checker of linearizability is a [`campaign`](crate::campaign).
 

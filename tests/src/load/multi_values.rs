@@ -11,10 +11,10 @@ use crate::http::{Client, Request};
 use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
 
-/// Longest wait for an answer.
+/// Response timeout.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 const PACE: Duration = Duration::from_millis(5);
-/// Longest time until all nodes have the same values, with everything healed.
+/// Time allowed for the nodes to converge after all faults are healed.
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 
 /// Running clients.
@@ -53,7 +53,7 @@ impl MultiValues {
         }
     }
 
-    /// Lets the clients end.
+    /// Stops the clients and returns their writes.
     ///
     /// # Panics
     ///
@@ -103,11 +103,11 @@ async fn write(
     written
 }
 
-/// Waits until the first `nodes` have the same values, returns what is missing, and removes the keys.
+/// Waits until the first `nodes` nodes converge, then deletes the keys. Returns the lost writes.
 ///
 /// # Panics
 ///
-/// The nodes do not become equal.
+/// The nodes do not converge.
 pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[ClientWrites]) -> Vec<String> {
     wait_for("equal multi-master keys", EQUAL_WITHIN, async || {
         let mut hashes = Vec::new();
@@ -138,7 +138,7 @@ pub async fn wrong_at(cluster: &Cluster, nodes: usize, written: &[ClientWrites])
 ///
 /// # Panics
 ///
-/// A write is lost, or the nodes do not become equal.
+/// A write is lost, or the nodes do not converge.
 pub async fn assert_kept(cluster: &Cluster, written: &[ClientWrites]) {
     let wrong = wrong_at(cluster, cluster.nodes().len(), written).await;
     assert!(wrong.is_empty(), "{wrong:#?}");

@@ -15,7 +15,7 @@ const SAME_HEADERS: [&str; 4] = [
     "conclave-version",
 ];
 
-/// A write under an id, with its first answer.
+/// A write with an idempotency key, and its original response.
 #[derive(Debug, Clone)]
 pub struct SentWrite {
     pub id: String,
@@ -92,7 +92,7 @@ pub async fn send_every_kind(node: &TestNode, run: &str) -> Vec<SentWrite> {
 ///
 /// A check fails, or the node was not up to date.
 pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
-    // A node is ready before it has applied all that it finds in its log; such a read waits for that.
+    // A node becomes ready before it has applied its whole log; a `consistent` read waits until it has.
     node.get("/api/keys/none?level=consistent").await;
     let before = node.status().await["state_hash"].clone();
     assert!(before["hash"].is_string(), "{before}");
@@ -108,7 +108,7 @@ pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
     assert_eq!(after, before, "repetitions changed the state");
 }
 
-/// Checks one repetition against the first answer.
+/// Compares the response to a retry with the original response.
 ///
 /// # Panics
 ///

@@ -16,7 +16,7 @@ use crate::wait::before_retry;
 
 /// The writer's timeout, after which it tries the next node.
 const WRITTEN_WITHIN: Duration = Duration::from_millis(1_500);
-/// Longest wait of a reader for one answer; a node may be frozen meanwhile.
+/// A reader's response timeout; allows for a paused node.
 const READ_WITHIN: Duration = Duration::from_secs(5);
 /// Maximum number of violations shown.
 const SHOWN: usize = 12;
@@ -35,7 +35,7 @@ pub struct StaleRead {
     pub node: usize,
     /// When the request was sent; the node read its state no earlier.
     pub began: Instant,
-    /// 0 for none.
+    /// The value read; 0 if the key was absent.
     pub value: u64,
     /// The age that the node reported, if any.
     pub age: Option<Duration>,
@@ -50,7 +50,7 @@ pub struct RegisterWriter {
 }
 
 impl RegisterWriter {
-    /// Starts writing `key`; a failure turns to the next of the addresses.
+    /// Starts writing `key`, switching to the next address after each failure.
     #[must_use]
     pub fn start(key: &str, addresses: &[String]) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
@@ -146,15 +146,15 @@ async fn look(client: &mut Client, key: &str) -> Option<u64> {
 /// Running readers.
 #[derive(Debug)]
 pub struct Readers {
-    /// By node.
+    /// Number of responses from each node.
     answered: Vec<Arc<AtomicUsize>>,
     stop: Arc<AtomicBool>,
     tasks: Vec<JoinHandle<Vec<StaleRead>>>,
 }
 
 impl Readers {
-    /// Starts `each` clients per node that read now and then, and without a pause while `closely`
-    /// is true.
+    /// Starts `each` readers per node. They read at intervals, or continuously while `closely` is
+    /// true.
     #[must_use]
     pub fn start(key: &str, addresses: &[String], each: usize, closely: &Arc<AtomicBool>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
@@ -231,7 +231,7 @@ impl StaleReader {
             let began = Instant::now();
             let answer = self.client.send(&self.request).await;
             let is_answered = answer.is_ok();
-            // A failure says nothing about any age.
+            // A failed read has no age to check.
             if let Ok(response) = answer {
                 reads.push(StaleRead {
                     node: self.node,
@@ -261,7 +261,7 @@ fn value_of(response: &Response) -> u64 {
 ///
 /// # Panics
 ///
-/// The header is no number.
+/// The header is not a number.
 #[must_use]
 pub fn age_of(response: &Response) -> Option<Duration> {
     response.header("conclave-last-contact")?;
@@ -278,7 +278,7 @@ pub struct StaleReport {
     pub lies: Vec<AgeViolation>,
     /// Maximum of actual minus reported age, in milliseconds; may be negative.
     pub worst_ms: i128,
-    /// The oldest read of all.
+    /// The greatest actual age of any read.
     pub oldest: Duration,
 }
 
@@ -286,12 +286,12 @@ pub struct StaleReport {
 #[derive(Debug, Clone, Copy)]
 pub struct AgeViolation {
     pub read: StaleRead,
-    /// The state was at least that old.
+    /// A lower bound on the actual age of the state that was read.
     pub true_age: Duration,
 }
 
-/// Compares the age that each read claims with the writes acknowledged before it, which are in
-/// order. A state is as old as the first acknowledged write that it lacks.
+/// Checks each read's reported age against `written`, which must be in order. A read's actual age
+/// is the time since the first write that it missed was acknowledged.
 #[must_use]
 pub fn judge(written: &[AckedWrite], reads: &[StaleRead], allowance: Duration) -> StaleReport {
     let mut verdict = StaleReport {
@@ -363,12 +363,12 @@ mod tests {
             };
             judge(&written, &[read], Duration::from_millis(50))
         };
-        // It lacks the write at 100 ms.
+        // The read misses the write acknowledged at 100 ms.
         assert!(judged(2, 400, Some(250)).lies.is_empty());
         let verdict = judged(2, 400, Some(249));
         assert_eq!(verdict.lies[0].true_age, Duration::from_millis(300));
         assert_eq!(verdict.worst_ms, 51);
-        // The newest, or sent before the next was acknowledged.
+        // The read returned the newest value, or was sent before the next write was acknowledged.
         assert!(judged(4, 9_000, Some(0)).lies.is_empty());
         assert!(judged(3, 150, Some(0)).lies.is_empty());
         // A read without a reported age is never a violation.

@@ -1,4 +1,4 @@
-//! A watcher that asks for a stream and never reads what comes.
+//! A watcher that opens a stream and never reads from it.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ pub struct StalledClient {
 }
 
 impl StalledClient {
-    /// Asks `host:port` for a stream.
+    /// Requests a stream from `host:port`.
     ///
     /// # Errors
     ///
@@ -64,7 +64,7 @@ impl StalledClient {
         self.opened
     }
 
-    /// Returns its own port; see [`open_connections`](crate::cluster::usage::open_connections).
+    /// Returns the client's port; see [`open_connections`](crate::cluster::usage::open_connections).
     #[must_use]
     pub const fn client(&self) -> u16 {
         self.client
@@ -76,7 +76,7 @@ impl StalledClient {
         self.server
     }
 
-    /// Reads what is left of a connection that the server has closed, and says how it ended.
+    /// Drains a connection that the server has closed, and describes how it ended.
     pub async fn read_end(mut self) -> String {
         let mut rest = Vec::new();
         let ended = timeout(END_WITHIN, self.stream.read_to_end(&mut rest)).await;

@@ -34,24 +34,24 @@ pub struct StrictReads {
 pub struct StrictReport {
     pub writes: u64,
     pub reads: u64,
-    /// The first of the wrong answers.
+    /// The first `COMPLAINTS` violations.
     pub wrong: Vec<String>,
 }
 
 #[derive(Debug, Default)]
 struct StrictContext {
     stop: AtomicBool,
-    /// The newest number that may be in the key.
+    /// The highest counter value sent so far.
     sent: AtomicU64,
-    /// When each number was acknowledged: the first is 1.
+    /// When each counter value was acknowledged, starting with value 1.
     acknowledged: Mutex<Vec<Instant>>,
-    /// Answers of each client; the writer is the last.
+    /// Number of responses per client; the last entry is the writer's.
     answers: Vec<AtomicU64>,
     wrong: Mutex<Vec<String>>,
 }
 
 impl StrictReads {
-    /// Starts a writer that goes around the addresses, and a reader of each level at each.
+    /// Starts a writer that cycles through the addresses, and one reader per level and address.
     #[must_use]
     pub fn start(addresses: &[String]) -> Self {
         let clients = addresses.len() * LEVELS.len() + 1;
@@ -71,11 +71,11 @@ impl StrictReads {
         Self { shared, tasks }
     }
 
-    /// Waits until each client has got `more` further answers, or one of them was wrong.
+    /// Waits until each client has received `more` additional responses, or a violation is found.
     ///
     /// # Panics
     ///
-    /// A client has not got them within `deadline`.
+    /// `deadline` passes first.
     pub async fn wait_answers(&self, more: u64, deadline: Duration) {
         let seen = || {
             let each = self.shared.answers.iter();
@@ -98,7 +98,7 @@ impl StrictReads {
     ///
     /// # Panics
     ///
-    /// One has panicked.
+    /// A client has panicked.
     pub async fn stop(mut self) -> StrictReport {
         self.shared.stop.store(true, Ordering::Relaxed);
         for task in self.tasks.drain(..) {
@@ -129,7 +129,7 @@ impl StrictContext {
         }
     }
 
-    /// Returns the newest number that was acknowledged at a moment.
+    /// Returns the highest counter value acknowledged by `moment`.
     fn newest_at(&self, moment: Instant) -> u64 {
         locked(&self.acknowledged).partition_point(|at| *at <= moment) as u64
     }
@@ -139,7 +139,7 @@ impl StrictContext {
     }
 }
 
-/// Counts up: every write is conditional on the one before it, and one on an older revision fails.
+/// Increments the counter with conditional writes, and checks that a write on an outdated revision fails.
 async fn write(shared: Arc<StrictContext>, addresses: Vec<String>) {
     let mut clients: Vec<_> = addresses.into_iter().map(Client::new).collect();
     let mut revision: Option<String> = None;

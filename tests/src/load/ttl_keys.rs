@@ -19,7 +19,7 @@ use crate::wait;
 pub const LATE: Duration = Duration::from_secs(3);
 /// TTL range in seconds: (minimum, maximum extra).
 const TTL_SECONDS: (u64, usize) = (1, 5);
-/// Longest wait for an answer.
+/// Response timeout.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Polling interval for a key that is about to expire.
 const LOOK: Duration = Duration::from_millis(150);
@@ -28,11 +28,11 @@ const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 /// Maximum number of violations kept.
 const COMPLAINTS: usize = 20;
 
-/// Times without a leader.
+/// Periods without a leader.
 #[derive(Debug, Clone, Default)]
 pub struct Outages(Arc<Mutex<Vec<Outage>>>);
 
-/// When it began, and when it was over.
+/// The start of an outage and, once it is over, its end.
 type Outage = (Instant, Option<Instant>);
 
 impl Outages {
@@ -48,7 +48,7 @@ impl Outages {
         }
     }
 
-    /// Returns how much of the time between two moments there may have been no leader.
+    /// Returns the total outage time between `from` and `to`.
     #[must_use]
     pub fn between(&self, from: Instant, to: Instant) -> Duration {
         let outages = locked(&self.0);
@@ -72,7 +72,7 @@ pub struct TtlKeys {
 pub struct TtlReport {
     /// Keys that expired, with and without a second put.
     pub expired: usize,
-    /// Keys whose TTL was taken away, which stay.
+    /// Keys whose TTL was removed, so they must not expire.
     pub kept: Vec<String>,
     /// Reads that found a key within its TTL.
     pub present: usize,
@@ -121,7 +121,7 @@ impl TtlContext {
 }
 
 impl TtlKeys {
-    /// Starts a key about every `pace`.
+    /// Starts the workload, which creates a key about every `pace`.
     #[must_use]
     pub fn start(addresses: &[String], outages: &Outages, pace: Duration, seed: u64) -> Self {
         let shared = Arc::new(TtlContext {
@@ -135,13 +135,13 @@ impl TtlKeys {
         Self { shared, writer }
     }
 
-    /// Returns the number of keys begun.
+    /// Returns the number of keys started so far.
     #[must_use]
     pub fn started(&self) -> usize {
         self.shared.started.load(Ordering::Relaxed)
     }
 
-    /// Waits until so many keys have expired in all.
+    /// Waits until a total of `wanted` keys have expired.
     ///
     /// # Panics
     ///
@@ -158,7 +158,7 @@ impl TtlKeys {
         .await;
     }
 
-    /// Begins no further key, waits until all are gone, and returns what was seen.
+    /// Stops creating keys, waits for the running clients, and returns the report.
     ///
     /// # Panics
     ///
@@ -270,7 +270,7 @@ impl TtlClient {
         (sent, found)
     }
 
-    /// Reads now and then, and shortly before the end.
+    /// Reads the key periodically, and shortly before `end`.
     async fn watch_until(&mut self, put: TtlPut, end: Instant) {
         loop {
             let now = Instant::now();
@@ -293,7 +293,7 @@ impl TtlClient {
         }
     }
 
-    /// Reads until it is gone.
+    /// Polls the key until it has expired.
     async fn watch_end(&mut self, put: TtlPut) {
         let over = put.acknowledged + put.ttl;
         loop {

@@ -21,11 +21,11 @@ use crate::watch::WriteIntent;
 pub const FOLDERS: [&str; 4] = ["a/", "b/", "c/", "d/"];
 /// Keys in each folder.
 const KEYS: usize = 8;
-/// Longest wait for an answer.
+/// Response timeout.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-/// Most keys of one transaction.
+/// Maximum number of keys per transaction.
 const TOGETHER: usize = 5;
-/// Longest time until all keys with a time to live are gone.
+/// Time allowed for all keys with a TTL to expire.
 const EXPIRED_WITHIN: Duration = Duration::from_secs(15);
 /// Default maximum padding of a value, in bytes.
 const PADDING: usize = 200;
@@ -241,7 +241,7 @@ impl WatchedWriter {
         }
     }
 
-    /// Several keys, in one revision.
+    /// Builds a transaction that changes several keys in one revision.
     fn together(&mut self) -> (Request, Vec<Effect>) {
         let mut body = Map::new();
         for _ in 0..2 + self.random.below(TOGETHER - 1) {

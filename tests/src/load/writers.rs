@@ -1,8 +1,8 @@
 //! Clients that write while something fails, and the check that nothing acknowledged is lost.
 //!
-//! Every write has its own key and value. 200 and 201 acknowledge it; an answer that says
-//! `"applied":"no"`, or no connection, means that it is certainly not there; everything else is
-//! unknown: it may or may not be there, but only with its own value.
+//! Every write has a unique key and value. Status 200 or 201 acknowledges the write.
+//! `"applied":"no"` or a failure to connect means it was definitely not applied. Any other outcome
+//! is unknown: the key may be absent, but if present it must have that write's value.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,10 +19,10 @@ use crate::wait::{before_retry, wait_for};
 
 /// Keys per folder: one page, and within the limit of a recursive delete.
 const FOLDER: usize = 1_000;
-/// Longest wait of a writer for one answer.
+/// A writer's response timeout.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// What the client knows of one write.
+/// The outcome of a write, as seen by its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteOutcome {
     Acknowledged { revision: u64 },
@@ -53,8 +53,8 @@ pub struct Writers {
 }
 
 impl Writers {
-    /// Starts `clients` clients, each with one write under way; a client whose node fails turns to
-    /// the next address.
+    /// Starts `clients` clients, each with one write in flight. A client whose node fails switches
+    /// to the next address.
     #[must_use]
     pub fn start(addresses: &[String], clients: usize) -> Self {
         Self::start_with_values(addresses, clients, 0)
@@ -249,7 +249,7 @@ impl WriteLog {
         self.attempts.iter().filter(acknowledged).count()
     }
 
-    /// Returns the number of writes that were acknowledged in the `last` time before a moment.
+    /// Returns the number of writes acknowledged in the window of length `last` that ends at `moment`.
     #[must_use]
     pub fn acknowledged_before(&self, moment: Instant, last: Duration) -> usize {
         let counts = |a: &&Attempt| {
@@ -259,7 +259,7 @@ impl WriteLog {
         self.attempts.iter().filter(counts).count()
     }
 
-    /// Returns the longest time in which no write was acknowledged, all clients together.
+    /// Returns the longest gap between acknowledged writes, across all clients.
     #[must_use]
     pub fn longest_pause(&self) -> Duration {
         let ends = self.acknowledgements();
@@ -350,7 +350,7 @@ impl WriteLog {
 /// A key's value and revision.
 type StoredValues = BTreeMap<String, (String, u64)>;
 
-/// Returns what is in a folder.
+/// Lists the keys in a folder, with their values and revisions.
 ///
 /// # Errors
 ///

@@ -47,7 +47,7 @@ pub struct EventStream {
 }
 
 impl EventStream {
-    /// Asks `host:port` for a stream.
+    /// Requests a stream from `host:port`.
     ///
     /// # Errors
     ///
@@ -66,7 +66,7 @@ impl EventStream {
         })))
     }
 
-    /// Opens a stream that must open.
+    /// Opens a stream and panics on failure.
     ///
     /// # Panics
     ///
@@ -85,7 +85,7 @@ impl EventStream {
         self.body.head()
     }
 
-    /// Returns the `host:port` it was opened at.
+    /// Returns the server's `host:port`.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
@@ -132,7 +132,7 @@ impl EventStream {
         }
     }
 
-    /// Waits for an event of that name and returns its data; others before it are passed over.
+    /// Waits for an event called `name` and returns it, skipping all other events.
     ///
     /// # Panics
     ///
@@ -184,11 +184,11 @@ impl EventStream {
         }
     }
 
-    /// Waits for the end of the stream, and returns what came before and how it ended.
+    /// Waits for the stream to end. Returns the remaining events and the reason it ended.
     ///
     /// # Errors
     ///
-    /// It has not ended within `bound`.
+    /// The stream does not end within `bound`.
     pub async fn ended_within(&mut self, bound: Duration) -> Result<(Vec<Event>, String)> {
         let mut seen = Vec::new();
         let end = async {
@@ -211,7 +211,7 @@ impl Event {
     ///
     /// # Panics
     ///
-    /// It is not valid JSON.
+    /// The data is not valid JSON.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.data)

@@ -3,7 +3,7 @@
 //! Input may be split anywhere. A browser ignores blocks without data; this parser counts them, because Conclave must
 //! not send any.
 
-/// Longest line and most data of one event; a server that sends more is broken.
+/// Maximum size of a line and of one event's data; a server that sends more is broken.
 const EVENT_BYTES: usize = 64 << 20;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -13,7 +13,7 @@ pub struct Event {
     /// Defaults to `message`.
     pub name: String,
     pub data: String,
-    /// The `id` field of this very block.
+    /// The block's own `id` field, not inherited from an earlier event.
     pub id: Option<String>,
 }
 
@@ -21,7 +21,7 @@ pub struct Event {
 #[derive(Debug, Default)]
 pub struct EventParser {
     line: Vec<u8>,
-    /// The last byte was a carriage return: a line feed that follows it ends no second line.
+    /// The last byte was a CR, so a following LF belongs to the same line ending.
     after_return: bool,
     /// Input has started, so a byte order mark is no longer stripped.
     begun: bool,
@@ -40,7 +40,7 @@ struct EventBlock {
 }
 
 impl EventParser {
-    /// Returns the `id` of the newest finished block that had one; empty before.
+    /// Returns the most recent `id` in a complete block; empty if there has been none.
     #[must_use]
     pub fn last_id(&self) -> &str {
         &self.last_id

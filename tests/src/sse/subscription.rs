@@ -5,18 +5,18 @@ use crate::http::Request;
 /// The parameters of `GET /api/events`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Subscription {
-    /// Names begin with one of these; with none, all match.
+    /// Name prefixes to match; an empty list matches all names.
     pub prefixes: Vec<String>,
-    /// With none, all kinds match.
+    /// Kinds of changes to match; an empty list matches all kinds.
     pub types: Vec<String>,
-    /// Without the records before and after.
+    /// Omits the previous and new records from events.
     pub names_only: bool,
     /// Requests a snapshot instead of a 410.
     pub snapshot: bool,
 }
 
 impl Subscription {
-    /// Asks for everything.
+    /// Subscribes to all changes.
     #[must_use]
     pub fn all() -> Self {
         Self::default()
@@ -50,7 +50,7 @@ impl Subscription {
         self
     }
 
-    /// Returns whether a change of that kind and name is asked for. Members have no name.
+    /// Returns whether a change matches the subscription. Membership changes have no name.
     #[must_use]
     pub fn matches(&self, kind: &str, name: &str) -> bool {
         let of_kind = self.types.is_empty() || self.types.iter().any(|one| one == kind);
@@ -79,7 +79,7 @@ impl Subscription {
 
     fn with(&self, more: &str) -> Request {
         let mut query: Vec<String> = Vec::new();
-        // Prefixes of tests need no encoding.
+        // The prefixes used in tests need no URL encoding.
         query.extend(
             self.prefixes
                 .iter()

@@ -16,7 +16,7 @@ const MESSAGE_WITHIN: Duration = Duration::from_secs(15);
 /// A write's intended effects and its known outcome.
 #[derive(Debug, Clone)]
 pub struct WriteIntent {
-    /// Kind, key, and the value that was put. Nobody else puts that value.
+    /// Each effect as (kind, key, value). Values are unique to this write.
     pub effects: Vec<(&'static str, String, Option<String>)>,
     /// Set if the write was acknowledged.
     pub revision: Option<u64>,

@@ -60,7 +60,7 @@ struct Replay<'a> {
     newest: u64,
     /// No revision was completed on this connection.
     fresh: bool,
-    /// The state that a `reset` brings.
+    /// The snapshot received after a `reset`.
     snapshot: Option<BTreeMap<String, Value>>,
     /// The expected state at the last `reset`.
     wanted: ReferenceState<'a>,
@@ -199,7 +199,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// A change that was delivered before, or should have been.
+    /// Handles a change that was, or should have been, delivered earlier.
     fn old(&mut self, change: &WatchChange) {
         let revision = change.revision;
         if self.whole.contains(&revision) {

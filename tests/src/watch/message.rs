@@ -23,7 +23,7 @@ pub struct WatchChange {
 }
 
 impl WatchChange {
-    /// Returns the record after the change; null when there is none, or none was asked for.
+    /// Returns the record after the change; null if there is none or records were not requested.
     #[must_use]
     pub fn record(&self) -> &Value {
         &self.body["record"]

@@ -24,9 +24,9 @@ pub use watcher::{Break, TimedEntry, Watcher, WatcherEntry, WatcherLog, WatcherP
 pub enum Guarantee {
     /// Each message has the fields and the id that the API contract requires.
     Form,
-    /// Revisions rise.
+    /// Revisions increase.
     Ordered,
-    /// No change comes twice.
+    /// No change is delivered twice.
     Unique,
     /// No change is missing.
     Reliable,
@@ -34,11 +34,11 @@ pub enum Guarantee {
     Atomic,
     /// A resumed stream begins with the first change after the resume point.
     Resumable,
-    /// All changes up to the revision of a `progress` have come before it, and none comes later.
+    /// A `progress` event is sent only after all changes up to its revision.
     Bookmarkable,
     /// Only changes that match the subscription are sent.
     Filter,
-    /// `previous` is the record before.
+    /// `previous` is the record as it was before the change.
     Previous,
     /// An idle stream sends `progress`, and its revision never decreases.
     Progress,
@@ -57,7 +57,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Collects violations; a broken stream makes thousands of the same.
+/// Collects violations; a broken stream can repeat the same one thousands of times.
 #[derive(Debug, Default)]
 struct Violations(Vec<Violation>);
 

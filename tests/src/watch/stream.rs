@@ -13,7 +13,7 @@ use crate::sse::{EventStream, SseItem, SseResponse};
 #[derive(Debug)]
 pub(crate) enum WatchItem {
     Message(Message),
-    /// Something that breaks the contract.
+    /// A message that violates the API contract.
     Malformed(String),
     /// Nothing arrived before the timeout.
     Silence,
@@ -37,7 +37,7 @@ pub(super) enum ChangeStream {
 }
 
 impl ChangeStream {
-    /// Asks `host:port` for a stream.
+    /// Requests a stream from `host:port`.
     ///
     /// # Errors
     ///

@@ -108,7 +108,7 @@ fn a_perfect_stream_has_no_violation_resumed_anywhere() {
     let seen = verdict(everything);
     assert_eq!(seen.violations, []);
     assert_eq!((seen.delivered, seen.resumes), (8, 0));
-    // Broken off within revision 13, which comes again as a whole.
+    // The stream breaks in the middle of revision 13, which is then resent in full.
     let half = sent(&[0, 1, 2, 3]).into_iter().take(3).collect();
     let seen = verdict(with(&[
         vec![opened(9)],
@@ -153,7 +153,7 @@ fn ordered() {
 #[test]
 fn unique() {
     let twice = with(&[vec![opened(9)], sent(&[0, 1, 1, 2, 3, 4, 5, 6, 7])]);
-    // The second of the same revision would have had no id on the first: send it on its own.
+    // Adjacent duplicates are sent as one revision with a single id. The next case sends the duplicate separately.
     assert!(!broken(twice).is_empty());
     let again = with(&[
         vec![opened(9)],
@@ -200,7 +200,7 @@ fn atomic() {
         sent(&[4, 5, 6, 7]),
     ]);
     assert_eq!(broken(half), [Guarantee::Atomic]);
-    // An id before the last.
+    // The id is on a change that is not the last of its revision.
     let early = with(&[
         vec![opened(9)],
         sent(&[0, 1]),
@@ -209,7 +209,7 @@ fn atomic() {
         sent(&[4, 5, 6, 7]),
     ]);
     assert!(broken(early).contains(&Guarantee::Atomic));
-    // Another revision in between, which leaves 13 without its end.
+    // Another revision is interleaved, which leaves revision 13 incomplete.
     let mixed = with(&[
         vec![opened(9)],
         sent(&[0, 1]),

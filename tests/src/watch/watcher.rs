@@ -16,13 +16,13 @@ use crate::random::Random;
 use crate::sse::Subscription;
 use crate::wait::{self, before_retry, wait_for};
 
-/// Longest wait for the head of a stream; a frozen node sends none.
+/// Timeout for the response headers; a paused node never sends them.
 const OPENED_WITHIN: Duration = Duration::from_secs(1);
 /// Interval between checks of whether to stop reading.
 const LOOK: Duration = Duration::from_millis(100);
 /// A stream that is silent for this long is abandoned; `progress` is due every five seconds.
 const DEAD_AFTER: Duration = Duration::from_secs(12);
-/// Longest time that a watcher stays away on purpose.
+/// Maximum time that a watcher deliberately stays disconnected.
 const AWAY: Duration = Duration::from_secs(5);
 /// Time allowed to catch up to the final revision.
 const DRAINED_WITHIN: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ const ENTRIES: usize = 2_000_000;
 /// When a watcher disconnects on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Break {
-    /// Every second or so: after some messages, some time, or some bytes of one.
+    /// About once a second: after a random number of messages, a random time, or in the middle of a message.
     Often,
     /// Never: only faults end its streams.
     Never,
@@ -42,7 +42,7 @@ pub enum Break {
     Away,
 }
 
-/// What a watcher does.
+/// Parameters of a watcher.
 #[derive(Debug, Clone)]
 pub struct WatcherPlan {
     pub name: String,
@@ -72,7 +72,7 @@ impl WatcherPlan {
     }
 }
 
-/// What happened to a watcher.
+/// An entry in a watcher's log.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WatcherEntry {
     Opened {
@@ -80,9 +80,9 @@ pub enum WatcherEntry {
         after: u64,
     },
     Message(Message),
-    /// Something that breaks the contract.
+    /// A message that violates the API contract.
     Malformed(String),
-    /// 410: the history begins later.
+    /// Status 410: the resume point is older than the retained history.
     Gone {
         oldest: u64,
     },
@@ -98,7 +98,7 @@ pub struct TimedEntry {
     pub entry: WatcherEntry,
 }
 
-/// All that happened to one watcher.
+/// The complete log of one watcher.
 #[derive(Debug, Clone)]
 pub struct WatcherLog {
     pub name: String,
@@ -126,7 +126,7 @@ impl Watcher {
         Self::start_speaking(Dialect::Conclave, addresses, plan)
     }
 
-    /// Like [`Self::start`], at the nodes of another system.
+    /// Like [`Self::start`], but uses the given API.
     #[must_use]
     pub fn start_speaking(dialect: Dialect, addresses: &[String], plan: WatcherPlan) -> Self {
         let resumes = Arc::new(AtomicU64::new(0));
@@ -155,7 +155,7 @@ impl Watcher {
         }
     }
 
-    /// Returns how often it has resumed.
+    /// Returns how many times the watcher has resumed.
     #[must_use]
     pub fn resumes(&self) -> u64 {
         self.resumes.load(Ordering::Relaxed)
@@ -183,7 +183,7 @@ impl Watcher {
     ///
     /// # Panics
     ///
-    /// It has panicked.
+    /// The watcher has panicked.
     pub async fn finish(self, end: u64) -> WatcherLog {
         self.end.store(end.max(1), Ordering::Relaxed);
         self.task.await.expect("a watcher does not panic")
@@ -208,10 +208,10 @@ struct WatcherTask {
     end: Arc<AtomicU64>,
 }
 
-/// Why a stream is left.
+/// Why the watcher stops reading a stream.
 enum LeaveReason {
     Ended(String),
-    /// The revision to end at was reached.
+    /// The final revision was reached.
     Done,
 }
 
@@ -389,7 +389,7 @@ impl WatcherTask {
                 }
                 WatchItem::Silence if heard.elapsed() > DEAD_AFTER => {
                     let silence = heard.elapsed();
-                    // It may have been frozen until a moment ago.
+                    // The node may have been paused until a moment ago.
                     if self.is_served().await
                         && matches!(stream.next(LOOK).await, WatchItem::Silence)
                     {

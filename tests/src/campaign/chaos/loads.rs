@@ -190,7 +190,7 @@ pub(super) struct LoadReports {
     pub(super) writers: WriteLog,
     pub(super) tally: CounterTally,
     pub(super) entries: Vec<ContenderEntry>,
-    /// How often a contender's process was stopped.
+    /// Number of times a contender process was paused.
     pub(super) stops: usize,
     pub(super) watched: Vec<WriteIntent>,
     pub(super) multi: Vec<multi_values::ClientWrites>,

@@ -13,7 +13,7 @@ use crate::http::{Client, Request};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
-/// Nodes that keep their disks.
+/// Number of nodes that are never wiped.
 pub(super) const KEEPERS: usize = 2;
 /// Timeout for a membership change. The quorum may be lost and regained meanwhile.
 const CHANGED_WITHIN: Duration = Duration::from_secs(120);

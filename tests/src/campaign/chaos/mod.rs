@@ -28,11 +28,11 @@ pub use stage::FaultPeriod;
 
 /// Number of permanent members, not counting the spare node.
 const NODES: usize = 5;
-/// Every revision of a leg must be in the history at its end, and a join may take long.
+/// The history must retain every revision of a leg, and joins can be slow during faults.
 const FLAGS: [&str; 4] = ["-history-revisions", "1000000", "-join-timeout", "10m"];
 /// Fault-free time at the start of a leg.
 const QUIET: Duration = Duration::from_secs(5);
-/// Longest and shortest time of a leg.
+/// Maximum and minimum duration of a leg.
 const LEG: Duration = Duration::from_secs(180);
 const LEAST: Duration = Duration::from_secs(10);
 
@@ -94,7 +94,7 @@ impl Chaos {
     }
 }
 
-/// Gives every node a wall clock that can be set; none where libfaketime is missing.
+/// Gives every node an adjustable wall clock. Returns no clocks if libfaketime is missing.
 fn wall_clocks(cluster: &mut Cluster) -> Vec<WallClock> {
     let Some(library) = clocks::library(FakedClocks::Wall) else {
         return Vec::new();

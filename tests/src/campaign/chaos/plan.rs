@@ -9,7 +9,7 @@ use crate::random::Random;
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// `kill -9` of the leader, and a start some time later.
+    /// Kills the leader with `kill -9` and restarts it later.
     KillLeader,
     KillOther,
     /// `kill -9` of all nodes at once.
@@ -43,9 +43,9 @@ pub enum Class {
     LostLarge,
     /// A firewall forgets all connections: their packets are dropped without an error.
     Forgotten,
-    /// The leader's port cannot be dialled, and its connections break.
+    /// The leader's port rejects or drops new connections, and existing ones are reset.
     ClosedPort,
-    /// The wall clock of a node is set up to an hour off.
+    /// A node's wall clock is offset by up to an hour.
     Clock,
     /// Another node joins, and is removed some time later.
     Add,
@@ -53,7 +53,7 @@ pub enum Class {
     Remove,
     /// A member loses its disk and is replaced.
     Wipe,
-    /// Another node is asked to lead.
+    /// Leadership is transferred to another node.
     Transfer,
 }
 
@@ -178,7 +178,7 @@ impl ChaosPlan {
         Self { seed, streams }
     }
 
-    /// Returns how often a class is planned.
+    /// Returns the number of planned faults of a class.
     pub(super) fn count(&self, class: Class) -> usize {
         let events = self.streams.iter().flat_map(|stream| &stream.events);
         events.filter(|event| event.class == class).count()

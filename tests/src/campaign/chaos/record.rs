@@ -14,7 +14,7 @@ use crate::spread::Spread;
 /// Minimum responses per second for the history-recording clients while there is no fault.
 const QUIET_ANSWERS: usize = 50;
 
-/// What the watchers of a leg got.
+/// Watcher statistics for a leg.
 #[derive(Debug, Default)]
 pub(super) struct Streams {
     pub(super) changes: usize,
@@ -46,7 +46,7 @@ pub struct ChaosRecord {
     pub replays: u64,
     pub unclear: u64,
     pub fence: Fence,
-    /// How often a process that contends for the lock was stopped.
+    /// Number of times a contender process was paused.
     pub stops: usize,
     pub changes: usize,
     pub delivered: usize,
@@ -56,13 +56,13 @@ pub struct ChaosRecord {
     pub faults: BTreeMap<Class, (usize, usize)>,
     /// Restarts of joining nodes that exited because the outcome of the join was unknown.
     pub gave_up: usize,
-    /// Time with a fault, and with two or more.
+    /// Total time with at least one active fault, and with at least two.
     pub faulty: Duration,
     pub overlapping: Duration,
     /// The longest time without an acknowledged write at each fault.
     pub pauses: Vec<Duration>,
     pub longest_pause: Duration,
-    /// Time from the end of the last fault to equal states, of each leg.
+    /// For each leg, the time from the end of the last fault until the nodes converged.
     pub converged: Vec<Duration>,
     /// Lowest responses per second of the history-recording clients before a leg's faults.
     pub quiet: Option<usize>,
@@ -152,7 +152,7 @@ impl ChaosRecord {
         );
     }
 
-    /// Returns what was measured, a line for each figure.
+    /// Returns the measurements, one per line.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let percent = 100.0 * self.overlapping.as_secs_f64() / self.faulty.as_secs_f64().max(0.001);
@@ -218,7 +218,7 @@ impl ChaosRecord {
     }
 }
 
-/// Returns how long at least one fault, and at least two, went on.
+/// Returns the total time with at least one active fault, and with at least two.
 fn times(happened: &[FaultPeriod]) -> (Duration, Duration) {
     let begins = happened.iter().map(|one| (one.began, 1));
     let ends = happened.iter().map(|one| (one.ended, -1));

@@ -21,20 +21,20 @@ use crate::wait::{self, before_retry};
 
 /// Timeout for finding a leader; allows for an election during other faults.
 const LED_WITHIN: Duration = Duration::from_secs(10);
-/// Longest wait for a status; a frozen node gives none.
+/// Timeout for a status request; a paused node never responds.
 const STATUS_WITHIN: Duration = Duration::from_millis(400);
 /// Longest delay of a slow link, milliseconds per direction.
 const DELAY_MS: usize = 150;
 /// Probability that a lossy link loses a chunk.
 const LOSS: f64 = 0.2;
-/// Slowest rate of a link and how much more it may be, bytes per second.
+/// Minimum rate limit of a link, and the maximum random addition, in bytes per second.
 const LEAST_RATE: u64 = 125_000;
 const MORE_RATE: usize = 1_000_000;
 /// Largest chunk that passes when large packets are lost, in bytes.
 const LARGEST: usize = 1_400;
-/// Between two resets of all connections.
+/// Interval between resets of all connections.
 const RESET_EVERY: Duration = Duration::from_millis(700);
-/// The most that a clock is off, seconds.
+/// Maximum clock offset, in seconds.
 const HOUR: usize = 3_600;
 
 /// A fault that has happened.
@@ -42,7 +42,7 @@ const HOUR: usize = 3_600;
 pub struct FaultPeriod {
     pub class: Class,
     pub began: Instant,
-    /// When it was undone.
+    /// When the fault was undone.
     pub ended: Instant,
 }
 
@@ -174,7 +174,7 @@ impl<'a> ChaosRig<'a> {
         let process = self.node(node).process_id();
         self.node(node).pause();
         wait::pass(event.lasts).await;
-        // It may have been killed meanwhile.
+        // Another fault may have killed the node during the pause.
         let is_same = !self.has_ended(node) && self.node(node).process_id() == process;
         if is_same {
             self.node(node).resume();
@@ -372,7 +372,7 @@ impl<'a> ChaosRig<'a> {
         others.get(place).map(|node| **node)
     }
 
-    /// Returns the member that leads in the newest term, as soon as there is one.
+    /// Waits for a leader and returns the one with the highest term.
     pub(super) async fn leader(&self) -> Option<usize> {
         let began = Instant::now();
         while began.elapsed() < LED_WITHIN {
@@ -406,7 +406,7 @@ impl<'a> ChaosRig<'a> {
         asked.join_all().await.into_iter().flatten().collect()
     }
 
-    /// Returns the members that are not being changed.
+    /// Returns the members that are not involved in a membership change.
     pub(super) fn members(&self) -> Vec<usize> {
         let away = self.away.borrow();
         let nodes = 0..self.node_count();
@@ -454,7 +454,7 @@ impl<'a> ChaosRig<'a> {
         !node.is_started()
     }
 
-    /// Kills a member that runs; returns whether it did.
+    /// Kills a member if it is running. Returns whether it was killed.
     fn kill(&self, node: usize) -> bool {
         if self.away.borrow().contains(&node) || self.has_ended(node) {
             return false;

@@ -14,11 +14,11 @@ use crate::load::writers::WriteLog;
 use crate::sse::Subscription;
 use crate::watch::{ReferenceLog, Watcher, WriteIntent, check};
 
-/// Violations that are shown.
+/// Maximum number of violations shown.
 const SHOWN: usize = 5;
 
 impl LoadReports {
-    /// Checks everything, adds it to the record, and removes what was written.
+    /// Runs all checks, adds the results to the record, and deletes the leg's keys.
     ///
     /// # Panics
     ///

@@ -8,11 +8,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
-/// The kernel's table may skip a row while others come and go.
+/// Number of lookup attempts: reading the kernel's table can skip a row while sockets open and close.
 const LOOKS: usize = 3;
 
-/// Returns the index of the node that dialled from `client` to a proxy's address; `None` when no
-/// node of `pids` (0 is one that is down) has such a socket now. Reads files: it may block.
+/// Returns the index of the node that connected from `client` to `proxy`, or `None` if no process
+/// in `pids` owns that socket. A pid of 0 means the node is down. Reads files, so it may block.
 pub(super) fn dialler(client: SocketAddr, proxy: SocketAddr, pids: &[u32]) -> Option<usize> {
     let listed = || (0..LOOKS).find_map(|_| listed_inode(client, proxy.port()));
     let inode = asked_inode(client, proxy).or_else(listed)?;
@@ -25,7 +25,7 @@ fn asked_inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
     const REQUEST: u16 = 1;
     const TCP: u8 = 6;
-    /// `struct nlmsghdr`, and where `idiag_inode` is in `struct inet_diag_msg` behind it.
+    /// The size of `struct nlmsghdr`, and the offset of `idiag_inode` in the `struct inet_diag_msg` that follows.
     const HEADER: usize = 16;
     const INODE: usize = HEADER + 68;
     let family = if local.is_ipv4() {
@@ -54,7 +54,7 @@ fn asked_inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     .ok()?;
     send(&diag, &request, SendFlags::empty()).ok()?;
     let mut reply = [0; 1_024];
-    // The kernel has answered, if only with an error, before `send` returned.
+    // The kernel queues its reply, or an error, before `send` returns.
     let (_, length) = recv(&diag, &mut reply[..], RecvFlags::DONTWAIT).ok()?;
     let kind = u16::from_ne_bytes(reply[4..6].try_into().ok()?);
     let inode = u32::from_ne_bytes(reply[INODE..INODE + 4].try_into().ok()?);
@@ -81,13 +81,13 @@ fn listed_inode(client: SocketAddr, port: u16) -> Option<u64> {
         let mut fields = row.split_ascii_whitespace().skip(1);
         let local = port_of(fields.next()?)?;
         let remote = port_of(fields.next()?)?;
-        // state, queues, timer, retransmissions, user, timeout
+        // Skip these columns: state, queues, timer, retransmissions, user, timeout.
         let inode = fields.nth(6)?.parse().ok()?;
         (local == client.port() && remote == port && inode != 0).then_some(inode)
     })
 }
 
-/// Returns the port of `0100007F:1F90`.
+/// Parses the port from an address such as `0100007F:1F90`.
 fn port_of(address: &str) -> Option<u16> {
     let (_, port) = address.rsplit_once(':')?;
     u16::from_str_radix(port, 16).ok()

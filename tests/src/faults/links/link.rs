@@ -19,7 +19,7 @@ const PIECES_PER_SECOND: u64 = 200;
 /// Smallest chunk, in bytes.
 const LEAST_PIECE: u64 = 512;
 
-/// From, to.
+/// Links keyed by (source node, target node).
 type Directions = HashMap<(usize, usize), Arc<Link>>;
 
 /// The shared state of every direction.
@@ -35,7 +35,7 @@ impl Shares {
 /// One direction between two nodes.
 #[derive(Debug, Default)]
 pub(super) struct Link {
-    /// When the last byte in the queue has left; `None` before the first.
+    /// When the queue will be empty; `None` if nothing has been queued yet.
     empty_at: tokio::sync::Mutex<Option<Instant>>,
     carried: AtomicU64,
 }

@@ -30,7 +30,7 @@ use rules::{Rule, Rules};
 /// Number of ports tried for a proxy before giving up.
 const PORTS_TRIED: usize = 50;
 
-/// The process id of a node now; 0 while it is down. Clones are the same node.
+/// A node's current process id; 0 while it is down. Clones share the value.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ProcessId(Arc<AtomicU32>);
 
@@ -44,14 +44,14 @@ impl ProcessId {
     }
 }
 
-/// The links between the nodes of one cluster, by the nodes' indexes. Clones are cheap and mean
-/// the same links.
+/// The links between the nodes of one cluster, addressed by node index. Clones are cheap and share
+/// their state.
 ///
 /// Every call takes effect before it returns. Rules are per direction and survive a node's restart.
 #[derive(Debug, Clone)]
 pub struct Links(Arc<LinksInner>);
 
-/// What the tasks of the proxies share. It does not keep the proxies alive.
+/// State shared by the proxy tasks. Holding it does not keep the proxies alive.
 #[derive(Debug, Clone)]
 struct ProxyContext {
     rules: watch::Sender<Rules>,
@@ -66,7 +66,7 @@ struct LinksInner {
     shared: ProxyContext,
     /// The accepting task of each node's proxy.
     proxies: Mutex<Vec<AbortHandle>>,
-    /// `Some` until it is dropped.
+    /// Always `Some`, except during drop.
     runtime: Option<Runtime>,
 }
 
@@ -108,7 +108,7 @@ impl Links {
     ///
     /// # Panics
     ///
-    /// There are no ports.
+    /// No free ports are found.
     pub(crate) fn add(&self, index: usize, process: &ProcessId) -> Ports {
         for _ in 0..PORTS_TRIED {
             let ports = Ports::reserve().behind_proxy();
@@ -137,13 +137,13 @@ impl Links {
         Ok(())
     }
 
-    /// Sets the seed of the losses; 0 when not called.
+    /// Sets the random seed for packet loss; 0 by default.
     pub fn seed(&self, seed: u64) {
         *lock(&self.0.shared.random) = Random::new(seed);
     }
 
-    /// Holds back what one node sends to another. New connections between the two, whoever dials,
-    /// are made only when both directions are healed.
+    /// Holds back traffic from one node to another. Neither node can open a new connection to the
+    /// other until both directions are healed.
     pub fn cut(&self, from: usize, to: usize) {
         self.change(&[(from, to)], |rule| rule.cut = true);
     }
@@ -154,7 +154,7 @@ impl Links {
         self.partition(&[node], &others);
     }
 
-    /// Cuts each node of one side off from each of the other, both ways.
+    /// Cuts all links between two groups of nodes, in both directions.
     pub fn partition(&self, one: &[usize], other: &[usize]) {
         let pairs = one
             .iter()
@@ -174,8 +174,8 @@ impl Links {
         self.change(&[(from, to)], |rule| rule.loss = probability);
     }
 
-    /// Limits what one node sends to another over all connections together, in bytes per second; `None` is
-    /// no limit. Each connection gets its turn, and a sender that is faster cannot write.
+    /// Limits the total bandwidth from one node to another, in bytes per second; `None` removes the
+    /// limit. Connections share the bandwidth in turn, and a faster sender blocks.
     ///
     /// # Panics
     ///

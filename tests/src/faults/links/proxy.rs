@@ -19,19 +19,19 @@ use super::rules::{DialRule, Rule, Rules};
 use super::{ProcessId, ProxyContext, lock};
 use crate::cluster::Ports;
 
-/// Bytes moved at once.
+/// Maximum chunk size, in bytes.
 pub(super) const PIECE: usize = 16 << 10;
 /// Chunks buffered per direction of a connection (at most 4 MiB) before the sender blocks.
 const PIECES: usize = 256;
-/// Bytes that a dialler can send before it is connected; then it cannot write.
+/// Bytes buffered from a dialler before the connection is established. Further writes block.
 const EARLY_BYTES: usize = 64 << 10;
 /// Kernel receive buffer per direction. It is small, so a slow link soon causes back pressure.
 const RECEIVE_BUFFER: u32 = 64 << 10;
-/// Connections of one proxy; further ones are not accepted.
+/// Maximum number of connections per proxy.
 const CONNECTIONS: usize = 1_024;
 /// How long the sockets of a forgotten connection stay open; long enough for the nodes to abandon it.
 const FORGOTTEN_FOR: Duration = Duration::from_secs(60);
-/// When TCP sends a lost segment again.
+/// The simulated TCP retransmission timeout.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
 
 /// The listeners in front of one node.
@@ -154,7 +154,7 @@ async fn serve(
         CloseKind::Orderly => {}
         CloseKind::Broken => {
             for stream in [Some(&dialling), listening.get()].into_iter().flatten() {
-                // It may be closed already.
+                // The socket may already be closed.
                 drop(stream.set_zero_linger());
             }
         }
@@ -256,10 +256,10 @@ async fn carry(
     }
 }
 
-/// What travels from one node to another.
+/// A unit of traffic from one node to another.
 enum Packet {
     Bytes(Vec<u8>),
-    /// The sender writes no more.
+    /// The sender has closed its write half.
     End,
     /// The sender's socket is gone.
     Reset,
@@ -268,20 +268,20 @@ enum Packet {
 /// A chunk in flight.
 struct DelayedPacket {
     piece: Packet,
-    /// When it arrives, unless it is held by a cut then.
+    /// The delivery time, unless a cut holds the chunk back.
     due: Instant,
 }
 
 /// One direction of a connection.
 struct Direction<'a> {
     shared: &'a ProxyContext,
-    /// From, to.
+    /// The source and target nodes.
     nodes: (usize, usize),
     link: Arc<Link>,
     live: &'a LiveConnection,
     source: &'a TcpStream,
     target: &'a TcpStream,
-    /// Directions of this connection whose end was delivered.
+    /// Number of this connection's directions that have delivered EOF.
     ended: &'a AtomicUsize,
 }
 
@@ -313,7 +313,7 @@ impl Direction<'_> {
                 _ => Instant::now(),
             };
             let is_last = !matches!(piece, Packet::Bytes(_));
-            // In order: nothing overtakes what was sent before it.
+            // Preserve order: a chunk is never due before an earlier one.
             due = due.max(left + self.travel_time(&rule));
             let sent = sender.send(DelayedPacket { piece, due }).await;
             if is_last || sent.is_err() {
@@ -329,7 +329,7 @@ impl Direction<'_> {
         let mut rules = self.shared.rules.subscribe();
         loop {
             if early.is_empty() {
-                // An error shows when it is read.
+                // The next read reports any error.
                 drop(self.source.readable().await);
             }
             let rule = rules.borrow_and_update().rule(from, to);
@@ -365,8 +365,8 @@ impl Direction<'_> {
         }
     }
 
-    /// Delivers what was taken until the connection ends. `reverse` tells the source that the
-    /// target is gone.
+    /// Delivers queued packets until the connection ends. Uses `reverse` to notify the source if
+    /// the target is gone.
     async fn deliver(
         &self,
         mut pieces: mpsc::Receiver<DelayedPacket>,
@@ -426,7 +426,7 @@ impl Direction<'_> {
         Ok(())
     }
 
-    /// Writes under the lock of the rules: once a cut is made, nothing passes.
+    /// Writes while holding the rules lock, so that no data passes after a cut.
     fn write_now(&self, bytes: &[u8]) -> io::Result<usize> {
         let rules = self.shared.rules.borrow();
         if !self.passes(&rules) {

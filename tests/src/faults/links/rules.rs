@@ -8,9 +8,9 @@ use std::time::Duration;
 pub enum DialRule {
     #[default]
     Pass,
-    /// They are reset at once, as by a firewall that rejects them.
+    /// Connections are reset immediately, as by a firewall that rejects them.
     Refused,
-    /// They are never made, as behind a firewall that drops them.
+    /// Connections hang, as behind a firewall that drops packets.
     Dropped,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Rule {
     pub(super) delay: Duration,
     /// Probability that a chunk is lost and retransmitted.
     pub(super) loss: f64,
-    /// Bytes per second of all connections together.
+    /// Bandwidth limit across all connections, in bytes per second.
     pub(super) rate: Option<u64>,
     /// Size of the largest chunk that passes.
     pub(super) largest: Option<usize>,
@@ -32,7 +32,7 @@ pub(super) struct Rule {
 #[derive(Debug, Default)]
 pub(super) struct Rules {
     directions: HashMap<(usize, usize), Rule>,
-    /// How often the connections of two nodes were reset, the smaller index first.
+    /// Reset count per pair of nodes, keyed with the smaller index first.
     resets: HashMap<(usize, usize), u64>,
 }
 

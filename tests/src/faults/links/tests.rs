@@ -115,7 +115,7 @@ async fn a_cut_of_one_way_lets_the_other_way_pass() {
     let mut stream = pair.dial().await;
     stream.write_all(b"a").await.unwrap();
     expect(&mut stream, b"a").await;
-    // The echo of what passes one way is held on the other.
+    // The data reaches the server, but the cut in the reverse direction holds the echo.
     pair.links.cut(1, 0);
     stream.write_all(b"b").await.unwrap();
     expect_nothing(&mut stream).await;
@@ -222,7 +222,7 @@ async fn a_rate_holds_for_all_connections_together_and_each_gets_its_turn() {
     assert!(first.min(second) >= least * 2 / 3, "{first:?}, {second:?}");
     assert!(first.max(second) < least * 4, "{first:?}, {second:?}");
 
-    // A small message does not wait for all that another connection has to send.
+    // A small message must not queue behind another connection's entire backlog.
     one.write_all(&[7; BYTES]).await.unwrap();
     let started = Instant::now();
     other.write_all(b"small").await.unwrap();
@@ -235,7 +235,7 @@ async fn a_rate_holds_for_all_connections_together_and_each_gets_its_turn() {
 async fn who_sends_faster_than_the_rate_cannot_write() {
     const RATE: u64 = 100_000;
     const BUFFER: u32 = 16 << 10;
-    /// What the link lets pass meanwhile, and what the kernel keeps on both sides.
+    /// Upper bound on the bytes that the link carries during the test, plus the kernel buffers on both sides.
     const MOST: usize = 400_000;
     let pair = Pair::start().await;
     pair.links.rate(0, 1, Some(RATE));

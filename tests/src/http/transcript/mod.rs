@@ -85,7 +85,7 @@ impl Transcript {
     ///
     /// # Panics
     ///
-    /// It is not well formed.
+    /// The transcript is malformed.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         match parse(text) {
@@ -258,7 +258,7 @@ fn parse_curl(args: &[String]) -> Result<CurlCommand> {
             "-X" => method = args.next().map(String::as_str),
             "-d" => {
                 let given = args.next().context("`-d` without data")?;
-                // As curl does: a file without its line breaks.
+                // Like curl, strip the line breaks from a file's contents.
                 data.push(match given.strip_prefix('@') {
                     Some(file) => std::fs::read_to_string(file)?.replace(['\r', '\n'], ""),
                     None => given.clone(),

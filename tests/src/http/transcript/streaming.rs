@@ -37,7 +37,7 @@ struct Curl {
 }
 
 impl Streaming {
-    /// Runs a command line and waits for the head of the answer.
+    /// Runs a command line and waits for the response headers.
     ///
     /// # Panics
     ///

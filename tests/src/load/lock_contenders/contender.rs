@@ -12,25 +12,25 @@ use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
-/// Longest wait for an answer, beyond the time that the server waits for the lock.
+/// Response timeout, in addition to the time that the server waits for the lock.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-/// How long one request waits for the lock at most, milliseconds: less than any TTL, so that a
-/// waiter always asks again in time.
+/// Maximum wait for the lock per request, in milliseconds. Shorter than any TTL, so a waiter always
+/// retries before its session expires.
 const WAIT_MS: u64 = 300;
 /// One in this many grants is followed by a sleep past the TTL.
 const LAPSES_ONE_IN: usize = 40;
-/// Longest such sleep beyond the TTL.
+/// Maximum time that a holder sleeps past its TTL.
 const LAPSE_LONGER: Duration = Duration::from_secs(4);
 const LOOK: Duration = Duration::from_millis(50);
-/// How long a process keeps the lock, so that it can be stopped meanwhile.
+/// How long a contender process holds the lock, to give the harness time to pause it.
 const KEEPS: Duration = Duration::from_millis(40);
 
 /// How a contender loses its lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockLoss {
-    /// It is stopped from outside.
+    /// The harness pauses the contender's process.
     FromOutside,
-    /// It sleeps now and then.
+    /// The contender occasionally sleeps past its TTL.
     Sometimes,
 }
 

@@ -6,15 +6,15 @@ use serde_json::{Value, json};
 /// What a contender did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContenderAction {
-    /// It acquired the lock.
+    /// Acquired the lock.
     Granted,
-    /// It renewed its session.
+    /// Renewed the session.
     Renewed,
-    /// It wrote the guarded key.
+    /// Wrote the guarded key.
     Guarded,
-    /// It wrote the cell; `found` is what was there.
+    /// Wrote the unfenced file (the cell); `found` is the token it held before.
     Cell,
-    /// It released the lock.
+    /// Released the lock.
     Released,
 }
 

@@ -48,7 +48,7 @@ pub struct Contest {
     pub contenders: usize,
     /// Number of contenders that are separate processes.
     pub processes: usize,
-    /// What they run: the crate's `conclave-contender`.
+    /// The program that contender processes run: this crate's `conclave-contender`.
     pub program: PathBuf,
     pub seed: u64,
 }
@@ -88,7 +88,7 @@ impl ContestState {
 }
 
 impl Contenders {
-    /// Starts them all.
+    /// Starts all contenders.
     ///
     /// # Panics
     ///

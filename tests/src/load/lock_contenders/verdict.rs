@@ -13,7 +13,7 @@ pub struct Fence {
     /// Guarded writes that were applied, and that the fence refused.
     pub written: usize,
     pub refused: usize,
-    /// Writes to the cell by somebody who no longer held the lock: a newer token was there.
+    /// Writes to the cell by a former holder, detected because the cell already had a newer token.
     pub overlaps: usize,
     pub wrong: Vec<String>,
 }
@@ -32,9 +32,9 @@ impl fmt::Display for Fence {
     }
 }
 
-/// Checks that tokens rise in grant order, that no guarded write came after a newer grant, that none
-/// was refused to the holder, and that the lock's history has one holder at a time, in the order of
-/// the queue. `changes` are those of the lock and of the guarded key, in order.
+/// Checks that tokens increase in grant order, that no guarded write was applied after a newer
+/// grant, and that the holder's writes were never refused. The lock must have one holder at a time,
+/// in queue order. `changes` are the changes of the lock and the guarded key, in order.
 #[must_use]
 pub fn judge(entries: &[ContenderEntry], changes: &[WatchChange]) -> Fence {
     let mut fence = Fence::default();
@@ -91,7 +91,7 @@ fn check_tokens(entries: &[ContenderEntry], fence: &mut Fence) {
     }
 }
 
-/// One holder at a time, and the first of the queue is the next.
+/// Checks that the lock has one holder at a time and is granted in queue order.
 fn check_history(changes: &[WatchChange], fence: &mut Fence) -> BTreeMap<u64, Grant> {
     let mut grants: BTreeMap<u64, Grant> = BTreeMap::new();
     let mut queue: VecDeque<String> = VecDeque::new();
@@ -238,7 +238,7 @@ mod tests {
         }
     }
 
-    /// s1 gets token 10 while s2 waits. It expires; s2 gets token 12 and releases the lock.
+    /// s1 gets token 10 while s2 waits. s1 expires; s2 gets token 12 and releases the lock.
     fn history() -> Vec<WatchChange> {
         vec![
             lock(10, "granted", "s1", Some(10), 0),
@@ -307,12 +307,12 @@ mod tests {
                 entry(ContenderAction::Guarded, "s1", 10, (200, Some(16)), 16))
                 > 0
         );
-        // The same, and the answer was lost.
+        // An old token writes after the newer grant, and the response is lost.
         assert!(wrong(|_, history| history.push(put(16, 10))) > 0);
         // A token that does not increase, and a token granted twice.
         assert!(wrong(|entries, _| entries[2].token = 9) > 0);
         assert!(wrong(|entries, _| entries[2].token = 10) > 0);
-        // A grant that nobody applied.
+        // A grant that is missing from the history.
         assert!(wrong(|entries, _| entries[2].token = 14) > 0);
         // The holder is refused.
         assert!(
