@@ -18,7 +18,7 @@ pub fn mount() {
         return;
     };
     stopped::watch();
-    // Fails when another executor is set: there is none.
+    // Fails only if an executor is already set.
     drop(any_spawner::Executor::init_wasm_bindgen());
     host.set_inner_html("");
     let owner = Owner::new();

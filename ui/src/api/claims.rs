@@ -30,7 +30,7 @@ use crate::{
 
 /// The timer interval, in milliseconds.
 const TICK_MS: u32 = 200;
-/// Claims of one tab, those included that are over and still shown.
+/// Maximum claims per tab, including ended claims that are still shown.
 const MOST: usize = 32;
 
 /// The tab's claims. Cheap to copy.
@@ -63,7 +63,7 @@ impl Claims {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a bug.
+    /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the claims")
     }
@@ -82,7 +82,7 @@ impl Claims {
         inner.borrow_mut().0.now(monotonic_ms(), now_ms())
     }
 
-    /// Claims a lock, and waits for it if it must.
+    /// Acquires a lock, or joins its queue if the lock is held.
     pub(crate) fn take(self, name: &str, owner: String, ttl_ms: u64) {
         let number = {
             let clock = self.clock.get_value();
@@ -121,7 +121,7 @@ impl Claims {
             let write = ApiWrite::of(Method::DELETE, target(&name, &session));
             let problem = match write.send(|_| ()).await {
                 Ok(_) => None,
-                // It has ended by itself.
+                // The session has already ended.
                 Err(why) if why.code() == Some(ErrorCode::LockLost) => None,
                 Err(why) => Some(why.sentence()),
             };
@@ -129,7 +129,7 @@ impl Claims {
         });
     }
 
-    /// Takes a claim that is over away.
+    /// Removes an ended claim from the list.
     pub(crate) fn dismiss(self, number: u64) {
         self.all
             .update(|all| all.retain(|hold| hold.number != number));

@@ -29,14 +29,14 @@ const TOGETHER_MS: u32 = 100;
 /// The tab's log of changes. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Feed {
-    /// Rises when there is something new, at most ten times a second.
+    /// Incremented when events arrive, at most ten times a second.
     pub(crate) version: RwSignal<u64>,
     ring: StoredValue<Rc<RefCell<RowRing>>, LocalStorage>,
     is_due: StoredValue<bool>,
 }
 
 impl Feed {
-    /// Begins to keep events; to be called once, by the shell.
+    /// Starts recording events; called once, by the shell.
     pub(crate) fn start(live: Live) {
         let feed = Self {
             version: RwSignal::new(0),
@@ -55,16 +55,16 @@ impl Feed {
         });
     }
 
-    /// Returns the tab's one log.
+    /// Returns the tab's event log.
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a bug.
+    /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the feed")
     }
 
-    /// Looks at the kept rows; not tracked.
+    /// Reads the buffered rows without reactive tracking.
     pub(crate) fn look<R>(self, look: impl FnOnce(&RowRing) -> R) -> R {
         look(&self.ring.get_value().borrow())
     }
@@ -78,7 +78,7 @@ impl Feed {
         self.notify();
     }
 
-    /// Tells the page soon that there is something new.
+    /// Schedules a throttled update of `version`.
     fn notify(self) {
         if self.is_due.get_value() {
             return;
@@ -151,7 +151,7 @@ impl Feed {
     }
 }
 
-/// Says that changes are missing.
+/// Builds a gap event for missing changes.
 const fn lost(after: u64, oldest: u64) -> LiveEvent {
     LiveEvent::Gap { after, oldest }
 }

@@ -10,14 +10,14 @@ use web_sys::{AbortController, AbortSignal};
 
 use crate::model::failure::ApiError;
 
-/// Longest wait for an answer when a request names none. A node answers a write within an election
-/// timeout and a lease, or says that it cannot.
+/// Default request timeout. A node completes or fails a write within one election timeout plus one
+/// lease.
 const TIMEOUT_MS: u32 = 10_000;
 
 /// A pending response. Boxed to keep the callers' futures small.
 pub(crate) type PendingReply = Pin<Box<dyn Future<Output = Result<HttpReply, ApiError>>>>;
 
-/// A request that is being made.
+/// An HTTP request builder.
 pub(crate) struct FetchRequest {
     method: Method,
     url: String,
@@ -45,7 +45,7 @@ impl FetchRequest {
         Self::new(Method::GET, target)
     }
 
-    /// Sends it to the member with this HTTP address instead. Members answer reads only.
+    /// Targets the member at this HTTP address. Other members accept only reads from this page.
     pub(crate) fn at(mut self, address: &str) -> Self {
         self.url = format!("http://{address}{}", self.url);
         self
@@ -70,13 +70,13 @@ impl FetchRequest {
         self
     }
 
-    /// Lets somebody end the request early.
+    /// Lets the caller abort the request through `controller`.
     pub(crate) fn abort(mut self, controller: &AbortController) -> Self {
         self.abort = Some(controller.signal());
         self
     }
 
-    /// Sends it and reads the whole answer.
+    /// Sends the request and reads the whole response.
     ///
     /// # Errors
     ///
@@ -91,7 +91,7 @@ impl FetchRequest {
         })
     }
 
-    /// Sends it and reads the whole answer, whatever its status.
+    /// Sends the request and reads the whole response, whatever its status.
     ///
     /// # Errors
     ///
@@ -124,7 +124,7 @@ impl FetchRequest {
         })
     }
 
-    /// Sends it and reads the answer's JSON.
+    /// Sends the request and parses the response as JSON.
     ///
     /// # Errors
     ///
@@ -134,7 +134,7 @@ impl FetchRequest {
         async move { sent.await?.json() }
     }
 
-    /// Sends it and returns the answer's head; its body comes as the node writes it.
+    /// Sends the request and returns once the headers arrive, so that the body can be streamed.
     pub(crate) async fn start(self, signal: &AbortSignal) -> Result<Response, gloo_net::Error> {
         let mut builder = RequestBuilder::new(&self.url)
             .method(self.method)
@@ -149,7 +149,7 @@ impl FetchRequest {
     }
 }
 
-/// A whole answer.
+/// A fully buffered response.
 pub(crate) struct HttpReply {
     pub(crate) status: u16,
     pub(crate) headers: Headers,
@@ -157,7 +157,7 @@ pub(crate) struct HttpReply {
 }
 
 impl HttpReply {
-    /// Returns what an answer with a status other than 2xx says.
+    /// Converts a non-2xx response to an error.
     pub(crate) fn refusal(&self) -> ApiError {
         ApiError::Refused {
             status: self.status,

@@ -4,9 +4,9 @@ use super::http::FetchRequest;
 use crate::model::{address::escape, failure::ApiError, keys::tree::PageRequest};
 use conclave_shared::KeyPage;
 
-/// Entries of a level's first page: enough for any window, and soon there.
+/// Size of a folder's first page: fills any viewport and loads quickly.
 const FIRST_ENTRIES: usize = 500;
-/// Entries of the pages after it: as many as a node gives.
+/// Size of later pages: the node's maximum.
 const ENTRIES: usize = 1_000;
 
 /// Reads a page of a level from the serving node's local state, which matches its events and needs no leader.
@@ -45,7 +45,7 @@ pub(crate) async fn first(
     .await
 }
 
-/// Reads keys from a name on, in no folders, as the leader has them.
+/// Reads a flat page of keys from the leader's state, starting at `start`.
 pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, ApiError> {
     FetchRequest::get(format!(
         "/api/keys?keys=true&prefix={}&start={}&limit={ENTRIES}",

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// Time between two looks at the clock, milliseconds.
+/// Timer interval, in milliseconds.
 const TICK_MS: u32 = 250;
 /// Shorter silences are not reported, in milliseconds. A heartbeat is due every second.
 const SILENT_FROM_MS: f64 = 2_000.0;
@@ -33,7 +33,7 @@ const CLOCK_JUMP_MS: f64 = 1_000.0;
 
 type LiveListener = Rc<dyn Fn(&[LiveEvent])>;
 
-/// What the page knows of its node. Cheap to copy: all parts are signals.
+/// Reactive state of the serving node. Cheap to copy: all fields are handles.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Live {
     /// The node's latest status; `None` until the first arrives.
@@ -46,9 +46,9 @@ pub(crate) struct Live {
     pub(crate) now: RwSignal<u64>,
     /// Time since the last contact, in milliseconds; 0 while heartbeats arrive.
     pub(crate) silence: RwSignal<u64>,
-    /// Status of the answer that was no event stream, when the last attempt got one.
+    /// HTTP status of the last connection attempt, if its response was not an event stream.
     pub(crate) refused: RwSignal<Option<u16>>,
-    /// Why nothing can be written at this moment, in a sentence; none when it can.
+    /// The reason why writes are disabled; `None` while they are enabled.
     pub(crate) writes_off: Memo<Option<String>>,
     /// The active event filter, and the revision after which it applies.
     pub(crate) subscription: RwSignal<(Interest, u64)>,
@@ -69,7 +69,7 @@ struct LiveInner {
 }
 
 impl Live {
-    /// Begins to listen to the serving node; to be called once, by the shell.
+    /// Connects to the serving node; called once, by the shell.
     pub(crate) fn start() -> Self {
         let status = RwSignal::new(None::<Arc<NodeStatus>>);
         let connection = RwSignal::new(StreamStatus::Reconnecting(0));
@@ -98,18 +98,18 @@ impl Live {
         };
         provide_context(live);
         live.follow_the_browser();
-        // The first page says at once what it wants, so that one connection is enough.
+        // The first screen sets its event filter before the stream opens, which avoids a reconnect.
         live.reconsider();
         every(TICK_MS, move || live.tick());
         spawn_apart(live.fetch_status());
         live
     }
 
-    /// Returns the page's one live view.
+    /// Returns the shared live view.
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a bug.
+    /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the live view")
     }
@@ -149,7 +149,7 @@ impl Live {
         self.act();
     }
 
-    /// Handles what a connection brought.
+    /// Handles messages received on connection `number`.
     pub(super) fn received(self, number: u64, messages: Vec<SseMessage>) {
         let brought =
             self.with_inner(|inner| inner.resume.receive(monotonic_ms(), number, messages));
@@ -192,7 +192,7 @@ impl Live {
                 }
             });
             if is_hidden {
-                // No frame will come.
+                // Flush now: hidden tabs get no animation frames.
                 self.flush();
             }
             self.act();
@@ -231,7 +231,7 @@ impl Live {
         self.act();
     }
 
-    /// Does what the machine decided, and shows its state.
+    /// Performs the state machine's pending action and publishes the connection state.
     fn act(self) {
         let (action, connection, refused) = self.with_inner(|inner| {
             let resume = &mut inner.resume;
@@ -309,7 +309,7 @@ impl Live {
         self.status.set(Some(Arc::new(status)));
     }
 
-    /// Tells the pages what came since the last frame.
+    /// Delivers the events queued since the last frame to the listeners.
     fn flush(self) {
         let (news, listeners) = self.with_inner(|inner| {
             let listeners: Vec<LiveListener> = inner.listeners.values().cloned().collect();
@@ -332,7 +332,7 @@ impl Live {
         });
     }
 
-    /// Shows another leader at once: the next heartbeat is up to a second away.
+    /// Applies a leader change immediately: the next heartbeat is up to a second away.
     fn lead(self, change: &LeaderChange) {
         let status = self.status.get_untracked();
         if let Some(status) = status.and_then(|status| with_leader_change(&status, change)) {

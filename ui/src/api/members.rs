@@ -28,7 +28,7 @@ use crate::{
 /// Longest wait for a change: the leader may wait for another change, and for an election.
 const CHANGE_MS: u32 = 25_000;
 
-/// Asks a member for its own view; one without address is the serving node.
+/// Fetches a member's own status. Without `address`, queries the serving node.
 pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() -> u64) -> Probe {
     let (begun, begun_wall) = (monotonic_ms(), now_ms());
     let answer = to(FetchRequest::get("/api/status"), address)
@@ -60,7 +60,7 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
     }
 }
 
-/// Reads what a member has marked in its last 15 minutes; one without address is the serving node.
+/// Fetches a member's metric marks of the last 15 minutes. Without `address`, queries the serving node.
 ///
 /// # Errors
 ///
@@ -73,11 +73,11 @@ pub(crate) async fn marks(address: Option<&str>) -> Result<MetricsSeries, ApiErr
         .await
 }
 
-/// Asks what a removal or a promotion would do.
+/// Requests a dry run of a removal or promotion.
 ///
 /// # Errors
 ///
-/// When it cannot be planned: there is no such member, or no leader.
+/// If the member does not exist or there is no leader.
 pub(crate) async fn plan(action: MemberCommand, node: &str) -> Result<MemberPlan, ApiError> {
     change_request(action, node, "?dry_run=true").json().await
 }
@@ -86,12 +86,12 @@ pub(crate) async fn plan(action: MemberCommand, node: &str) -> Result<MemberPlan
 ///
 /// # Errors
 ///
-/// The leader's refusal; or an unknown outcome, where [`ApiError::may_be_applied`] says so.
+/// If the leader refuses or the outcome is unknown; see [`ApiError::may_be_applied`].
 pub(crate) async fn change(action: MemberCommand, node: &str) -> Result<MemberPlan, ApiError> {
     change_request(action, node, "").json().await
 }
 
-/// Removes a member although no majority would answer afterwards.
+/// Removes a member even if the cluster loses its quorum as a result.
 ///
 /// # Errors
 ///
@@ -106,7 +106,7 @@ pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, ApiError> 
 ///
 /// # Errors
 ///
-/// When nobody takes over.
+/// If the leadership transfer fails.
 pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, ApiError> {
     let body = to_json(&TransferRequest {
         to: to.map(str::to_owned),
@@ -120,7 +120,7 @@ pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, ApiError> {
 ///
 /// # Errors
 ///
-/// When it does not wait, or its name is in use.
+/// If the node is not waiting to join, or its name is in use.
 pub(crate) async fn add(name: &str, http: &str, raft: &str) -> Result<(), ApiError> {
     let body = to_json(&NewMember {
         name: name.to_owned(),

@@ -12,12 +12,12 @@ use crate::{
     },
 };
 
-/// The page's memory of the members.
+/// The member history as a signal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HistorySignal(RwSignal<ClusterHistory>);
 
 impl HistorySignal {
-    /// Begins to remember; to be called once, by the shell.
+    /// Starts recording member history; called once, by the shell.
     pub(crate) fn start(live: Live) {
         let observed = Self(RwSignal::new(ClusterHistory::default()));
         provide_context(observed);
@@ -41,26 +41,26 @@ impl HistorySignal {
         });
     }
 
-    /// Returns the page's one memory.
+    /// Returns the shared member history.
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a bug.
+    /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the memory")
     }
 
-    /// Reads it, tracked.
+    /// Reads the history with reactive tracking.
     pub(crate) fn with<T>(self, read: impl FnOnce(&ClusterHistory) -> T) -> T {
         self.0.with(read)
     }
 
-    /// Returns whether the page's policy lets it ask an address, not tracked.
+    /// Returns whether the content security policy allows requests to this address. Untracked.
     pub(crate) fn may_ask(self, http: &str) -> bool {
         leptos::prelude::WithUntracked::with_untracked(&self.0, |story| story.may_ask(http))
     }
 
-    /// Handles what a member answered this browser.
+    /// Records the result of a probe.
     pub(crate) fn take(self, probe: &Probe, live: Live) {
         if let Some(own) = probe.status() {
             let now_ms = live.now.get_untracked();

@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-/// Whom to ask, and for what.
+/// The member and key to read.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     /// The member's HTTP address; none: the serving node.
@@ -33,13 +33,13 @@ impl Replica {
         }
     }
 
-    /// Reads the member's own state, which it can always answer.
+    /// Reads the member's local state, which needs no leader.
     pub(crate) async fn stale(&self) -> Cell {
         let request = self.request(ReadLevel::Stale).timeout(REACH_LIMIT_MS);
         cell(request).await
     }
 
-    /// Reads at a level for which the member may have to wait. `reach` ends the wait.
+    /// Reads at `level`, which may block. `reach` aborts the request.
     pub(crate) async fn at(&self, level: ReadLevel, reach: &AbortController) -> Cell {
         let request = self.request(level).timeout(ANSWER_LIMIT_MS).abort(reach);
         cell(request).await

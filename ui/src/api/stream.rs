@@ -14,7 +14,7 @@ use crate::model::live::{
 /// Status of an answer to a resume point that is too old.
 pub(super) const GONE: u16 = 410;
 
-/// Opens the stream at a target and reads it until it ends or the signal ends it.
+/// Opens the stream at `target` and reads until the stream ends or is aborted.
 pub(crate) async fn listen(live: Live, number: u64, target: String, signal: AbortSignal) {
     let request = FetchRequest::get(target).header("accept", "text/event-stream");
     let end = match request.start(&signal).await {

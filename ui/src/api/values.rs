@@ -14,14 +14,14 @@ use crate::{
     },
 };
 
-/// A value; or the revision at which there was none.
+/// A record, or the revision at which the key did not exist.
 pub(crate) type ValueRead = Result<Arc<KeyRecord>, u64>;
 
-/// Reads a value as the leader has it; when there is no leader, the serving node's own copy.
+/// Reads the current value, falling back to the serving node's local copy if there is no leader.
 ///
 /// # Errors
 ///
-/// When not even the node itself answers.
+/// If the value cannot be read, even locally.
 pub(crate) async fn value(key: &str) -> Result<ValueRead, ApiError> {
     let target = format!("/api/keys?key={}", escape(key));
     match found(FetchRequest::get(target.clone()).send().await) {
@@ -70,12 +70,12 @@ fn record(answer: HttpReply) -> KeyRecord {
     KeyRecord::new(answer.body, content_type, stamps)
 }
 
-/// The revision that an answer's entity tag names.
+/// Parses the revision from a response's `ETag` header.
 pub(crate) fn etag(answer: &HttpReply) -> Option<u64> {
     answer.header("etag")?.trim_matches('"').parse().ok()
 }
 
-/// Reads the changes of a key, newest first, those before a revision where one is given.
+/// Reads a key's changes, newest first, optionally only those before a given revision.
 ///
 /// # Errors
 ///
@@ -109,13 +109,12 @@ pub(crate) async fn oldest(key: &str) -> Option<u64> {
     }
 }
 
-/// Says who holds the lock of this name, and with which token; none when nobody does, or when that
-/// cannot be learnt at this moment.
+/// Returns the lock's holder and fencing token; `None` if the lock is free or the request fails.
 pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
     if name.len() > limits::LOCK_NAME_BYTES {
         return None;
     }
-    // As a parameter and never in the path: a browser takes the segments `.` and `..` away.
+    // The name goes in the query because browsers normalise `.` and `..` path segments.
     let target = format!("/api/locks?name={}", escape(name));
     let info: LockInfo = FetchRequest::get(target).json().await.ok()?;
     let holder = info.holder?;

@@ -16,12 +16,12 @@ use crate::{
 
 pub(crate) use crate::model::live::tracker::WritePhase;
 
-/// Longest wait for one answer: a node knows within an election timeout and a lease.
+/// Timeout per attempt. A node responds within one election timeout plus one lease.
 const ATTEMPT_MS: u32 = 8_000;
 /// Timeout for looking up a request's outcome.
 const LOOK_UP_MS: u32 = 2_000;
 
-/// A change that is being made.
+/// A write request builder.
 pub(crate) struct ApiWrite {
     method: Method,
     target: String,
@@ -31,7 +31,7 @@ pub(crate) struct ApiWrite {
 }
 
 impl ApiWrite {
-    /// A change by any method at a path with its query, such as `/api/locks/a/renew`.
+    /// Creates a write; `target` is a path with its query, such as `/api/locks/a/renew`.
     pub(crate) fn of(method: Method, target: impl Into<String>) -> Self {
         Self {
             method,
@@ -62,7 +62,7 @@ impl ApiWrite {
         self
     }
 
-    /// Makes it depend on the key's last revision; 0: that there is no such key.
+    /// Makes the write conditional on the key's revision; 0 means that the key must not exist.
     pub(crate) fn cas(self, revision: u64) -> Self {
         self.query("cas", &revision.to_string())
     }

@@ -42,7 +42,7 @@ pub(crate) fn pause(ms: u32) -> TimeoutFuture {
     TimeoutFuture::new(ms)
 }
 
-/// Calls `run` once, unless the current part of the page ends before.
+/// Calls `run` once after `ms`, unless the current reactive scope ends first.
 pub(crate) fn after(ms: u32, run: impl FnOnce() + 'static) {
     after_boxed(ms, Box::new(run));
 }
@@ -64,7 +64,7 @@ fn every_boxed(ms: u32, mut run: Box<dyn FnMut()>) {
     StoredValue::new_local(Interval::new(ms, move || part.act(&mut run)));
 }
 
-/// Follows the width of an element, CSS pixels; 0 until it is drawn.
+/// Tracks an element's width in CSS pixels; 0 until it is rendered.
 pub(crate) fn width_of(element: &Element) -> RwSignal<f64> {
     let width = RwSignal::new(0.0);
     let observed = element.clone();
@@ -162,8 +162,8 @@ pub(crate) fn store(name: &str, value: &str) {
     }
 }
 
-/// Puts a text into the clipboard, also on a page that came over plain HTTP, where browsers offer no
-/// clipboard. Returns false when the browser refuses.
+/// Copies text to the clipboard, even over plain HTTP, where the Clipboard API is unavailable.
+/// Returns false if the browser refuses.
 pub(crate) fn copy(text: &str) -> bool {
     let Ok(area) = document().create_element("textarea") else {
         return false;
@@ -199,7 +199,7 @@ pub(crate) async fn chosen_file(event: Event, most: u32) -> Option<ChosenFile> {
     let file = input.files()?.get(0)?;
     let blob = file.slice_with_i32_and_i32(0, i32::try_from(most).unwrap_or(i32::MAX));
     let buffer = JsFuture::from(blob.ok()?.array_buffer()).await.ok()?;
-    // The same file can be chosen again.
+    // Reset the input so that the same file can be chosen again.
     input.set_value("");
     Some(ChosenFile {
         name: file.name(),

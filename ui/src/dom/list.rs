@@ -57,7 +57,7 @@ impl ListRow {
     fn end(self) {
         self.owner.cleanup();
         if let Some(parent) = self.node.parent_node() {
-            // It is a child of that parent.
+            // Cannot fail: the node is a child of `parent`.
             drop(parent.remove_child(&self.node));
         }
     }

@@ -38,7 +38,7 @@ const SVG: &str = "http://www.w3.org/2000/svg";
 pub(crate) struct View(Node);
 
 impl View {
-    /// Nothing at all.
+    /// An empty view.
     pub(crate) fn none() -> Self {
         Self(document().create_document_fragment().into())
     }
@@ -87,7 +87,7 @@ impl<V: Into<Self>> From<Vec<V>> for View {
 #[derive(Debug, Clone)]
 pub(crate) struct El(Element);
 
-/// Makes an element of HTML.
+/// Creates an HTML element.
 ///
 /// # Panics
 ///
@@ -96,7 +96,7 @@ pub(crate) fn el(tag: &str) -> El {
     El(document().create_element(tag).expect("a valid tag"))
 }
 
-/// Makes an element of SVG.
+/// Creates an SVG element.
 ///
 /// # Panics
 ///
@@ -151,7 +151,7 @@ impl El {
         self
     }
 
-    /// Adds a text that follows signals.
+    /// Appends reactive text.
     pub(crate) fn text_of(self, text: impl Fn() -> String + 'static) -> Self {
         self.text_boxed(Box::new(text))
     }
@@ -244,8 +244,8 @@ impl El {
         self
     }
 
-    /// Calls `listener` for each of these events, also when the element's part of the page has ended:
-    /// signals may be gone by then.
+    /// Adds an event listener. It may fire after the element's reactive scope has ended and its
+    /// signals are disposed.
     pub(crate) fn on(self, event: &str, listener: impl FnMut(Event) + 'static) -> Self {
         listen(&self.0, event, Box::new(listener));
         self
@@ -256,7 +256,7 @@ impl El {
         self.on("click", move |_| listener())
     }
 
-    /// Hands out the element itself, for what this layer does not do.
+    /// Returns the underlying DOM element.
     pub(crate) fn element(&self) -> Element {
         self.0.clone()
     }
@@ -268,8 +268,8 @@ pub(crate) fn within(mut run: impl FnMut() + 'static) -> impl FnMut() + 'static 
     move || owner.with(&mut run)
 }
 
-/// Adds a listener that lives as long as the object it listens to. It runs in the part of the page that
-/// it was made in: contexts are found, and tasks that it spawns end with that part.
+/// Adds a listener that lives as long as its target. The listener runs in the reactive scope that
+/// created it, so it sees that scope's contexts and its tasks end with that scope.
 pub(crate) fn listen(
     target: &web_sys::EventTarget,
     event: &str,
@@ -338,7 +338,7 @@ fn when_boxed(condition: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> 
 
 fn switch_boxed(changed: Box<dyn Fn() -> bool>, body: Box<dyn Fn() -> View>) -> View {
     let (all, begin, end) = placeholder();
-    // What a body starts must outlive the effect's next run, unless the body is rebuilt.
+    // The body's effects and tasks must survive reruns of this effect, unless the body is rebuilt.
     let parent = Owner::current().unwrap_or_default();
     let shown = Cell::new(None::<Owner>);
     effect_boxed(Box::new(move || {
@@ -372,7 +372,7 @@ fn clear(begin: &Node, end: &Node) {
         && next != *end
     {
         if let Some(parent) = next.parent_node() {
-            // It is a child of that parent.
+            // Cannot fail: `next` is a child of `parent`.
             drop(parent.remove_child(&next));
         }
     }

@@ -61,7 +61,7 @@ fn spawn_boxed(task: LocalTask) {
     }));
 }
 
-/// Runs a task that belongs to no part of the page, wherever it is started.
+/// Spawns a detached task, which no reactive scope cancels.
 pub(crate) fn spawn_apart(task: impl Future<Output = ()> + 'static) {
     let task: LocalTask = Box::pin(task);
     leptos::task::spawn_local(task);
@@ -82,7 +82,7 @@ struct TaskTable {
 }
 
 impl Tasks {
-    /// The tasks of `part`, which is the current one.
+    /// Returns the tasks of `part`, which must be the current scope.
     fn of(part: &Owner) -> Self {
         let part = part.debug_id();
         let known = use_context::<Self>();
@@ -105,13 +105,13 @@ impl Tasks {
         number.unwrap_or(0)
     }
 
-    /// None: the part has ended.
+    /// Takes a task out for polling; `None` if the scope has ended.
     fn take(self, number: u64) -> Option<LocalTask> {
         self.running
             .try_update_value(|running| running.tasks.remove(&number))?
     }
 
-    /// False: the part has ended meanwhile, and the task with it.
+    /// Stores a task after polling. Drops it and returns false if the scope has ended.
     fn put_back(self, number: u64, task: LocalTask) -> bool {
         self.running
             .try_update_value(|running| running.tasks.insert(number, task))

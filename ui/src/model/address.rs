@@ -3,7 +3,7 @@
 //! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path segments even when
 //! they are escaped.
 
-/// Below which path the dashboard lives.
+/// The dashboard's base path.
 const BASE: &str = "/ui/";
 
 /// The screens.
@@ -66,7 +66,7 @@ impl Screen {
     }
 }
 
-/// One address: a screen, and the query in its order.
+/// A dashboard URL: a screen and ordered query parameters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
     pub screen: Screen,
@@ -105,7 +105,7 @@ impl Address {
         values.next().map(|(_, value)| value.as_str())
     }
 
-    /// Returns the address with this value under that name, or without the name.
+    /// Returns the address with a query parameter set, or removed if `value` is `None`.
     #[must_use]
     pub fn with(mut self, name: &str, value: Option<&str>) -> Self {
         let position = self.query.iter().position(|(n, _)| n == name);

@@ -2,7 +2,7 @@
 
 use conclave_shared::{Applied, ErrorCode, Problem};
 
-/// What became of a request that did not succeed.
+/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ApiError {
     /// The node answered, with an error.
@@ -10,14 +10,14 @@ pub enum ApiError {
         status: u16,
         /// The problem document; none when the body was not one.
         problem: Option<Box<Problem>>,
-        /// What the body said.
+        /// The response body.
         body: String,
     },
     /// No answer: the node is down, cut off from this browser, or the connection broke.
     Unreachable(String),
-    /// No answer in this time, milliseconds.
+    /// No response within this many milliseconds.
     TimedOut(u32),
-    /// A successful answer that this page does not understand.
+    /// A successful response that could not be parsed.
     Malformed(String),
     /// A write whose answer was lost was withdrawn: it was not applied and never will be.
     Withdrawn,
@@ -63,7 +63,7 @@ impl ApiError {
         }
     }
 
-    /// Returns whether the outcome of a write could not be found out; the sentence then says so.
+    /// Returns whether a write's outcome could not be determined.
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown(_))
@@ -86,7 +86,7 @@ impl ApiError {
         self
     }
 
-    /// Says what happened, for the user.
+    /// Returns the user-facing error message.
     #[must_use]
     pub fn sentence(&self) -> String {
         match self {
@@ -149,7 +149,7 @@ const fn is_of_any_request(code: ErrorCode) -> bool {
     )
 }
 
-/// The meaning of a code; none where the node's own reason says it all.
+/// Explains an error code; `None` if the node's own message is sufficient.
 const fn meaning(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
         ErrorCode::CrossSite => "Cross-site writes are refused",
@@ -168,7 +168,7 @@ const fn meaning(code: ErrorCode) -> Option<&'static str> {
     })
 }
 
-/// The beginning of a text that may be anything.
+/// Returns a short excerpt from the start of arbitrary text.
 fn first_line(text: &str) -> String {
     text.lines()
         .next()

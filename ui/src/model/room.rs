@@ -10,11 +10,11 @@ use conclave_shared::{
 pub enum DiskWarning {
     /// Nothing can be written.
     Refused(String),
-    /// Writes go on.
+    /// Writes are still accepted.
     Scarce(String),
 }
 
-/// Says which voters' disks are full or nearly full; none when all have room, as far as the serving node knows.
+/// Returns a warning that names the voters with full or nearly full disks; `None` if the serving node reports none.
 #[must_use]
 pub fn room(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> Option<DiskWarning> {
     let others = cluster.into_iter().flat_map(|cluster| &cluster.members);
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
     use crate::model::{overview::topology::tests::cluster, seats::tests::status};
 
-    /// Says what a cluster led by `node0` means whose first nodes have these disks.
+    /// Returns the warning for a cluster led by `node0` whose first nodes have these disk states.
     fn warning_for(disks: &[DiskState]) -> Option<DiskWarning> {
         let disk = |state| DiskStatus {
             state,

@@ -65,7 +65,7 @@ impl OutageInfo {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a bug.
+    /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
         use_context().expect("the bar provides it")
     }

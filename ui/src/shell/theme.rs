@@ -28,7 +28,7 @@ impl Theme {
     ///
     /// # Panics
     ///
-    /// Outside the page, which is a bug.
+    /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
         use_context().expect("the shell starts the theme")
     }

@@ -17,7 +17,7 @@ pub struct RowFilter {
 }
 
 impl RowFilter {
-    /// Reads it from an address; unknown kinds are ignored.
+    /// Parses the filter from URL parameters; unknown kinds are ignored.
     #[must_use]
     pub fn parse(prefix: Option<String>, types: Option<&str>, by: Option<String>) -> Self {
         let words = types.unwrap_or_default().split(',');

@@ -3,7 +3,7 @@
 
 use crate::model::news::Interest;
 
-/// Longest span that is read again, in revisions; of a longer one the newest part is read.
+/// Maximum revisions to backfill. Longer ranges are cut to their newest part.
 pub const MOST: u64 = 20_000;
 
 /// The current subscription, and since when it has been filtered.
@@ -18,7 +18,7 @@ pub struct FeedCoverage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedSpan {
     pub after: u64,
-    /// Where the span really begins, when its oldest part is left out.
+    /// The original start of the range, if the range was truncated.
     pub left_out: Option<u64>,
 }
 
@@ -81,7 +81,7 @@ mod tests {
     fn what_was_missed_is_read_when_the_page_wants_all_again() {
         let mut coverage = FeedCoverage::default();
         assert_eq!(coverage.want(&some("a/", &[]), 100), None);
-        // Less is heard than before: nothing is missing of it.
+        // A narrower filter needs no backfill.
         assert_eq!(coverage.want(&some("a/b", &["put"]), 150), None);
         let missed = coverage.want(&some("", &[]), 200);
         assert_eq!(

@@ -1,11 +1,11 @@
 //! Virtual scrolling: only the visible rows and a few around them are in the DOM.
 
-/// Rows above and below those that can be seen.
+/// Extra rows rendered above and below the viewport.
 const AROUND: usize = 10;
 /// Most rows in the document.
 pub const MOST: usize = 80;
 
-/// A list of rows of one height, one of which may be opened and is higher.
+/// A list of equal-height rows, one of which may be expanded.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct List {
     pub rows: usize,
@@ -13,7 +13,7 @@ pub struct List {
     pub row: f64,
     /// Index of the expanded row.
     pub open: Option<usize>,
-    /// By how much the opened row is higher, pixels.
+    /// Extra height of the expanded row, pixels.
     pub more: f64,
 }
 
@@ -23,7 +23,7 @@ pub struct RowRange {
     pub first: usize,
     /// Exclusive end index.
     pub end: usize,
-    /// Where the first of them stands, pixels from the top of the list.
+    /// Offset of the first row from the top of the list, pixels.
     pub top: f64,
 }
 
@@ -51,8 +51,7 @@ impl List {
         index as f64 * self.row + more
     }
 
-    /// Returns the part that a view of `height` pixels shows when it begins `from` pixels below the
-    /// list's top.
+    /// Returns the rows to render for a viewport of `height` pixels at scroll offset `from`.
     #[must_use]
     pub fn part(&self, from: f64, height: f64) -> RowRange {
         let opened = self.open.map_or(f64::INFINITY, |open| self.top(open + 1));
@@ -109,7 +108,7 @@ mod tests {
         assert!((list.height() - (LIST.height() + 240.0)).abs() < 1e-9);
         assert!((list.top(3) - 84.0).abs() < 1e-9);
         assert!((list.top(4) - 352.0).abs() < 1e-9);
-        // A view that begins within the opened row still has it.
+        // A viewport that starts inside the expanded row includes that row.
         let part = list.part(200.0, 600.0);
         assert!(part.first <= 3 && part.end > 15);
     }

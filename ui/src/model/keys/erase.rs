@@ -8,11 +8,11 @@ use crate::model::text::grouped;
 /// Failures that are listed; more are only counted.
 const LISTED: usize = 100;
 
-/// How far a deletion is.
+/// Progress of a prefix deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeleteProgress {
     pub prefix: String,
-    /// Keys that were counted before it began.
+    /// Number of keys before the deletion began.
     pub keys: u64,
     pub deleted: u64,
     /// The first `LISTED` failures, as (key, reason).
@@ -33,7 +33,7 @@ impl DeleteProgress {
         }
     }
 
-    /// Notes that a key stays, and why.
+    /// Records that a key could not be deleted, with the reason.
     pub fn fail(&mut self, key: &str, why: &str) {
         self.failed += 1;
         if self.failures.len() < LISTED {
@@ -65,7 +65,7 @@ pub const fn is_one_request(keys: u64) -> bool {
     keys <= RECURSIVE_DELETE_KEYS as u64
 }
 
-/// Writes a number of keys.
+/// Formats a key count.
 #[must_use]
 pub fn counted(keys: u64) -> String {
     match keys {
@@ -74,7 +74,7 @@ pub fn counted(keys: u64) -> String {
     }
 }
 
-/// Splits listed keys into what one transaction takes.
+/// Splits keys into batches that each fit in one transaction.
 pub fn parts(keys: &[Envelope]) -> impl Iterator<Item = &[Envelope]> {
     keys.chunks(OPS_PER_REQUEST)
 }

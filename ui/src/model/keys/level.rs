@@ -1,4 +1,4 @@
-//! The entries of one folder, as far as they are read.
+//! The loaded entries of one folder.
 //!
 //! Pages are read in sequence, each at the node's revision at that time. Events keep them consistent: each range
 //! records the revision it was read at, so later changes are applied and earlier ones ignored. Invariant: between
@@ -45,15 +45,15 @@ pub struct Level {
     prefix: String,
     delimiter: String,
     entries: Vec<TreeEntry>,
-    /// Keys that the entries stand for.
+    /// Number of keys covered by the loaded entries.
     loaded: u64,
     /// The start name and read revision of each range, in order.
     spans: Vec<(String, u64)>,
     /// Where the next page starts; none when all is read.
     next: Option<String>,
-    /// Entries before this are shown; all when none. Differs from `next` while all is read again.
+    /// Exclusive upper bound of the shown entries, if any. Differs from `next` during a reload.
     edge: Option<String>,
-    /// All keys below, and the revision up to which that is right.
+    /// Total number of keys under the prefix, and the revision of that count.
     count: Option<(u64, u64)>,
     /// Set while a page is being read: the number of the request, and the changes since.
     meanwhile: Option<(u64, Vec<KeyUpdate>)>,
@@ -64,7 +64,7 @@ pub struct Level {
 }
 
 impl Level {
-    /// A level of which nothing is read.
+    /// Creates a level with no entries loaded.
     #[must_use]
     pub fn new(prefix: &str, delimiter: &str) -> Self {
         Self {
@@ -92,7 +92,7 @@ impl Level {
         &self.entries
     }
 
-    /// Returns whether all entries are there.
+    /// Returns whether all entries are loaded.
     #[must_use]
     pub const fn is_whole(&self) -> bool {
         self.edge.is_none()
@@ -115,7 +115,7 @@ impl Level {
         self.next.is_some() && self.entries.len() >= self.most
     }
 
-    /// Reads on beyond the limit.
+    /// Raises the entry limit so that loading resumes.
     pub fn read_on(&mut self) {
         self.most = self.entries.len() + FIRST_READ;
     }
@@ -134,8 +134,8 @@ impl Level {
         self.loaded = self.entries.iter().map(keys).sum();
     }
 
-    /// Entries of the whole level: exact when it is whole or has no folders, else the most there can
-    /// be; none when not even that is known.
+    /// Returns the level's entry count: exact if fully loaded or flat, otherwise an upper bound.
+    /// `None` if unknown.
     #[must_use]
     pub fn size(&self) -> Option<usize> {
         if self.is_whole() {
@@ -172,7 +172,7 @@ impl Level {
         self.failure = None;
     }
 
-    /// Reads everything again from the start; what is there stays until it is replaced.
+    /// Reloads from the start; existing entries stay until they are replaced.
     pub fn refresh(&mut self) {
         self.next = Some(String::new());
         self.meanwhile = None;
@@ -425,7 +425,7 @@ fn folder_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind>
     })
 }
 
-/// Joins the two sequences of a page: each is in byte order.
+/// Merges a page's keys and folders, which are each sorted in byte order.
 fn entries_of(page: KeyPage) -> Vec<TreeEntry> {
     let at = page.revision;
     let mut entries: Vec<TreeEntry> = Vec::with_capacity(page.keys.len() + page.folders.len());

@@ -4,9 +4,9 @@ use conclave_shared::limits::KEY_BYTES;
 
 use crate::model::text::grouped;
 
-/// Labels up to this many characters are written in one piece.
+/// Labels up to this many characters are not split.
 const SHORT: usize = 28;
-/// Most characters of a last segment that are always kept.
+/// Maximum length of the trailing segment that is exempt from truncation.
 const TAIL: usize = 24;
 
 /// Splits a label in two, so that the first part can be truncated. A flat list has no delimiter and splits at `/`.
@@ -24,7 +24,7 @@ pub fn split(label: &str, delimiter: &str) -> (String, String) {
     (visible(head), visible(tail))
 }
 
-/// Writes control characters as their pictures: a key may have any.
+/// Replaces control characters, which keys may contain, with visible symbols.
 fn visible(text: &str) -> String {
     let picture = |character: char| match character {
         '\u{7f}' => '\u{2421}',

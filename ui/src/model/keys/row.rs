@@ -9,7 +9,7 @@ pub struct KeyRow {
     pub name: String,
     /// The displayed text; the first part may be truncated.
     pub label: (String, String),
-    /// Folders above it.
+    /// Number of ancestor folders.
     pub depth: usize,
     /// Position within its folder, from 1.
     pub position: usize,
@@ -19,7 +19,7 @@ pub struct KeyRow {
     pub mark: RowFlags,
 }
 
-/// What the screen adds to a row.
+/// Display state of a row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowFlags {
     /// The active row.
@@ -42,7 +42,7 @@ pub enum RowKind {
         is_capped: bool,
         is_open: bool,
     },
-    /// The rest of a level.
+    /// Placeholder for a level's unloaded entries.
     More {
         loaded: u64,
         of: Option<u64>,

@@ -1,5 +1,5 @@
-//! The tree against a node: whatever is read, changed and heard in whatever order, in the end the rows
-//! are those of a tree that reads everything at once.
+//! Tests the tree against a fake node: any interleaving of reads, writes and events must yield the
+//! same rows as a freshly loaded tree.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -99,7 +99,7 @@ impl FakeKeys {
     }
 }
 
-/// Reads everything that is wanted at once.
+/// Serves all of the tree's page requests immediately.
 fn read_all(tree: &mut Tree, node: &FakeKeys) {
     loop {
         let requested = tree.next_requests();
@@ -267,7 +267,7 @@ fn an_answer_to_an_older_question_is_not_taken() {
     assert_eq!(written(&tree), ["b"]);
 }
 
-/// A small generator of numbers (`SplitMix64`), so that a seed is all that a failure needs.
+/// A seeded random number generator (`SplitMix64`), so that failures are reproducible.
 struct TreeRandom(u64);
 
 impl TreeRandom {
@@ -288,12 +288,12 @@ impl TreeRandom {
     }
 }
 
-/// What goes on between a tree and its node.
+/// Simulated traffic between a tree and its node.
 struct TreeScenario {
     chance: TreeRandom,
     node: FakeKeys,
     tree: Tree,
-    /// Changes that the tree has not heard yet.
+    /// Changes not yet delivered to the tree.
     news: VecDeque<KeyUpdate>,
     pending: Vec<PageRequest>,
     answers: Vec<(PageRequest, KeyPage)>,
@@ -318,7 +318,7 @@ impl TreeScenario {
             }
             6 => self.observe(),
             7 => {
-                // The node applies a change before it tells of it: a page is never older than events.
+                // The node applies a change before sending its event, so a page is never older than the events.
                 let requested = self.tree.next_requests();
                 self.pending.extend(requested);
             }
@@ -397,7 +397,7 @@ fn in_the_end_the_rows_are_those_of_a_new_tree() {
         read_all(&mut tree, &node);
         let mut fresh = Tree::new("", "/", &tree.open_folders(), 0);
         read_all(&mut fresh, &node);
-        // A count that is exact is as right as one that is capped.
+        // Both exact and capped counts are acceptable.
         let rows = |tree: &Tree| -> Vec<KeyRow> {
             let mut rows = tree.rows(0..tree.len());
             for row in &mut rows {

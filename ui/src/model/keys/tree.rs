@@ -21,9 +21,9 @@ use super::{
 pub struct PageRequest {
     pub level: String,
     pub start: String,
-    /// To be handed back with the page.
+    /// Request number, passed back with the response.
     pub number: u64,
-    /// Nothing of the level is there yet.
+    /// True if the level has no entries loaded yet.
     pub is_first: bool,
 }
 
@@ -73,7 +73,7 @@ impl Tree {
         self.requests
     }
 
-    /// The level of the whole list.
+    /// Returns the root level.
     #[must_use]
     pub fn top(&self) -> Option<&Level> {
         self.levels.get(&self.root)
@@ -100,7 +100,7 @@ impl Tree {
         self.open.contains(folder)
     }
 
-    /// Opens all folders above a name, so that its row can be there.
+    /// Opens all ancestor folders of `name`, so that its row is listed.
     pub fn reveal(&mut self, name: &str) {
         let (mut level, mut depth) = (self.root.clone(), 0);
         while depth < 64 && name.starts_with(&level) {
@@ -143,7 +143,7 @@ impl Tree {
         requests
     }
 
-    /// Takes a page.
+    /// Stores a fetched page.
     pub fn put_page(&mut self, level: &str, number: u64, page: KeyPage) {
         if let Some(level) = self.levels.get_mut(level) {
             level.put_page(number, page);
@@ -205,7 +205,7 @@ impl Tree {
         touched
     }
 
-    /// A folder whose keys are to be counted by the node.
+    /// Returns a folder that the node must recount.
     #[must_use]
     pub fn doubt(&self) -> Option<String> {
         self.doubts.keys().next().cloned()
@@ -253,7 +253,7 @@ impl Tree {
         size
     }
 
-    /// The first level in view that is not whole; none when all that is open is loaded.
+    /// Returns the first open level that is not fully loaded, if any.
     #[must_use]
     pub fn unfinished(&self) -> Option<&Level> {
         let mut shown = vec![self.root.clone()];

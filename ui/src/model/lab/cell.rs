@@ -9,10 +9,10 @@ use crate::model::{
 
 /// Characters of a value that a cell shows.
 const SHORT: usize = 24;
-/// Different looks of a hash chip. Its letters say the same without colour.
+/// Number of hash chip colours. The chip's letters identify the value without colour.
 const HUES: u32 = 8;
 
-/// Says what the server promises at a level, in the words of `docs/reads.md`.
+/// Describes a read level's guarantee, as worded in `docs/reads.md`.
 #[must_use]
 pub const fn promise(level: ReadLevel) -> &'static str {
     match level {
@@ -36,7 +36,7 @@ pub const fn promise(level: ReadLevel) -> &'static str {
 pub struct LabRead {
     /// The value's beginning; none when there is no such key.
     pub value: Option<String>,
-    /// Letters of the value's hash: equal values have equal ones.
+    /// The value's hash as letters; equal values have equal letters.
     pub letters: String,
     pub hue: u32,
     /// Revision of the key's last write; none when there is no such key.
@@ -59,7 +59,7 @@ pub struct LabRead {
 /// What a member answered at a level.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Cell {
-    /// It was not asked.
+    /// No request was sent.
     #[default]
     Empty,
     Asking,
@@ -99,7 +99,7 @@ impl Cell {
 }
 
 impl LabRead {
-    /// Says how far it is behind the newest answer: `newest`, `2 writes behind`.
+    /// Describes the lag behind the newest response: `newest`, `2 writes behind`.
     #[must_use]
     pub fn behind(&self, newest: &Self) -> String {
         if self.revision == newest.revision {
@@ -135,7 +135,7 @@ impl LabRead {
         }
     }
 
-    /// Says what bounds the answer's age, where that is what the level promises.
+    /// Describes the response's staleness bound, if the read level provides one.
     #[must_use]
     pub fn bound(&self, level: ReadLevel) -> Option<String> {
         let ms = self.last_contact_ms.filter(|_| level == ReadLevel::Stale)?;
@@ -176,7 +176,7 @@ pub fn short(value: &[u8]) -> String {
 pub fn chip(value: &[u8]) -> (String, u32) {
     let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619);
     let hash = value.iter().fold(2_166_136_261, mix);
-    // The low bits follow those of the last byte: a counter's neighbours have other hues.
+    // The low bits depend on the last byte, so consecutive counter values get different hues.
     let hue = hash % HUES;
     let hash = hash ^ (hash >> 15);
     let letter = |position: u32| {
@@ -238,7 +238,7 @@ pub(super) mod tests {
             ..LabRead::default()
         };
         assert_eq!(absent.behind(&read(10, 1, "1")), "1 revision behind");
-        // It was deleted and created meanwhile: its writes are counted anew.
+        // The key was deleted and recreated, so its version restarted.
         assert_eq!(
             read(10, 7, "7").behind(&read(17, 1, "1")),
             "7 revisions behind"

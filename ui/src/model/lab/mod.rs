@@ -12,8 +12,8 @@ pub use verdict::{MemberReads, verdict};
 pub const PROBE_KEY: &str = "lab/probe";
 /// Longest wait for a member that may be out of this browser's reach, milliseconds.
 pub const REACH_LIMIT_MS: u32 = 2_000;
-/// Longest wait for the answer of a member that is in reach, milliseconds. A node without leader
-/// says so earlier.
+/// Response timeout for a reachable member, milliseconds. A node without a leader returns an error
+/// sooner.
 pub const ANSWER_LIMIT_MS: u32 = 6_000;
 /// Writes of one run.
 pub const RUN: usize = 50;

@@ -8,7 +8,7 @@ use crate::model::order::sort;
 pub struct Strip {
     /// Microseconds from the write's answer to the first stale answer that showed the value.
     pub delays: Vec<u64>,
-    /// Writes that it did not show in time.
+    /// Number of writes that did not become visible on the node in time.
     pub missed: usize,
 }
 
@@ -43,8 +43,7 @@ impl Strip {
     }
 }
 
-/// Returns the time at the right edge of the strips, microseconds: a round number that all of them
-/// fit below.
+/// Returns the strips' axis maximum in microseconds: a round number that covers all delays.
 #[must_use]
 pub fn scale<'a>(strips: impl IntoIterator<Item = &'a Strip>) -> u64 {
     let slowest = strips.into_iter().flat_map(|strip| &strip.delays).max();

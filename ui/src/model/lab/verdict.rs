@@ -40,7 +40,7 @@ impl MemberReads {
     }
 }
 
-/// Says what the answers prove; none while some are missing.
+/// Summarizes the responses; `None` while some are missing.
 #[must_use]
 pub fn verdict(lines: &[MemberReads]) -> Option<String> {
     let all = || lines.iter().flat_map(|line| &line.cells);

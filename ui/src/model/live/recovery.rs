@@ -8,7 +8,7 @@ const HEARTBEATS: u32 = 2;
 /// One observation of the node.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct HealthSample {
-    /// When, by the browser's steady clock, milliseconds.
+    /// Sample time on the browser's monotonic clock, milliseconds.
     pub at_ms: f64,
     /// The page shows a problem.
     pub is_ill: bool,
@@ -22,7 +22,7 @@ pub struct HealthSample {
     pub goal: Option<u64>,
 }
 
-/// What was caught up.
+/// A completed catch-up after an outage.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CatchUp {
     pub entries: u64,
@@ -30,7 +30,7 @@ pub struct CatchUp {
     pub took_ms: f64,
 }
 
-/// Follows a node through trouble and back.
+/// Tracks a node through an outage and its recovery.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Recovery(RecoveryPhase);
 
@@ -124,7 +124,7 @@ impl RecoveryPhase {
 mod tests {
     use super::*;
 
-    /// A look at second `second` at a node that is well.
+    /// Builds a sample of a healthy node at time `second`.
     fn well(second: u32, applied: u64, goal: Option<u64>) -> HealthSample {
         HealthSample {
             at_ms: f64::from(second) * 1_000.0,

@@ -22,17 +22,17 @@ const BACKOFF_MS: [f64; 6] = [500.0, 1_000.0, 2_000.0, 4_000.0, 8_000.0, 15_000.
 const STEADY_MS: f64 = 2_000.0;
 /// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every second.
 pub const SILENT_MS: f64 = 5_000.0;
-/// A break that heals within this is not shown, milliseconds.
+/// Disconnections shorter than this are not shown, milliseconds.
 pub const GRACE_MS: f64 = 1_000.0;
 /// Silence after which the node counts as offline, milliseconds.
 pub const OFFLINE_MS: f64 = 30_000.0;
-/// How long a hidden tab still listens, milliseconds.
+/// How long a hidden tab keeps its stream open, milliseconds.
 pub const HIDDEN_MS: f64 = 5_000.0;
 
 /// What the stream does now. `since` is the time of the last change.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Stage {
-    /// Nothing is open, until this time.
+    /// Disconnected; holds the time of the next attempt.
     Waiting(f64),
     /// Requested; nothing received yet.
     Opening {
@@ -84,7 +84,7 @@ pub struct Resume {
     cursor: Option<u64>,
     /// The connection has no resume point and starts at the current revision.
     is_from_present: bool,
-    /// Where the first such connection began.
+    /// Start revision of the first connection that had no resume point.
     greeted: Option<u64>,
     /// Events after this revision were lost; a gap is reported at the next `hello`.
     lost_after: Option<u64>,
@@ -94,7 +94,7 @@ pub struct Resume {
     cluster_id: String,
     attempts: u32,
     last_contact_ms: f64,
-    /// When the present trouble began; none while all is well.
+    /// Start of the current outage; `None` while the stream is healthy.
     trouble_ms: Option<f64>,
     hidden_ms: Option<f64>,
     is_online: bool,
@@ -104,7 +104,7 @@ pub struct Resume {
 }
 
 impl Resume {
-    /// Begins; the first connection starts at the present.
+    /// Creates the state machine. The first connection starts at the current revision.
     #[must_use]
     pub fn new(now_ms: f64) -> Self {
         let mut resume = Self {
@@ -130,7 +130,7 @@ impl Resume {
         resume
     }
 
-    /// Takes what is to be done now. Only the last decision matters.
+    /// Takes the pending action. A newer action replaces an older one.
     pub const fn take_action(&mut self) -> Option<Action> {
         self.action.take()
     }
@@ -229,14 +229,14 @@ impl Resume {
         self.show(now_ms);
     }
 
-    /// The tab is seen again, also after a sleep and out of the back/forward cache.
+    /// Handles the tab becoming visible, including after sleep or a back/forward cache restore.
     pub fn see(&mut self, now_ms: f64) {
         self.hidden_ms = None;
         // After a sleep the browser may still take a dead connection for an open one.
         self.hurry(now_ms, SILENT_MS);
     }
 
-    /// The browser's network came or went.
+    /// Handles the browser going online or offline.
     pub fn network(&mut self, now_ms: f64, is_online: bool) {
         self.is_online = is_online;
         if is_online {
@@ -262,7 +262,7 @@ impl Resume {
         }
     }
 
-    /// Reads what a connection brought.
+    /// Handles messages received on connection `number`.
     pub fn receive(&mut self, now_ms: f64, number: u64, messages: Vec<SseMessage>) -> Inbox {
         let mut brought = Inbox::default();
         for message in messages {

@@ -7,7 +7,7 @@ use conclave_shared::api::events::KeyChange;
 use super::tests::{hello, keys, put};
 use super::*;
 
-/// A source of chance that a seed repeats.
+/// A seeded random number generator.
 struct Prng(u64);
 
 impl Prng {
@@ -31,7 +31,7 @@ impl FakeLog {
         at * 3 + 5
     }
 
-    /// What a connection is sent, whole.
+    /// Returns all messages for a connection that resumes after `since`.
     fn stream(&self, since: u64) -> Vec<SseMessage> {
         let mut all = vec![hello(Self::revision(self.changes))];
         for at in 0..self.changes {
@@ -61,7 +61,7 @@ fn every_revision_comes_once_or_in_a_gap_whatever_happens_f_7() {
 struct Tab {
     node: FakeLog,
     resume: Resume,
-    /// The connection that is open, and what it is still to be sent.
+    /// The open connection's number and undelivered messages.
     connection: Option<(u64, Vec<SseMessage>)>,
     number: u64,
     events: Vec<LiveEvent>,
@@ -70,7 +70,7 @@ struct Tab {
 }
 
 impl Tab {
-    /// Does what the tab wants; the node may refuse.
+    /// Performs the tab's pending action; the node may refuse the connection.
     fn connect(&mut self, chance: &mut Prng, now: f64, is_calm: bool) {
         let Some(action) = self.resume.take_action() else {
             return;
@@ -98,7 +98,7 @@ impl Tab {
         }
     }
 
-    /// Something is written, and an open stream is told.
+    /// Simulates a write and queues its events on the open stream, if any.
     fn write(&mut self, chance: &mut Prng) {
         self.node.changes += 1;
         let newest = FakeLog::revision(self.node.changes - 1);
@@ -150,7 +150,7 @@ fn one_life(chance: &mut Prng) {
             2 => life.resume.hide(now),
             3 => life.resume.see(now),
             4 => {
-                // What comes late from a connection that is over.
+                // Late messages from a closed connection.
                 let late = life.node.stream(0);
                 let over = life.number.wrapping_sub(1);
                 life.events
@@ -169,7 +169,7 @@ fn one_life(chance: &mut Prng) {
     check(&life.node, life.started, &life.events);
 }
 
-/// Each change of the node is in what was seen, once and in order, or in a gap.
+/// Asserts that each change was delivered once and in order, or is covered by a gap.
 fn check(node: &FakeLog, started: u64, events: &[LiveEvent]) {
     let mut got = keys(events);
     let gaps: Vec<(u64, u64)> = events

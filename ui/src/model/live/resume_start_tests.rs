@@ -1,4 +1,4 @@
-//! The first connection of a page, which may come long after what the page has read.
+//! Tests a page's first connection, which may open long after the page loaded its data.
 
 use super::tests::{hello, keys, opened, put};
 use super::*;
@@ -20,7 +20,7 @@ fn missed(mut resume: Resume) {
 
 #[test]
 fn what_changes_before_the_first_connection_is_told() {
-    // A tab that is opened behind others.
+    // A tab opened in the background.
     let mut resume = Resume::new(0.0);
     resume.leave(0.0);
     resume.begin_at(1.0, 100);
@@ -36,7 +36,7 @@ fn what_changes_before_the_first_connection_is_told() {
     resume.receive(900.0, number, vec![greeting()]);
     missed(resume);
 
-    // What the page began with comes later than the first word of the stream.
+    // The page's initial data arrives after the stream's first message.
     let mut resume = Resume::new(0.0);
     let (number, _) = opened(&mut resume);
     resume.receive(800.0, number, vec![greeting()]);

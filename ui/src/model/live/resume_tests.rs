@@ -1,4 +1,4 @@
-//! The stream against servers that lose it in every way.
+//! Tests resuming the stream after each kind of connection failure.
 
 use conclave_shared::{
     ClusterStatus, NodeStatus, Role,
@@ -42,7 +42,7 @@ fn heartbeat(status: NodeStatus) -> SseMessage {
     message("hb", data, None)
 }
 
-/// The connection that was asked for last.
+/// Returns the number and target of the last requested connection.
 pub(super) fn opened(resume: &mut Resume) -> (u64, String) {
     match resume.take_action() {
         Some(Action::Open { number, target }) => (number, target),

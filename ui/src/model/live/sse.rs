@@ -9,7 +9,7 @@ pub struct SseMessage {
     /// Its name; `message` when it has none.
     pub event: String,
     pub data: String,
-    /// The id that this message itself carries; an event without one leaves the last one as it is.
+    /// This message's own `id` field; not inherited from earlier messages.
     pub id: Option<String>,
 }
 
@@ -25,12 +25,12 @@ pub struct SseParser {
     has_data: bool,
     /// The last byte was a CR, so that a LF belongs to the line end before it.
     after_cr: bool,
-    /// A line has ended: a byte order mark would be text now.
+    /// True after the first line, when a byte order mark is no longer stripped.
     has_begun: bool,
 }
 
 impl SseParser {
-    /// Reads a piece and returns the events that end in it.
+    /// Parses a chunk and returns the events that it completes.
     ///
     /// # Errors
     ///

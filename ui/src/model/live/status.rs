@@ -65,7 +65,7 @@ pub fn with_leader_change(status: &NodeStatus, change: &LeaderChange) -> Option<
     let leads = change.leader.as_deref() == Some(status.node.as_str());
     if leads {
         updated.role = Role::Leader;
-        // A majority has just voted for it.
+        // A majority has just voted for this node.
         updated.quorum_ack_age_ms.get_or_insert(0);
     } else if updated.role == Role::Leader {
         updated.role = Role::Follower;

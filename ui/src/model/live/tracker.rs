@@ -17,11 +17,11 @@ pub const PAUSE_MS: u32 = 300;
 /// The progress shown while a write is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WritePhase {
-    /// It was sent; no answer yet.
+    /// The write was sent; no response yet.
     Sent,
-    /// Its answer was lost: it may have been applied, and the cluster is asked.
+    /// The response was lost, and the write's outcome is being looked up.
     Asking,
-    /// It was refused with a transient error and is being retried.
+    /// The write failed with a transient error and is being retried.
     Retrying,
 }
 
@@ -32,11 +32,11 @@ pub enum WriteStep {
     Send { after_ms: u32 },
     /// Look the id up.
     Ask,
-    /// Settle the id for good, after a pause: applied, or never.
+    /// After a pause, make the outcome final: if the write is not yet applied, it never will be.
     Settle { after_ms: u32 },
-    /// It was applied, but the original response could not be retrieved.
+    /// The write was applied, but the original response could not be retrieved.
     Applied(FirstOutcome),
-    /// It was not applied and never will be.
+    /// The write was not applied and never will be.
     Refused,
     /// No response: the write may have been applied, or may still be.
     Unknown,
@@ -83,7 +83,7 @@ impl WriteTracker {
             (true, true) => settle_now(),
             // Refused before the request id was checked, so the earlier attempt's outcome is still unknown.
             (true, false) if is_before_the_log(failure) => settle_now(),
-            // The state machine itself, or a rule that holds for every attempt, said no.
+            // The refusal is definite: no attempt was applied.
             (_, false) | (false, true) => WriteStep::Refused,
         }
     }

@@ -47,7 +47,7 @@ impl Trouble {
         }
     }
 
-    /// Returns whether the page itself has lost its node, so that trying again may help.
+    /// Returns whether the problem is the connection to the node, so that a retry may help.
     #[must_use]
     pub const fn is_of_connection(self) -> bool {
         matches!(self, Self::NoNetwork | Self::Lost | Self::Refused(_))

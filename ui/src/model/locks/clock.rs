@@ -1,10 +1,10 @@
-//! A clock for deadlines of this tab. It never goes back, and it goes on while the computer sleeps.
+//! A monotonic clock for this tab's deadlines that includes time spent in system sleep.
 
-/// Difference of the two clocks that is taken for a sleep, milliseconds.
+/// A difference above this between the wall and monotonic clocks counts as sleep, milliseconds.
 const SLEPT_MS: f64 = 250.0;
 
-/// Browsers may stop their monotonic clock while the computer sleeps; the wall clock goes on but can be
-/// set. Of both the one that moved further counts: a deadline is rather met too early than too late.
+/// The browser's monotonic clock may stop during sleep; the wall clock keeps running but can be adjusted. This clock
+/// follows whichever advanced more, so deadlines expire early rather than late.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clock {
     now: f64,

@@ -9,9 +9,9 @@ use conclave_shared::api::events::LockChange;
 
 use crate::model::text::age;
 
-/// Longest time for which a first request is repeated, milliseconds. It has one id, so it claims once.
+/// How long an acquire request is retried, milliseconds. Retries share an id, so they are idempotent.
 const CLAIM_MS: f64 = 10_000.0;
-/// Shortest and longest pause before a request is repeated that got no answer.
+/// Minimum and maximum delay before retrying a request that got no response.
 const AGAIN_MS: (f64, f64) = (150.0, 1_000.0);
 /// Longest time between two renewals, milliseconds.
 const LONGEST_MS: f64 = 10_000.0;
@@ -29,7 +29,7 @@ pub struct TabClaim {
     /// The session id, once the node has assigned one.
     pub session: Option<String>,
     pub state: HoldState,
-    /// When it was asked for.
+    /// When the lock was requested.
     pub since: f64,
     /// The message to show after the release.
     parting: String,
@@ -37,7 +37,7 @@ pub struct TabClaim {
     unclear: Option<String>,
     /// When the in-flight request was sent.
     requested_at: Option<f64>,
-    /// When to ask next.
+    /// When the next request is due.
     due: f64,
 }
 
@@ -70,7 +70,7 @@ pub struct LostClaim {
     pub token: Option<u64>,
     /// The lock's token now, as far as it is known.
     pub newer: Option<u64>,
-    /// When, whole milliseconds.
+    /// Time of the loss, milliseconds.
     pub at: u64,
     pub why: &'static str,
 }
@@ -82,9 +82,9 @@ pub struct ClaimCall {
     pub name: String,
     pub owner: String,
     pub ttl_ms: u64,
-    /// Id of the request, for a first one.
+    /// The request id; set only for the initial acquire request.
     pub id: Option<String>,
-    /// The claim to be kept; none makes a new one.
+    /// The session to renew; `None` creates a new session.
     pub session: Option<String>,
     /// Longest wait for the answer, milliseconds.
     pub timeout_ms: u32,
@@ -102,11 +102,11 @@ pub enum ClaimReply {
         session: String,
         position: u64,
     },
-    /// The claim is gone; the token is the lock's now.
+    /// The claim was lost; holds the lock's current token.
     Lost {
         newer: Option<u64>,
     },
-    /// No answer, or one that settles nothing, such as that there is no leader.
+    /// No response, or an inconclusive error such as "no leader".
     Nothing(String),
     /// The node refused the request.
     Refused(String),
@@ -151,7 +151,7 @@ impl TabClaim {
         !matches!(self.state, HoldState::Lost(_) | HoldState::Over(_))
     }
 
-    /// Lets time pass. Returns a request that is due.
+    /// Advances to time `now` and returns the request that is due, if any.
     pub fn tick(&mut self, now: f64) -> Option<ClaimCall> {
         if let HoldState::Held { token, until, .. } = self.state
             && now >= until
@@ -335,7 +335,7 @@ impl TabClaim {
         session
     }
 
-    /// Returns the token while it holds.
+    /// Returns the fencing token while the lock is held.
     #[must_use]
     pub const fn token(&self) -> Option<u64> {
         match self.state {

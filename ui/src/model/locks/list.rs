@@ -9,7 +9,7 @@ use conclave_shared::{LockInfo, LockList};
 pub struct LockTable {
     pub revision: u64,
     pub all: Vec<LockInfo>,
-    /// There are more than the list has.
+    /// True if the list was truncated.
     pub is_cut: bool,
     /// When it was read, by the tab's clock, milliseconds.
     pub read_at: f64,
@@ -18,7 +18,7 @@ pub struct LockTable {
 }
 
 impl LockTable {
-    /// Takes a list, unless it is older than what is shown: tokens never go back on a screen.
+    /// Stores a list unless it is older than the current one, so displayed tokens never decrease.
     pub fn take(&mut self, list: LockList, now: f64) {
         if list.revision < self.revision {
             return;

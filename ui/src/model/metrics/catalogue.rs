@@ -15,7 +15,7 @@ pub struct Chart {
     pub unit: Unit,
     /// Series and their labels.
     pub series: &'static [(SeriesName, &'static str)],
-    /// Whether the followers' lag belongs to it, a line for each.
+    /// Whether the chart includes a lag line for each follower.
     pub followers: Followers,
     /// Text shown when there is no data.
     pub empty: &'static str,
@@ -36,7 +36,7 @@ pub struct ChartLine<'a> {
     pub aggregation: Aggregation,
 }
 
-/// Most followers that a node names at a time.
+/// Maximum number of followers in a node's metrics.
 const MOST_FOLLOWERS: usize = 8;
 
 const NO_SAMPLE: &str = "No data in this range.";
@@ -172,7 +172,7 @@ const fn chart(
 }
 
 impl Chart {
-    /// Most lines that it ever has.
+    /// Returns the chart's maximum number of lines.
     #[must_use]
     pub const fn most_lines(&self) -> usize {
         match self.followers {
@@ -181,7 +181,7 @@ impl Chart {
         }
     }
 
-    /// Returns its lines, each with as many points as there are times.
+    /// Returns the chart's lines, each with one point per timestamp.
     #[must_use]
     pub fn lines<'a>(&self, data: &'a MetricsSeries) -> Vec<ChartLine<'a>> {
         let own = self.series.iter().filter_map(|(series, word)| {
@@ -204,8 +204,8 @@ impl Chart {
     }
 }
 
-/// Seconds in which the node measured nothing at all: it did not run, or was paused. The newest one may
-/// not be there yet, so a gap at the end counts from its third second.
+/// Returns the intervals without samples, when the node was stopped or paused. The newest sample
+/// may be late, so a trailing gap counts only once it lasts three seconds.
 #[must_use]
 pub fn unmeasured(data: &MetricsSeries) -> Vec<(usize, usize)> {
     let Some(points) = data.get(SeriesName::Term) else {

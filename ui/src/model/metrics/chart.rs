@@ -6,9 +6,9 @@ pub const COLUMNS: usize = 320;
 /// Height of the frame, from its top.
 pub const ROWS: u32 = 1_000;
 
-/// Writes a line through `points`, which are equally spaced over the whole width, as the data of a path.
-/// `top` is the value at the frame's top; its foot is zero. Points that share a column give its lowest
-/// and its highest one in their order, so that no spike is lost. A point without neighbours is a dot.
+/// Builds SVG path data for `points`, evenly spaced over the full width, on a scale from zero to
+/// `top`. Each column keeps its minimum and maximum in order, so no spike is lost. An isolated
+/// point is a dot.
 #[must_use]
 pub fn path(points: &[Option<f64>], top: f64) -> String {
     let mut out = String::with_capacity(points.len() * 8);
@@ -24,7 +24,7 @@ pub fn path(points: &[Option<f64>], top: f64) -> String {
     out
 }
 
-/// Returns the place of a point of `count` in the frame's width, as a share of it.
+/// Returns the x position of point `at` out of `count`, as a fraction of the frame's width.
 #[must_use]
 pub fn share(at: usize, count: usize) -> f64 {
     f64::from(small(at)) / f64::from(small(count.saturating_sub(1).max(1)))
@@ -43,8 +43,8 @@ pub fn gaps(points: &[Option<f64>]) -> Vec<(usize, usize)> {
     gaps
 }
 
-/// Returns the distance of ticks for values up to `max`: 1, 2 or 5 times a power of ten, at least
-/// `least`, so that at most `most` of them reach `max`.
+/// Returns the tick spacing: 1, 2 or 5 times a power of ten, at least `least`, such that at most
+/// `most` ticks cover `max`.
 #[must_use]
 pub fn tick(max: f64, most: u32, least: f64) -> f64 {
     let raw_step = max / f64::from(most.max(1));
@@ -58,7 +58,7 @@ pub fn tick(max: f64, most: u32, least: f64) -> f64 {
     while power * 10.0 <= raw_step {
         power *= 10.0;
     }
-    // What is just above a step only by rounding is that step.
+    // Tolerate floating-point error just above a step.
     let fits = |times: f64| power * times >= raw_step * (1.0 - 1e-9);
     let times = [1.0, 2.0, 5.0].into_iter().find(|times| fits(*times));
     (power * times.unwrap_or(10.0)).max(least)
@@ -67,7 +67,7 @@ pub fn tick(max: f64, most: u32, least: f64) -> f64 {
 /// Writes points as path data, a column at a time.
 struct PathWriter<'a> {
     out: &'a mut String,
-    /// The column that is being gathered: first and last of its lowest and highest point.
+    /// The current column's minimum and maximum, in order of occurrence.
     column: Option<Column>,
     /// Points written in the current line segment.
     drawn: usize,

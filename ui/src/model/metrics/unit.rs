@@ -28,7 +28,7 @@ impl Unit {
         }
     }
 
-    /// Returns the distance of ticks for values up to `max`.
+    /// Returns the tick spacing for values up to `max`.
     #[must_use]
     pub fn tick(self, max: f64) -> f64 {
         match self {
@@ -62,7 +62,7 @@ impl Unit {
     }
 }
 
-/// Decimals that make about three digits.
+/// Returns the decimal places needed for about three significant digits.
 fn decimals(value: f64) -> u32 {
     match value {
         value if value >= 100.0 => 0,
@@ -71,7 +71,7 @@ fn decimals(value: f64) -> u32 {
     }
 }
 
-/// Writes a number that is not negative with so many decimals, without zeros at its end.
+/// Formats a non-negative number to `decimals` places, without trailing zeros.
 fn decimal(value: f64, decimals: u32) -> String {
     let scale = 10_u64.pow(decimals);
     #[expect(clippy::cast_precision_loss, reason = "at most 100")]

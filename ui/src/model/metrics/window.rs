@@ -32,7 +32,7 @@ pub fn append(held: &mut MetricsSeries, newer: MetricsSeries, keep: usize) -> bo
     true
 }
 
-/// Returns the index of a moment, the nearest point to it; none outside of what is held.
+/// Returns the index of the point nearest to `time_ms`; `None` outside the window.
 #[must_use]
 pub fn index_of(held: &MetricsSeries, time_ms: u64) -> Option<usize> {
     let first = *held.times.first()?;

@@ -21,7 +21,7 @@ pub enum MemberCommand {
 }
 
 impl MemberCommand {
-    /// Returns what can be done with a member as it is, the most harmless first.
+    /// Returns the actions available for a member, least disruptive first.
     #[must_use]
     pub fn offered(row: &NodeRow) -> Vec<Self> {
         let leads = matches!(row.seat, NodeRole::Leader | NodeRole::Unconfirmed);

@@ -5,12 +5,12 @@ use conclave_shared::NodeStatus;
 /// Entries that the bar shows: the newest ones.
 pub const SHOWN: u64 = 256;
 
-/// What a part of the log is.
+/// State of a range of log entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogPart {
-    /// In the node's state.
+    /// Applied to the node's state machine.
     Applied,
-    /// Committed and on its disk, not yet in its state.
+    /// Committed and on the node's disk, but not yet applied.
     Committed,
     /// On its disk, not known to be committed.
     Stored,
@@ -31,7 +31,7 @@ impl LogPart {
     }
 }
 
-/// The bar: parts of it by where they begin and end, in entries from its left edge.
+/// The bar's segments, with offsets counted in entries from the left edge.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogBar {
     /// Log index at the left edge; the right edge is `from + SHOWN`.

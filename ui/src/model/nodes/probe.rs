@@ -18,7 +18,7 @@ pub const SKEW_MS: u64 = 2_000;
 /// Result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeResult {
-    /// Its own view.
+    /// The member's self-reported status.
     Answered(Arc<NodeStatus>),
     /// No usable response, with the reason.
     Silent(String),
@@ -32,7 +32,7 @@ pub struct Probe {
     pub word: ProbeResult,
     /// Consecutive failed probes, including this one.
     pub misses: u32,
-    /// The page's time when it came, milliseconds since 1970.
+    /// When the result arrived, on the page's clock, milliseconds since 1970.
     pub at_ms: u64,
     /// Round-trip time, microseconds.
     pub took_us: u64,
@@ -62,9 +62,9 @@ impl Probe {
     }
 }
 
-/// Returns by how much each node's wall clock is off, of those that are off by more than
-/// [`SKEW_MS`] and half a round trip, milliseconds. Three clocks and more are compared with their
-/// median, fewer with that of the serving node: with two nobody can say which is wrong.
+/// Returns the clock skew, in milliseconds, of each node that is off by more than [`SKEW_MS`] plus
+/// half a round trip. The reference is the median clock, or the serving node's clock if there are
+/// fewer than three.
 #[must_use]
 pub fn skews(serving: &str, probes: &BTreeMap<String, Probe>) -> BTreeMap<String, i64> {
     let answered = || probes.iter().filter(|(_, probe)| probe.status().is_some());

@@ -40,7 +40,7 @@ pub struct Sources<'a> {
 pub struct Evidence {
     pub seat: NodeRole,
     pub word: String,
-    /// How long it took or how old it is; empty when there is nothing to add.
+    /// The response time or the age of the data; may be empty.
     pub more: String,
 }
 
@@ -52,9 +52,9 @@ pub struct NodeRow {
     pub http: String,
     pub raft: String,
     pub voter: bool,
-    /// It serves this page.
+    /// True for the node that serves this page.
     pub serving: bool,
-    /// What it is as far as either observer knows.
+    /// The member's state, combined from the serving node's and the browser's views.
     pub seat: NodeRole,
     /// As the serving node sees it.
     pub serving_view: Evidence,
@@ -267,7 +267,7 @@ fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Eviden
             word: why.clone(),
             more: ago,
         },
-        // Its address may be one that only the nodes reach.
+        // The member's address may be reachable only from inside the cluster.
         ProbeResult::Silent(why) => unknown(why, ago),
         ProbeResult::NotAllowed => unknown(
             "Not checked",
@@ -396,7 +396,7 @@ mod tests {
     use super::*;
     use crate::model::{nodes::probe::tests::answered, seats::tests::status};
 
-    /// What `node0`, a leader of three, sees when all answer.
+    /// Builds the cluster status of `node0`, the leader of three healthy nodes.
     fn cluster(status: &NodeStatus) -> ClusterStatus {
         let member = |address: &MemberAddress| {
             let mut own = status.clone();

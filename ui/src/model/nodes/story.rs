@@ -147,7 +147,7 @@ impl ClusterHistory {
         first.is_some_and(|first| first.iter().any(|address| address == http))
     }
 
-    /// Returns the id that a member had before it came back with another directory.
+    /// Returns a member's previous id, if it rejoined with a new data directory.
     #[must_use]
     pub fn replaced(&self, node: &str) -> Option<u64> {
         self.members.get(node)?.replaced

@@ -20,7 +20,7 @@ pub struct RecentEvent {
     pub what: String,
     /// Detail, such as size or holder.
     pub more: String,
-    /// Where the dashboard shows it.
+    /// The link target.
     pub to: Address,
 }
 

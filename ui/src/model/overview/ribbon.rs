@@ -4,7 +4,7 @@ use super::topology::LogSpan;
 
 /// Indexes that the ribbon shows.
 pub const COLUMNS: u64 = 256;
-/// Between two ticks of its axis.
+/// Number of indexes between axis ticks.
 pub const TICK: u64 = 64;
 
 /// One member's row. Columns count from the left edge; each run ends where the next begins, and what
@@ -33,7 +33,7 @@ pub fn extent(log: &LogSpan, head: u64) -> Extent {
     }
 }
 
-/// Returns the column of an index; none left of the ribbon. What is newer than `head` is at its end.
+/// Returns an index's column; `None` if the index is too old. Indexes above `head` are clamped.
 #[must_use]
 pub const fn column(index: u64, head: u64) -> Option<u64> {
     let first = first(head);
@@ -58,8 +58,8 @@ pub const fn index(column: u64, head: u64) -> Option<u64> {
     Some(index)
 }
 
-/// The index in the first column. A young log begins at the left edge: its end is the ribbon's end
-/// only from the 256th entry on.
+/// Returns the index in the first column. A log of fewer than 256 entries is left-aligned and does
+/// not fill the ribbon.
 const fn first(head: u64) -> u64 {
     let first = (head + 1).saturating_sub(COLUMNS);
     if first == 0 { 1 } else { first }

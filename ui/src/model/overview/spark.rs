@@ -1,4 +1,4 @@
-//! The line of a sparkline: a path through the points that are there.
+//! Builds the SVG path of a sparkline.
 
 /// Returns the path in a box of this size and the largest value. Zero is at the bottom; where a point
 /// is missing the line breaks.

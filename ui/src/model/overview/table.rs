@@ -8,7 +8,7 @@ use std::f64::consts::TAU;
 
 use crate::model::order::sort;
 
-/// Narrowest picture; below it the list of members stands in for it.
+/// Minimum diagram width. Narrower screens show the member list instead.
 pub const MIN_WIDTH: f64 = 500.0;
 /// Radius of all that belongs to a seat: mark, arc and seal.
 pub const SEAT: f64 = 28.0;
@@ -16,14 +16,14 @@ pub const SEAT: f64 = 28.0;
 pub const LABEL: (f64, f64) = (112.0, 50.0);
 
 const LARGEST_RADIUS: f64 = 178.0;
-/// Between a seat's middle and its label.
+/// Distance from a seat's centre to its label.
 const GAP: f64 = SEAT + 10.0;
 /// Above and below the outermost seat or label.
 const MARGIN: f64 = 4.0;
 /// Sine of the angle to the vertical up to which a label stands above or below its seat.
 const UPRIGHT: f64 = 0.2;
 
-/// Which edge of its label a text begins at.
+/// Text alignment within a label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Anchor {
     Start,

@@ -57,9 +57,9 @@ pub struct NodeView {
     pub last_contact: Option<u64>,
     /// Acknowledgements to the leader that this page saw.
     pub beats: u32,
-    /// Committed entries that it has not applied; none when one of the two is not known.
+    /// Committed entries that the member has not applied; `None` if unknown.
     pub lag: Option<u64>,
-    /// For how long the first of these has been committed.
+    /// How long the oldest unapplied entry has been committed.
     pub behind: Option<Span>,
     /// Moment of its last acknowledgement, by the leader's clock.
     ack: Option<u64>,
@@ -70,7 +70,7 @@ pub struct NodeView {
 pub struct TermInfo {
     pub leader: String,
     pub term: u64,
-    /// It leads at least since then.
+    /// Start of the tenure, or the earliest time at which it was observed.
     pub since: u64,
     /// True if `since` is only a bound and the tenure may have begun earlier.
     pub at_least: bool,
@@ -380,7 +380,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::model::seats::tests::status;
 
-    /// What `node0` says of a cluster that it leads.
+    /// Builds the cluster status that `node0` reports as leader.
     pub(crate) fn cluster(status: &NodeStatus) -> ClusterStatus {
         let member = |address: &conclave_shared::api::cluster::MemberAddress| {
             let mut own = status.clone();
@@ -412,7 +412,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Lets a member fall silent.
+    /// Makes a member unreachable.
     pub(crate) fn silence(status: &mut NodeStatus, cluster: &mut ClusterStatus, node: &str) {
         for follower in status.followers.iter_mut().filter(|f| f.node == node) {
             follower.last_ack_ms = Some(9_000);

@@ -24,7 +24,7 @@ pub const fn freshness(last_contact: Option<u64>, now: u64) -> Option<&'static s
     }
 }
 
-/// Says what a member is, and for how long it has been silent: `Unreachable 38 s`.
+/// Formats a member's state and the time since the last contact: `Unreachable 38 s`.
 #[must_use]
 pub fn role(node_view: &NodeView, now: u64) -> String {
     let word = node_view.seat.word();
@@ -107,7 +107,7 @@ pub fn commit(topology: &Topology) -> String {
     let commit = grouped(topology.commit);
     match topology.tenure {
         Some(_) => format!("{commit} committed"),
-        // What a majority elsewhere commits is not known here.
+        // A majority that this node cannot reach may have committed more.
         None => format!("Commit {commit} or later"),
     }
 }

@@ -2,13 +2,13 @@
 
 use crate::model::order::sort;
 
-/// For a letter that begins a word.
+/// Bonus for a match at the start of a word.
 const BEGIN: u32 = 8;
-/// For a letter right behind the one before.
+/// Bonus for a match directly after the previous match.
 const RUN: u32 = 5;
-/// For any letter that was found.
+/// Score for each matched letter.
 const FOUND: u32 = 1;
-/// For a query that is the beginning of the text.
+/// Bonus if the query is a prefix of the text.
 const PREFIX: u32 = 12;
 
 /// Scores a match, higher is better; none unless the text contains the query's letters in order. Ignores case and

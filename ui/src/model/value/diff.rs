@@ -18,7 +18,7 @@ pub struct Hunk {
     pub new: Range<usize>,
 }
 
-/// Cuts a text into lines that keep their ends.
+/// Splits text into lines, keeping the line endings.
 #[must_use]
 pub fn lines(text: &str) -> Vec<&str> {
     text.split_inclusive('\n').collect()
@@ -70,7 +70,7 @@ impl Differ<'_> {
             return self.differ(old, new);
         }
         match self.middle(&old, &new) {
-            // A corner would be the same problem again.
+            // Splitting at a corner would recurse on the same ranges.
             Some((x, y)) if (x, y) != (old.start, new.start) && (x, y) != (old.end, new.end) => {
                 self.conquer(old.start..x, new.start..y);
                 self.conquer(x..old.end, y..new.end);
@@ -92,7 +92,7 @@ impl Differ<'_> {
         }
     }
 
-    /// A point on a shortest way from one corner of the box to the other, about half way.
+    /// Finds a point near the middle of a shortest edit path between the two ranges.
     fn middle(&mut self, old: &Range<usize>, new: &Range<usize>) -> Option<(usize, usize)> {
         let (n, m) = (signed(old.len()), signed(new.len()));
         let delta = n - m;
@@ -153,7 +153,7 @@ impl Differ<'_> {
     }
 }
 
-/// The point of a box; none for one outside of it.
+/// Converts `(x, y)` to absolute indexes; `None` if outside the ranges.
 fn point(old: &Range<usize>, new: &Range<usize>, x: isize, y: isize) -> Option<(usize, usize)> {
     let x = old.start.checked_add_signed(x)?;
     let y = new.start.checked_add_signed(y)?;
@@ -175,8 +175,8 @@ pub struct Token {
     pub is_changed: bool,
 }
 
-/// Marks the words in which a line and its successor differ. Without enough in common, each is one
-/// piece that is not marked: the line as a whole is what differs.
+/// Marks the words that differ between an old and a new line. Lines with too little in common are
+/// each returned as one unmarked token.
 #[must_use]
 pub fn words(old: &str, new: &str) -> (Vec<Token>, Vec<Token>) {
     let whole = |text: &str| {
@@ -227,7 +227,7 @@ fn marked(words: &[&str], changed: impl Iterator<Item = Range<usize>>) -> Vec<To
     pieces
 }
 
-/// Cuts a line into words, runs of blanks, and single signs.
+/// Splits a line into words, runs of whitespace, and single symbols.
 fn split(line: &str) -> Vec<&str> {
     let kind = |c: char| match c {
         c if c.is_alphanumeric() || c == '_' => 1,
@@ -251,7 +251,7 @@ fn split(line: &str) -> Vec<&str> {
     words
 }
 
-/// What a row of a shown difference is.
+/// The kind of a diff row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiffOp {
     Same,

@@ -15,11 +15,11 @@ use crate::model::news::KeyEvent;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyState {
     Loading,
-    /// As it was opened: what edits are based on.
+    /// The record as opened, which edits are based on.
     Present(Arc<KeyRecord>),
-    /// It did not exist at this revision.
+    /// The key did not exist at this revision.
     Absent(u64),
-    /// It could not be read; a sentence.
+    /// The read failed; holds the error message.
     Failed(String),
 }
 
@@ -41,18 +41,18 @@ pub struct RemoteEdit {
     pub revision: u64,
     /// The node that received the write; empty if a read, not an event, revealed the change.
     pub origin: String,
-    /// The leader's wall clock, milliseconds since 1970; 0 as above.
+    /// The leader's wall clock, milliseconds since 1970; 0 if a read revealed the change.
     pub wall_time_ms: u64,
 }
 
-/// How far a write is.
+/// Progress of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SaveState {
     Idle,
     Sent,
     /// The response was lost; the outcome is being looked up by request id.
     Asking,
-    /// It was certainly not done and is sent again under the same id.
+    /// The write was not applied and is being retried with the same request id.
     Retrying,
     /// The write was not applied; holds the message.
     Refused(String),
@@ -63,11 +63,11 @@ pub enum SaveState {
 /// The draft beside what the cluster has now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DraftMerge {
-    /// None: it is deleted.
+    /// The current record; `None` if the key was deleted.
     pub theirs: Option<Arc<KeyRecord>>,
     /// Revision of their write or deletion.
     pub revision: u64,
-    /// Name of the node that took it; empty when that is not known.
+    /// The node that received the conflicting write; empty if unknown.
     pub origin: String,
     /// The chunks of the three texts; none when one of them is binary.
     pub chunks: Arc<[Chunk]>,
@@ -79,7 +79,7 @@ pub struct DraftMerge {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Deletion {
     pub record: Arc<KeyRecord>,
-    /// Until when, by the page's monotonic clock, milliseconds.
+    /// The undo deadline on the page's monotonic clock, milliseconds.
     pub until_ms: u64,
 }
 
@@ -179,7 +179,7 @@ impl EditState {
         }
         let (event, revision) = (change.event, change.revision);
         self.change = Some(change);
-        // What is being read may be older.
+        // The in-flight read may return a value older than this change.
         if matches!(self.found, KeyState::Loading) || self.draft.is_some() || self.is_writing() {
             return false;
         }
@@ -218,11 +218,11 @@ impl EditState {
         };
         let is_first = matches!(self.found, KeyState::Loading | KeyState::Failed(_));
         if !is_first && revision < self.found_revision() {
-            // A copy that is behind what was shown already.
+            // Ignore a read that is older than the displayed value.
             return;
         }
         if read.is_ok() && !self.is_writing() {
-            // Somebody has created it again.
+            // The key has been recreated.
             self.deleted = None;
         }
         if self.draft.is_none() || is_first {
@@ -373,7 +373,7 @@ impl EditState {
         self.settle();
     }
 
-    /// Decides a chunk.
+    /// Chooses the side to use for chunk `at`.
     pub fn take(&mut self, at: usize, side: Side) {
         let compared = self.compared.as_mut();
         if let Some(taken) = compared.and_then(|compared| compared.taken.get_mut(at)) {
@@ -381,7 +381,7 @@ impl EditState {
         }
     }
 
-    /// Returns the text that the decisions make; none while a chunk is undecided.
+    /// Returns the merged text; `None` while a chunk is unresolved.
     #[must_use]
     pub fn merged(&self) -> Option<String> {
         let compared = self.compared.as_ref()?;

@@ -14,16 +14,16 @@ pub struct JsonError {
     pub what: &'static str,
 }
 
-/// Finds the first fault.
+/// Validates JSON syntax.
 ///
 /// # Errors
 ///
-/// The fault.
+/// The first syntax error.
 pub fn check(text: &str) -> Result<(), JsonError> {
     read(text, |_, _| {})
 }
 
-/// Re-indents by two blanks, every token as it is. A line end at the end stays, and none is added.
+/// Re-indents with two spaces, leaving tokens unchanged. A trailing newline is kept but never added.
 ///
 /// # Errors
 ///

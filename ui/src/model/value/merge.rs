@@ -10,9 +10,9 @@ pub enum MergeKind {
     Same,
     Theirs,
     Yours,
-    /// Both, in the same way.
+    /// Both sides made the same change.
     Both,
-    /// Both, each in its own way.
+    /// The two sides made different changes.
     Conflict,
 }
 
@@ -24,7 +24,7 @@ pub enum Side {
     Yours,
 }
 
-/// A chunk of the three texts that belongs together, as their lines.
+/// Corresponding lines of the three texts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chunk {
     pub kind: MergeKind,

@@ -8,7 +8,7 @@ pub enum ValueKind {
     Empty,
     Json,
     Text,
-    /// Not to be edited as text; the word says what it looks like.
+    /// Not editable as text; holds the name of the guessed format.
     Binary(&'static str),
 }
 
@@ -30,7 +30,7 @@ impl ValueKind {
 pub enum LineEndings {
     Lf,
     CrLf,
-    /// Several ways in one text: an edited one is written with `\n`.
+    /// Mixed line endings, normalised to `\n` when the text is edited.
     Mixed,
 }
 
@@ -49,7 +49,7 @@ pub struct KeyRecord {
     pub ttl_ms: Option<u64>,
     /// When it was read, by the page's monotonic clock, milliseconds.
     pub read_at_ms: u64,
-    /// How old it may have been, when it is a node's own copy and no leader confirmed it.
+    /// The staleness bound, if the value is a local copy that no leader confirmed.
     pub copy_age: Option<CopyAge>,
     text: Option<String>,
     ends: LineEndings,
@@ -77,7 +77,7 @@ pub enum CopyAge {
 }
 
 impl KeyRecord {
-    /// Makes a record and looks at its bytes, once.
+    /// Creates a record and detects its format.
     #[must_use]
     pub fn new(bytes: Vec<u8>, content_type: String, stamps: RecordStamps) -> Self {
         let raw = str::from_utf8(&bytes).ok();
@@ -127,7 +127,7 @@ impl KeyRecord {
         self.ends
     }
 
-    /// Returns the time left until the key expires; 0 when it should have.
+    /// Returns the remaining TTL; 0 once it has elapsed.
     #[must_use]
     pub fn ttl_left_ms(&self, now_ms: u64) -> Option<u64> {
         let since = now_ms.saturating_sub(self.read_at_ms);
@@ -146,7 +146,7 @@ fn ends(text: &str) -> LineEndings {
     }
 }
 
-/// A text as a text field has it.
+/// Normalises line endings to `\n` for a text field.
 fn shown(text: &str) -> String {
     if text.contains('\r') {
         text.replace("\r\n", "\n").replace('\r', "\n")
@@ -155,7 +155,7 @@ fn shown(text: &str) -> String {
     }
 }
 
-/// A text of a text field as it is to be written.
+/// Restores the value's line endings in edited text.
 #[must_use]
 pub fn written(text: &str, ends: LineEndings) -> String {
     match ends {
