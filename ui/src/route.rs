@@ -11,7 +11,7 @@ use crate::{
     model::address::{Address, Screen},
 };
 
-/// Where the page is.
+/// The current URL as a signal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Route(RwSignal<Address>);
 
@@ -25,7 +25,7 @@ impl Route {
         route
     }
 
-    /// Returns the page's one route.
+    /// Returns the shared route.
     ///
     /// # Panics
     ///
@@ -86,7 +86,7 @@ impl Route {
     }
 }
 
-/// A link to a place of the dashboard, which is computed when it is followed or looked at.
+/// An internal link whose target is computed by `to`.
 pub(crate) fn link(to: impl Fn() -> Address + 'static) -> El {
     let to = std::rc::Rc::new(to);
     let target = std::rc::Rc::clone(&to);

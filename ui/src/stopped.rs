@@ -6,11 +6,11 @@ use leptos::prelude::{document, window};
 
 use crate::dom::{View, button, el};
 
-/// Shows that the dashboard stopped, should the program panic from now on.
+/// Installs the panic hook that shows the crash screen.
 pub(crate) fn watch() {
     std::panic::set_hook(Box::new(|panic| {
         static ONCE: Once = Once::new();
-        // What still runs may fail repeatedly; the first message says why.
+        // Remaining tasks may panic too; only the first panic shows the cause.
         ONCE.call_once(|| show(&message(panic)));
     }));
 }

@@ -67,7 +67,7 @@ struct LazyScreen {
 }
 
 impl LazyScreen {
-    /// Asks for the screen.
+    /// Starts loading the screen.
     fn begin(self: &Rc<Self>) {
         let opening = Rc::clone(self);
         let task = async move {
@@ -118,7 +118,7 @@ fn page(screen: Screen) -> View {
     })
 }
 
-/// The file. `cargo xtask` cuts the program here after it is linked.
+/// Entry point of the lazy wasm file. `cargo xtask` splits the linked binary here.
 #[cfg(feature = "split")]
 mod file {
     use wasm_split_helpers::{SplitLoaderError, wasm_split};

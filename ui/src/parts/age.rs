@@ -8,7 +8,7 @@ use crate::{
     model::text::age,
 };
 
-/// How long ago a moment of the node's clock was, ticking: `14 s ago`. Nothing for no moment.
+/// Shows the live age of a timestamp on the node's clock: `14 s ago`. Empty for `None`.
 pub(crate) fn age_of(moment_ms: impl Fn() -> Option<u64> + Clone + 'static) -> El {
     let live = Live::from_context();
     let moment = moment_ms.clone();

@@ -41,7 +41,7 @@ const NOTICE_MS: u32 = 8_000;
 struct BarState {
     live: Live,
     route: Route,
-    /// Moment of the node's clock up to which its copy is known to have been current.
+    /// The last time, on the node's clock, at which its data was known to be current.
     fresh: RwSignal<Option<u64>>,
     /// Since when the node has been without a majority, by its clock.
     ill: RwSignal<Option<u64>>,
@@ -49,11 +49,11 @@ struct BarState {
     /// Counts the outages, so that probe responses from an earlier one are ignored.
     trouble_number: RwSignal<u64>,
     trouble: Memo<Option<Trouble>>,
-    /// What the node has caught up, for some seconds.
+    /// The recovery notice, cleared after a few seconds.
     caught_up: RwSignal<String>,
 }
 
-/// What is wrong with the page's node, and what the other members say; for all screens.
+/// The serving node's current problem and the other members' probe results, shared by all screens.
 #[derive(Clone, Copy)]
 pub(crate) struct OutageInfo {
     pub(crate) trouble: Memo<Option<Trouble>>,
@@ -61,7 +61,7 @@ pub(crate) struct OutageInfo {
 }
 
 impl OutageInfo {
-    /// Returns the page's one.
+    /// Returns the shared outage state.
     ///
     /// # Panics
     ///
@@ -115,7 +115,7 @@ pub(crate) fn bar() -> View {
 }
 
 impl BarState {
-    /// Notes since when the node's copy is old.
+    /// Records when the node's data became stale.
     fn note_health(self) {
         self.live.status.with(|status| {
             let Some(status) = status.as_deref() else {
@@ -136,7 +136,7 @@ impl BarState {
         });
     }
 
-    /// Says once what a node had to catch up after trouble.
+    /// Reports once how many entries the node caught up after an outage.
     fn watch_recovery(self) {
         let recovery = Cell::new(Recovery::default());
         effect(move || {
@@ -250,7 +250,7 @@ impl BarState {
             .into()
     }
 
-    /// Asks every other member for its status, over and over, while there is trouble.
+    /// Polls the other members' status during an outage.
     fn ask_members(self) {
         self.probes.set(Vec::new());
         self.trouble_number.update(|number| *number += 1);
@@ -304,7 +304,7 @@ impl BarState {
     }
 }
 
-/// Says that disks are full and writes refused.
+/// The warning that disks are full and writes are refused.
 fn no_room(live: Live) -> View {
     let refused = Memo::new(move |_| {
         let (status, cluster) = (live.status.get()?, live.cluster.get());

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// The claims that are lost, each until it is closed.
+/// Shows each lost claim until the user dismisses it.
 pub(crate) fn lost_claims() -> View {
     let claims = Claims::from_context();
     let lost = move || {
@@ -58,7 +58,7 @@ fn one(claims: Claims, hold: RwSignal<TabClaim>) -> El {
     };
     let text = el("p")
         .child(el("span").text_of(move || words().0))
-        // It changes all the time, and is not to be read out each time.
+        // The age changes constantly, so screen readers must not announce it.
         .child(el("span").attr("aria-live", "off").text_of(ago))
         .child(el("span").text_of(move || words().1));
     el("div")

@@ -7,7 +7,7 @@ use crate::dom::{El, after, button, copy};
 /// How long the button shows the result, milliseconds.
 const FEEDBACK_MS: u32 = 2_000;
 
-/// A button that copies what `text` is when it is pressed, and says that it has.
+/// A button that copies the current result of `text` and shows a confirmation.
 pub(crate) fn copy_button(text: impl Fn() -> String + 'static) -> El {
     let caption = RwSignal::new("Copy".to_owned());
     button("")

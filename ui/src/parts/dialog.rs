@@ -8,8 +8,8 @@ use web_sys::{Event, HtmlDialogElement, MouseEvent};
 
 use crate::dom::{View, effect, el, switch};
 
-/// A dialog that is open while `open` has something; `body` is made for it. Esc and a click beside it
-/// close it: both set `open` to nothing.
+/// A dialog that is open while `open` is `Some`; `body` renders that value. Esc or a click on the
+/// backdrop sets `open` to `None`.
 pub(crate) fn dialog<T>(
     label: &'static str,
     open: RwSignal<Option<T>>,
@@ -42,7 +42,7 @@ where
     effect(move || {
         let should_open = leptos::prelude::With::with(&open, Option::is_some);
         if should_open && !element.open() {
-            // A dialog can be shown once it is in the document, which it is after this turn.
+            // Deferred: a dialog can be shown only after it is mounted.
             let element = element.clone();
             crate::dom::after(0, move || drop(element.show_modal()));
         } else if !should_open && element.open() {

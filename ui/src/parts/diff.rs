@@ -7,10 +7,10 @@ use crate::{
 
 /// Equal lines around a change.
 const CONTEXT: usize = 3;
-/// Rows that are drawn; what is beyond is counted.
+/// Maximum rows rendered; the rest are only counted.
 const MOST: usize = 2_000;
 
-/// Shows what turned the old text into the new one. The signs in front of the lines say which is which.
+/// Shows a line diff, with a sign before each added or removed line.
 pub(crate) fn diff(old: &str, new: &str) -> View {
     let rows = rows(old, new, CONTEXT);
     if rows
@@ -67,7 +67,7 @@ fn line(row: &DiffRow) -> El {
         .child(pieces(&row.pieces))
 }
 
-/// The text of one line, with its changed words marked. Without its end.
+/// Renders a line without its line ending and highlights the changed words.
 pub(crate) fn pieces(pieces: &[Token]) -> El {
     el("span")
         .class("diff-text")

@@ -1,4 +1,4 @@
-//! Widgets that several screens use. They know no screen.
+//! Shared widgets, which depend on no particular screen.
 
 mod age;
 mod bar;
@@ -31,7 +31,7 @@ pub(crate) fn title(text: &str) -> El {
     el("h1").attr("tabindex", "-1").text(text)
 }
 
-/// A button that writes: off, with the reason as its description, while nothing can be written.
+/// A write button. While writes are off, it is disabled and the reason is its description.
 pub(crate) fn writing_button(text: &str) -> El {
     let live = crate::api::Live::from_context();
     crate::dom::button(text)

@@ -1,4 +1,4 @@
-//! A read that failed, next to what it was for: the node's own reason, and a way to try again.
+//! An inline error for a failed read, with the node's reason and a retry button.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::{
     model::failure::ApiError,
 };
 
-/// Shows a read's failure while there is one. `retry` runs in the part of the page that asked for this.
+/// Shows `failure` while it is set. `retry` runs in the caller's reactive scope.
 pub(crate) fn problem(failure: RwSignal<Option<ApiError>>, retry: impl Fn() + 'static) -> View {
     let owner = Owner::current().unwrap_or_default();
     let retry = Rc::new(move || owner.with(&retry));

@@ -71,7 +71,7 @@ fn served(live: Live) -> El {
     fact("Served by", "served", value)
 }
 
-/// The leader with its mark; how long it has been unconfirmed, when it is.
+/// Shows the leader, its icon and, if it is unconfirmed, for how long.
 fn leader(live: Live) -> El {
     let seat = move || {
         live.status
@@ -101,7 +101,7 @@ fn leader(live: Live) -> El {
     fact("Leader", "led", value).attr_of("data-known", move || Some(known().is_some().to_string()))
 }
 
-/// The leader's seat as the node knows it.
+/// Returns the leader's state from the serving node's point of view.
 fn leading(status: &NodeStatus) -> NodeRole {
     if status.leader.as_deref() == Some(status.node.as_str()) {
         return own_seat(status);

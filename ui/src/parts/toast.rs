@@ -21,7 +21,7 @@ struct Toast {
 pub(crate) struct Toasts(RwSignal<(u64, Vec<Toast>)>);
 
 impl Toasts {
-    /// Makes the place for them; to be called once, by the shell.
+    /// Creates the toast container; called once, by the shell.
     pub(crate) fn start() -> View {
         let toasts = Self(RwSignal::new((0, Vec::new())));
         provide_context(toasts);
@@ -47,7 +47,7 @@ impl Toasts {
     }
 }
 
-/// Says the result of an action.
+/// Shows the result of an action as a toast.
 pub(crate) fn toast(text: impl Into<String>) {
     let Some(toasts) = use_context::<Toasts>() else {
         return;

@@ -16,7 +16,7 @@ use crate::{
     route::Route,
 };
 
-/// With this in front, the palette's text is a key.
+/// Prefix that makes the palette treat its input as a key name.
 pub(super) const KEY: &str = "key:";
 /// Buttons of a screen that the palette offers too.
 const ACTIONS: &str = "main :is([data-palette], button.primary):not(:disabled)";
@@ -64,7 +64,7 @@ impl PaletteItem {
         self
     }
 
-    /// What stays in the palette when this is chosen; none when it closes.
+    /// Returns the palette's input after this item is chosen; `None` if the palette closes.
     pub(super) fn next(&self) -> Option<String> {
         matches!(self.act, PaletteAction::AskKey).then(|| KEY.to_owned())
     }
@@ -91,7 +91,7 @@ impl PaletteItem {
     }
 }
 
-/// Opens the lab, with the key that it has or its own, and presses its button.
+/// Opens the lab with the current or default key and clicks the write button.
 async fn write_probe(route: Route) {
     let now = route.current();
     if now.screen != Screen::Lab || now.get("key").is_none() {
@@ -106,7 +106,7 @@ async fn write_probe(route: Route) {
     }
 }
 
-/// Returns what fits a query, the best first.
+/// Returns the items that match a query, best first.
 pub(super) fn find(query: &str, live: Live, layers: Overlays) -> Vec<PaletteItem> {
     if let Some(key) = query.strip_prefix(KEY) {
         return open_key(key.trim()).into_iter().collect();

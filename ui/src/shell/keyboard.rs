@@ -16,10 +16,10 @@ use crate::{
 
 /// Longest time between `g` and the letter of a screen, milliseconds.
 const PENDING_MS: f64 = 1_500.0;
-/// Where a screen is searched.
+/// Selector for a screen's search field.
 const SEARCH: &str = "main [data-search], main input[type=search]";
 
-/// The letter behind `g` that opens a screen.
+/// The letter to press after `g` to open a screen.
 pub(super) const fn letter(screen: Screen) -> &'static str {
     match screen {
         Screen::Overview => "o",

@@ -27,12 +27,12 @@ impl Overlays {
         }
     }
 
-    /// Returns whether single keys do something, tracked.
+    /// Returns whether single-key shortcuts are enabled, with reactive tracking.
     pub(super) fn are_keys_on(self) -> bool {
         self.are_keys_on.get()
     }
 
-    /// Switches single keys on or off, now and for later visits.
+    /// Toggles single-key shortcuts and saves the setting.
     pub(super) fn turn_keys(self) {
         let is_on = !self.are_keys_on.get_untracked();
         store(KEPT, if is_on { "on" } else { OFF });

@@ -61,7 +61,7 @@ pub(crate) fn frame(status: View, bar: View) -> View {
     ])
 }
 
-/// Names the tab after the screen, and gives the focus to its title whenever another one is opened.
+/// Sets the tab's title and focuses the heading whenever the screen changes.
 fn follow_screen(route: Route) {
     let last = Cell::new(None::<Screen>);
     let holds = Claims::from_context().holds();

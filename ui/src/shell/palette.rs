@@ -38,7 +38,7 @@ struct Palette {
     query: RwSignal<String>,
     /// Index of the selected line.
     chosen: RwSignal<u64>,
-    /// What commands run in: they outlive the palette.
+    /// The reactive owner for commands, which outlive the palette.
     owner: Owner,
 }
 
@@ -166,7 +166,7 @@ impl Palette {
         }
         let layers = self.layers;
         layers.palette.set(None);
-        // The dialog gives the focus back when it is closed, which it is after this turn.
+        // Defer the command until the dialog has closed and restored the focus.
         self.owner.with(|| {
             let owner = self.owner.clone();
             after(0, move || owner.with(|| command.run(layers)));

@@ -96,7 +96,7 @@ fn tools(layers: Overlays) -> El {
                 .class("rail-word")
                 .text_of(move || format!("Theme: {}", theme.word())),
         )
-        // It stays open, so that the next choice is one click away.
+        // Keep the sheet open, so that the next choice is one click away.
         .on("click", move |event| {
             event.stop_propagation();
             theme.turn();
@@ -121,7 +121,7 @@ fn tools(layers: Overlays) -> El {
         .child(choice)
 }
 
-/// Something in the rail; its icon by name, or none.
+/// A navigation item; `picture` names its icon, if any.
 fn item(element: El, picture: &str) -> El {
     let element = element.class("rail-item");
     if picture.is_empty() {

@@ -66,13 +66,13 @@ fn body(layers: Overlays) -> View {
     ])
 }
 
-/// Keys as caps, one for each word.
+/// Renders each word of `keys` as a keycap.
 pub(super) fn hint(keys: &str) -> El {
     let caps = keys.split_whitespace().map(|key| el("kbd").text(key));
     el("span").class("keys-hint").children(caps)
 }
 
-/// The keys that open the palette, as this machine calls them.
+/// Returns the palette shortcut's label for this platform.
 pub(super) fn palette_keys() -> &'static str {
     let agent = leptos::prelude::window().navigator().user_agent();
     if agent.is_ok_and(|agent| agent.contains("Mac")) {

@@ -7,7 +7,7 @@ use crate::dom::{effect, store, stored};
 
 /// Local storage key of the theme; the script in `index.html` reads it too.
 const KEPT: &str = "conclave.theme";
-/// The choices, in the order in which one button goes round them.
+/// The themes, in the order that the button cycles through them.
 const ALL: [&str; 3] = ["system", "light", "dark"];
 
 /// The user's choice.
@@ -24,7 +24,7 @@ impl Theme {
         theme
     }
 
-    /// Returns the page's one theme.
+    /// Returns the shared theme.
     ///
     /// # Panics
     ///
@@ -33,7 +33,7 @@ impl Theme {
         use_context().expect("the shell starts the theme")
     }
 
-    /// The choice in a word, tracked.
+    /// Returns the theme's name, with reactive tracking.
     pub(crate) fn word(self) -> String {
         self.0.get()
     }
@@ -44,7 +44,7 @@ impl Theme {
         self.0.set(word.to_owned());
     }
 
-    /// Chooses the next one.
+    /// Switches to the next theme.
     pub(crate) fn turn(self) {
         let now = self.0.get_untracked();
         let at = ALL.iter().position(|word| *word == now).unwrap_or(0);

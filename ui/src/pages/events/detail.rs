@@ -12,7 +12,7 @@ use crate::{
     parts::diff,
 };
 
-/// Longest value that is compared here, bytes; of longer ones only the size is said.
+/// Maximum value size to diff, bytes. For larger values only the size is shown.
 const LONGEST: usize = 64 << 10;
 
 /// Shows the change of a row.

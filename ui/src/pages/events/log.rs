@@ -32,12 +32,12 @@ struct EventLog {
     feed: Feed,
     /// The rows in the document.
     shown: RwSignal<Vec<u64>>,
-    /// The newest row when the user left the end; none while the log follows.
+    /// The newest row when auto-scrolling stopped; `None` while auto-scrolling.
     left_at: RwSignal<Option<u64>>,
     /// Rows that came since the log stopped following.
     below: RwSignal<usize>,
     rows: RwSignal<usize>,
-    /// Rises when the view was moved or has another size.
+    /// Incremented when the viewport is scrolled or resized.
     moved: RwSignal<u64>,
     last: Rc<RefCell<DrawnRows>>,
 }
@@ -45,7 +45,7 @@ struct EventLog {
 /// What was drawn last.
 #[derive(Debug, Default)]
 struct DrawnRows {
-    /// Where the view stood, pixels.
+    /// Scroll offset, pixels.
     top: f64,
     /// The row that was opened.
     open: Option<u64>,
@@ -80,7 +80,7 @@ pub(super) fn log(choice: Choice) -> El {
     let turn = move || moved.update(|moved| *moved += 1);
     listen_here(&window(), "resize", Box::new(move |_| turn()));
     let drawn = log.clone();
-    // The first time it has no size: the page is not in the document yet.
+    // Redraw after mounting: the viewport has no size until it is in the document.
     after(0, turn);
     effect(move || drawn.draw(&frame));
     el("div")
@@ -164,7 +164,7 @@ fn empty(log: &EventLog) -> El {
         .text_of(words)
 }
 
-/// The button that says how much is new below, and goes there.
+/// The button that shows the number of new rows and scrolls to the end.
 fn below(log: &EventLog) -> El {
     let (count, left_at, choice) = (log.below, log.left_at, log.choice);
     el("button")
@@ -191,7 +191,7 @@ impl EventLog {
         };
         let was = std::mem::replace(&mut last.top, top);
         drop(last);
-        // The part may have ended: then the signals are gone.
+        // The reactive scope may have ended and disposed of the signals.
         let Some(is_following) = self.left_at.try_get_untracked().map(|left| left.is_none()) else {
             return;
         };
@@ -262,7 +262,7 @@ impl EventLog {
 }
 
 impl LogElements {
-    /// Gives the space its height, the rows their place, and moves the view; all in pixels.
+    /// Sets the spacer height, the rows' offset and the scroll offset, all in pixels.
     fn set_layout(&self, height: f64, rows: f64, top: f64) {
         // Fails only for read-only styles.
         drop(

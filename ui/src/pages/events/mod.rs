@@ -25,7 +25,7 @@ const RATE_MS: f64 = 3_000.0;
 #[derive(Debug, Clone, Copy)]
 struct Choice {
     filter: Memo<RowFilter>,
-    /// The log stands still at this row.
+    /// The row at which the log is paused.
     paused: RwSignal<Option<u64>>,
     /// Rows up to this one were cleared away.
     cleared: RwSignal<u64>,
@@ -117,12 +117,12 @@ fn tools(choice: Choice) -> El {
         )
 }
 
-/// The line of numbers: how fast events come, and what of them is kept and shown.
+/// The statistics line: event rate and row counts.
 fn numbers(choice: Choice) -> El {
     let (feed, live) = (Feed::from_context(), Live::from_context());
     let all = rate_of_all(live);
     let rate = move || {
-        // Once a second is enough to read it.
+        // Refresh only once a second, so that the numbers stay readable.
         live.now.get();
         let since = monotonic_ms() - RATE_MS;
         let count = choice

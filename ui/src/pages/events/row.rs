@@ -58,7 +58,7 @@ pub(super) fn row(row: &EventRow, choice: Choice) -> El {
     }
 }
 
-/// Returns whether there is more to show of a row than it says itself.
+/// Returns whether the row has details to expand.
 pub(super) const fn has_more(row: &EventRow) -> bool {
     matches!(row.news, LiveEvent::Key(..))
 }

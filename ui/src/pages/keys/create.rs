@@ -20,7 +20,7 @@ use crate::{
 
 /// Debounce delay for typing, in milliseconds.
 const TYPED_MS: u32 = 120;
-/// Names that are offered.
+/// Maximum number of name suggestions.
 const OFFERED: usize = 8;
 
 /// The dialog; it is open while [`Keys::creating`] has a name.
@@ -28,14 +28,14 @@ pub(super) fn dialog(keys: Keys) -> View {
     parts::dialog("New key", keys.creating, move |name| body(keys, name))
 }
 
-/// What the user has typed, and what is known of it.
+/// The form's input and validation state.
 #[derive(Clone, Copy)]
 struct CreateForm {
     keys: Keys,
     name: RwSignal<String>,
     value: RwSignal<String>,
     ttl: RwSignal<String>,
-    /// Names that the node has and that start like this one.
+    /// Suggestions: existing names that start with the typed text.
     offered: RwSignal<Vec<String>>,
     /// Revision of the key that has this name; 0: there is none.
     exists: RwSignal<u64>,
@@ -188,7 +188,7 @@ impl CreateForm {
             .attr_of("title", move || live.writes_off.get())
     }
 
-    /// Says what is known of the name.
+    /// Returns the hint for the typed name.
     fn name_hint(self) -> String {
         match self.exists.get() {
             0 => self
@@ -199,7 +199,7 @@ impl CreateForm {
         }
     }
 
-    /// Asks the node for keys that start like the name, and for the key itself.
+    /// Fetches name suggestions and checks whether the key exists.
     fn look(self) {
         // The dialog may have closed while its write was in flight.
         let Some(name) = self.name.try_get_untracked() else {
@@ -231,7 +231,7 @@ impl CreateForm {
         self.offered.set(names);
     }
 
-    /// Leaves the dialog for the key that has this name.
+    /// Closes the dialog and opens the key with the typed name.
     fn open(self) {
         let route = self.keys.route;
         route.go(route
@@ -284,7 +284,7 @@ impl CreateForm {
                     Ok(answer) => {
                         let revision = answer.number("conclave-revision").unwrap_or_default();
                         toast(format!("Created {name} at revision {}", grouped(revision)));
-                        // The dialog may be another one by now.
+                        // This dialog may have been closed or replaced in the meantime.
                         if self.message.try_get_untracked().is_some() {
                             let route = self.keys.route;
                             route.go(route.current().with("key", Some(&name)));

@@ -23,10 +23,10 @@ use crate::{
     parts::{self, toast},
 };
 
-/// Keys that are named before they are deleted.
+/// Maximum number of keys listed in the preview.
 const NAMED: usize = 20;
 
-/// One deletion, from the question to its result.
+/// State of one deletion, from confirmation to result.
 #[derive(Clone, Copy)]
 struct Erase {
     keys: Keys,
@@ -70,7 +70,7 @@ struct DeletePlan {
 }
 
 impl DeletePlan {
-    /// Asks what would be deleted.
+    /// Fetches the preview of the keys to delete.
     async fn ask(self, prefix: String) {
         let count = FetchRequest::new(
             Method::DELETE,
@@ -278,7 +278,7 @@ impl Erase {
         });
     }
 
-    /// Deletes all in one request. Returns false when there are too many by now.
+    /// Deletes the prefix in one request. Returns false if it now has too many keys.
     async fn at_once(self, prefix: &str) -> bool {
         let write = ApiWrite::delete(prefix).query("recursive", "true");
         match write.send(|_: WritePhase| ()).await {
@@ -301,8 +301,8 @@ impl Erase {
         }
     }
 
-    /// Deletes page by page, each key only if it is as it was listed, until all are gone or somebody
-    /// says stop.
+    /// Deletes page by page until done or cancelled. Keys that changed since they were listed are
+    /// skipped.
     async fn in_parts(self, prefix: &str) {
         let mut start = String::new();
         loop {
@@ -332,7 +332,7 @@ impl Erase {
         }
     }
 
-    /// Deletes some keys together. Returns false when there is no sense in going on.
+    /// Deletes one batch of keys. Returns false if the deletion should stop.
     async fn part(self, keys: &[Envelope]) -> bool {
         let write = ApiWrite::of(Method::POST, "/api/txn")
             .content_type("application/json")
@@ -358,7 +358,7 @@ impl Erase {
         }
     }
 
-    /// Deletes keys of which some were changed since they were listed: these stay.
+    /// Deletes keys individually, skipping those that changed since they were listed.
     async fn one_by_one(self, keys: &[Envelope]) -> bool {
         for line in keys {
             let write = ApiWrite::delete(&line.key).cas(line.mod_revision);
@@ -379,7 +379,7 @@ impl Erase {
     }
 }
 
-/// Says that a key was changed while others were deleted.
+/// Returns the failure reason for a key that changed during the deletion.
 fn changed(why: &ApiError) -> String {
     let ApiError::Refused {
         problem: Some(problem),
@@ -436,7 +436,7 @@ fn names(label: &'static str, testid: &'static str, names: RwSignal<Vec<String>>
         )))
 }
 
-/// A list that scrolls when it is long, by the keyboard too.
+/// A list that can also be scrolled with the keyboard.
 fn named() -> El {
     el("ul").class("keys-named").attr("tabindex", "0")
 }

@@ -70,7 +70,7 @@ fn views(route: Route) -> El {
         )
 }
 
-/// The search field, and the sentence that says what is listed.
+/// The search field and the list summary.
 pub(super) fn search(keys: Keys) -> View {
     let route = keys.route;
     let prefix = route.query("prefix");
@@ -156,7 +156,7 @@ fn is_focused(id: &str) -> bool {
     focused.is_some_and(|element| element.id() == id)
 }
 
-/// Says what is listed and how much of it is loaded.
+/// Summarizes the listing and its loading progress.
 fn sentence(keys: Keys) -> El {
     let route = keys.route;
     let root = move || scope(&route.address()).0;
@@ -182,7 +182,7 @@ fn sentence(keys: Keys) -> El {
         )
 }
 
-/// How much is loaded of what is open.
+/// Describes the loading progress of the open folders.
 fn loaded(tree: &Tree) -> String {
     let Some(count) = tree.top().and_then(|top| top.count()) else {
         return "loading keys".to_owned();

@@ -148,7 +148,7 @@ fn erase_button(keys: Keys, row: RwSignal<KeyRow>) -> El {
 /// Updates a row's elements.
 fn paint(parts: &RowElements, row: &KeyRow, px: f64) {
     let set = |name: &str, value: Option<&str>| {
-        // Fail for an invalid name only.
+        // Fails only for an invalid name.
         drop(match value {
             Some(value) => parts.row.set_attribute(name, value),
             None => parts.row.remove_attribute(name),
@@ -190,7 +190,7 @@ fn paint(parts: &RowElements, row: &KeyRow, px: f64) {
         reason = "a list has fewer rows than 2^52"
     )]
     let top = row.at as f64 * px;
-    // Fail for a read-only style only.
+    // Fails only for a read-only style.
     drop(style.set_property("top", &format!("{top}px")));
     drop(style.set_property("--depth", &row.depth.min(12).to_string()));
 }
@@ -201,10 +201,10 @@ fn write(element: &Element, text: &str) {
     }
 }
 
-/// What a row says.
+/// The text content of a row.
 struct RowText<'r> {
     class: &'static str,
-    /// The attribute that names it to tests.
+    /// The attribute that identifies the row in tests.
     data: &'static str,
     title: &'r str,
     head: String,
@@ -278,7 +278,7 @@ fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> S
     }
 }
 
-/// Does what a row is for.
+/// Runs the row's default action.
 fn act(keys: Keys, row: &KeyRow) {
     match row.kind {
         RowKind::Key { .. } => {

@@ -25,7 +25,7 @@ use crate::{
     route::Route,
 };
 
-/// Time until a page that could not be loaded is asked for again, milliseconds.
+/// Delay before retrying a failed page request, milliseconds.
 const RETRY_MS: u32 = 2_000;
 /// How long a change is marked, milliseconds, and on how many rows at a time.
 const FLASH_MS: f64 = 1_000.0;
@@ -42,7 +42,7 @@ enum ScrollTarget {
     End,
 }
 
-/// A row that shows a change for a moment.
+/// A row that is briefly highlighted after a change.
 struct Flash {
     name: String,
     number: u64,
@@ -99,7 +99,7 @@ pub(super) fn scope(address: &Address) -> (String, String) {
 }
 
 impl Keys {
-    /// Begins to list what the address says.
+    /// Starts loading the listing that the URL specifies.
     pub(super) fn start() -> Self {
         let (route, live) = (Route::from_context(), Live::from_context());
         let address = route.current();
@@ -143,7 +143,7 @@ impl Keys {
         self.inner.try_get_value()
     }
 
-    /// Looks at the tree, tracked: again whenever it changes.
+    /// Reads the tree with reactive tracking.
     pub(super) fn look<R: Default>(self, look: impl FnOnce(&Tree) -> R) -> R {
         self.changed.get();
         self.inner()
@@ -190,7 +190,7 @@ impl Keys {
         }
     }
 
-    /// Starts another list when the address asks for one. Folders stay open.
+    /// Starts a new listing if the URL's prefix or delimiter changed. Folders stay open.
     fn list_anew(self, address: &Address) {
         let (prefix, delimiter) = scope(address);
         let Some(inner) = self.inner() else { return };
@@ -287,7 +287,7 @@ impl Keys {
         });
     }
 
-    /// Forgets changes that were shown long enough.
+    /// Removes expired highlights.
     fn fade(self) {
         let Some(inner) = self.inner() else { return };
         let now = monotonic_ms();

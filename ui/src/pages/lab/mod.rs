@@ -29,14 +29,14 @@ struct Lab {
     observed: HistorySignal,
     key: Memo<Option<String>>,
     lines: RwSignal<Vec<MemberReads>>,
-    /// Counts the readings: answers of an older one are dropped.
+    /// Number of the current round of reads. Responses from earlier rounds are ignored.
     round: RwSignal<u32>,
     /// When the last reading began.
     read_ms: RwSignal<Option<u64>>,
     /// The last action's result.
     message: RwSignal<String>,
     is_busy: RwSignal<bool>,
-    /// A run goes on while this is set.
+    /// True during a run; clearing it stops the run.
     is_running: RwSignal<bool>,
 }
 
@@ -159,8 +159,8 @@ impl Lab {
         });
     }
 
-    /// Counts the key up, on condition that nobody else has written it meanwhile. Returns the counter
-    /// and its revision.
+    /// Increments the key's counter with a compare-and-swap. Returns the new counter and its
+    /// revision.
     async fn write_probe(self, key: &str) -> Result<(u64, u64), String> {
         let own = Replica {
             address: None,
@@ -202,7 +202,7 @@ pub(crate) fn page() -> View {
         if members.with(Vec::is_empty) {
             return;
         }
-        // Another key is another experiment.
+        // Changing the key resets the experiment.
         lab.is_running.set(false);
         lab.lines.set(Vec::new());
         if let Some(key) = key {
@@ -355,7 +355,7 @@ fn names(lab: Lab) -> Vec<String> {
         .with(|lines| lines.iter().map(|line| line.node.clone()).collect())
 }
 
-/// Something of one member's line, tracked.
+/// Applies `of` to one member's results, with reactive tracking.
 fn of_line<T: Default>(lab: Lab, node: &str, of: impl FnOnce(&MemberReads) -> T) -> T {
     lab.lines.with(|lines| {
         let line = lines.iter().find(|line| line.node == node);
@@ -363,7 +363,7 @@ fn of_line<T: Default>(lab: Lab, node: &str, of: impl FnOnce(&MemberReads) -> T)
     })
 }
 
-/// The lines as they are, not tracked.
+/// Returns all members' results, untracked.
 fn lines_now(lab: Lab) -> Vec<MemberReads> {
     lab.lines.with_untracked(Clone::clone)
 }

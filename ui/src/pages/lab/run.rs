@@ -15,7 +15,7 @@ use crate::{
 
 use super::{Lab, lines_now, names, of_line};
 
-/// Size of a strip in its own units.
+/// Size of a strip in SVG units.
 const WIDTH: u64 = 1_000;
 const HEIGHT: u64 = 28;
 
@@ -31,7 +31,7 @@ pub(super) fn start_button(lab: Lab) -> El {
         .on_click(within(start))
 }
 
-/// Stops the run that goes on.
+/// The button that stops the current run.
 pub(super) fn stop_button(lab: Lab) -> View {
     when(
         move || lab.is_running.get(),
@@ -74,7 +74,7 @@ async fn run(lab: Lab, key: String) {
     lab.is_busy.set(false);
 }
 
-/// Asks every node for its own state until it shows the counter.
+/// Polls every node with stale reads until the node returns the counter.
 async fn look(lab: Lab, key: &str, counter: u64, wrote: f64) {
     let lines = lines_now(lab);
     let tasks = lines.iter().map(|line| see(lab, key, line, counter, wrote));
@@ -84,7 +84,7 @@ async fn look(lab: Lab, key: &str, counter: u64, wrote: f64) {
 fn see(lab: Lab, key: &str, line: &MemberReads, counter: u64, wrote: f64) -> LocalTask {
     let (node, replica) = (line.node.clone(), Lab::replica(key, line));
     let is_known = line.http.is_empty() || lab.observed.may_ask(&line.http);
-    // It has not answered before in this run: asking again would hold up the others.
+    // Skip a node that already missed a write in this run: polling it would delay the others.
     let is_gone = line.strip.missed > 0;
     Box::pin(async move {
         let mut visible = None;

@@ -1,4 +1,4 @@
-//! Breaking a lock that somebody holds.
+//! Force-releasing a held lock.
 
 use conclave_shared::LockList;
 use gloo_net::http::Method;
@@ -109,7 +109,7 @@ fn name_field(typed: RwSignal<String>) -> El {
         )
 }
 
-/// Breaks the lock, and reads what it is then.
+/// Force-releases the lock and reads its new state.
 async fn release(name: &str) -> Result<LockList, ApiError> {
     let target = format!("/api/locks?name={}&force=true", escape(name));
     ApiWrite::of(Method::DELETE, target).send(|_| ()).await?;

@@ -25,10 +25,10 @@ use crate::{
 const READ_MS: u32 = 1_000;
 /// Delay that batches events before the list is reloaded, in milliseconds.
 const TOGETHER_MS: u32 = 50;
-/// Locks of one list.
+/// Maximum number of locks listed.
 const MOST: u32 = 200;
 
-/// What this screen knows.
+/// State of the Locks screen.
 #[derive(Debug, Clone, Copy)]
 struct LocksScreen {
     locks: RwSignal<LockTable>,
@@ -38,7 +38,7 @@ struct LocksScreen {
     now: RwSignal<f64>,
     selected: Memo<Option<String>>,
     prefix: Memo<Option<String>>,
-    /// The lock that is to be broken.
+    /// The lock to force-release.
     force: RwSignal<Option<String>>,
     /// The selected lock, where the list does not have it.
     beside: RwSignal<Option<LockInfo>>,
@@ -149,7 +149,7 @@ impl LocksScreen {
             "/api/locks?level=stale&limit={MOST}&prefix={}",
             escape(&prefix)
         );
-        // The list is as old as the moment before it was asked for.
+        // Timestamp the list before the request, so that its age is never underestimated.
         let requested_at = self.now.get_untracked();
         let list = FetchRequest::get(target)
             .timeout(3_000)
@@ -165,7 +165,7 @@ impl LocksScreen {
         self.read_selected().await;
     }
 
-    /// Reads the selected lock if the list does not have it: it may be filtered, or cut.
+    /// Fetches the selected lock if the filtered or truncated list omits it.
     async fn read_selected(self) {
         let name = self.selected.get_untracked();
         let name = name.filter(|name| self.locks.with_untracked(|locks| locks.get(name).is_none()));

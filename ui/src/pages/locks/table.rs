@@ -195,7 +195,7 @@ fn token(lock: RwSignal<LockInfo>) -> View {
     )
 }
 
-/// The bar that drains, and the time in words.
+/// Shows the remaining TTL as a bar and as text.
 pub(super) fn ttl(page: LocksScreen, lock: RwSignal<LockInfo>) -> El {
     let left = move || {
         let now = page.now.get();

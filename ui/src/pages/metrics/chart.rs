@@ -20,7 +20,7 @@ use crate::{
     model::metrics::catalogue::{CHARTS, Chart, ChartLine},
 };
 
-/// A chart's elements that follow the figures.
+/// The chart elements that are updated with each sample.
 struct Panel {
     chart: &'static Chart,
     entries: Vec<LegendEntry>,

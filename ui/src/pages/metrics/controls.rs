@@ -114,7 +114,7 @@ fn words(state: MetricsScreen) -> String {
     message.unwrap_or_else(|| "Loading metrics…".to_owned())
 }
 
-/// How near a mark is to the crosshair to be read out: a hundredth of the range, milliseconds.
+/// Maximum distance from the crosshair at which a mark is described: 1% of the range, milliseconds.
 const fn near_ms(seconds: usize) -> u64 {
     seconds as u64 * 10
 }

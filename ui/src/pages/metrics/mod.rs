@@ -40,7 +40,7 @@ pub(crate) fn page() -> View {
         .into()
 }
 
-/// All charts. The arrow keys move their crosshair, Enter holds it, Esc lets it go.
+/// All charts. The arrow keys move the crosshair, Enter pauses and Esc resumes.
 fn charts(state: MetricsScreen) -> View {
     let label = "Charts. Left and right move the crosshair, Enter pauses, Escape resumes.";
     el("div")

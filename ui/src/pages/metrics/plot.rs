@@ -19,11 +19,11 @@ use crate::{
     },
 };
 
-/// Labels of an axis, the zero among them.
+/// Maximum number of axis labels, including zero.
 const TICKS: usize = 5;
-/// Gaps that are labelled; the longest are.
+/// Maximum number of labelled gaps; the longest are chosen.
 const GAPS: usize = 4;
-/// Kinds of lines that can be told apart.
+/// Number of distinct line styles.
 const STYLES: usize = 6;
 
 /// The elements of a picture.
@@ -166,7 +166,7 @@ impl Plot {
     }
 }
 
-/// What all pictures have in common: the times, and what happened in them.
+/// Data shared by all plots: the time axis and its annotations.
 #[derive(Default)]
 pub(super) struct PlotFrame {
     leaders: String,
@@ -241,13 +241,13 @@ fn gaps(data: &MetricsSeries) -> [PlotGap; GAPS] {
     })
 }
 
-/// Returns whether a line is the one that is shown alone; none when no line of this chart is.
+/// Returns whether this line is the isolated one; `None` if the chart has no isolated line.
 pub(super) fn is_only(chart: &Chart, name: &str, only: Option<&str>) -> Option<bool> {
     let (id, line) = only?.split_once(':')?;
     (id == chart.id).then_some(line == name)
 }
 
-/// The line in this place of its chart.
+/// Creates the element for the chart's line at `index`.
 pub(super) fn line(index: usize) -> El {
     svg("path")
         .class("metrics-line")

@@ -29,15 +29,15 @@ const OVERLAP_S: u64 = 2;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MetricsScreen {
     data: StoredValue<Option<MetricsSeries>, LocalStorage>,
-    /// When the newest figures came, by a clock that never jumps, milliseconds.
+    /// When the newest samples arrived, on the monotonic clock, milliseconds.
     received_ms: StoredValue<f64, LocalStorage>,
-    /// Counts the changes of the figures.
+    /// Incremented whenever the samples change.
     pub(super) tick: RwSignal<u64>,
-    /// The count at which the pictures were drawn last.
+    /// The value of `tick` at the last redraw.
     pub(super) drawn: RwSignal<u64>,
     /// The point under the crosshair.
     pub(super) cursor: RwSignal<Option<u64>>,
-    /// The moment at which the charts are held, milliseconds since 1970.
+    /// The time at which the charts are paused, milliseconds since 1970.
     pub(super) held: Memo<Option<String>>,
     /// The one line that is shown of a chart, as `commit:p99`.
     pub(super) only: Memo<Option<String>>,
@@ -77,18 +77,18 @@ impl MetricsScreen {
         self.route.replace(self.route.current().with(name, value));
     }
 
-    /// The screen's address with another value under a name.
+    /// Returns the current URL with one query parameter changed.
     pub(super) fn address(self, name: &str, value: Option<&str>) -> Address {
         self.route.address().with(name, value)
     }
 
-    /// Gives the figures to `read`; nothing before the first.
+    /// Calls `read` with the samples; `None` until the first samples arrive.
     pub(super) fn read<R>(self, read: impl FnOnce(&MetricsSeries) -> R) -> Option<R> {
         let both = |data: &Option<MetricsSeries>| data.as_ref().map(read);
         self.data.try_with_value(both).flatten()
     }
 
-    /// Forgets all figures, because another range is wanted.
+    /// Discards all samples when the range changes.
     pub(super) fn forget(self) {
         self.data.try_set_value(None);
         self.drawn.set(0);
@@ -138,7 +138,7 @@ impl MetricsScreen {
         }
     }
 
-    /// How many of the newest seconds are wanted; none when all are.
+    /// Returns how many recent seconds to fetch; `None` means the whole range.
     fn missing_s(self) -> Option<u64> {
         self.read(|_| ())?;
         let since_ms = monotonic_ms() - self.received_ms.try_get_value()?;
@@ -151,7 +151,7 @@ impl MetricsScreen {
         Some(since_s.saturating_add(OVERLAP_S))
     }
 
-    /// Adds the newest seconds. False when they do not fit to the rest.
+    /// Appends new samples. Returns false if they do not line up with the existing ones.
     fn append(self, newer: MetricsSeries, range_s: u64) -> bool {
         let keep = usize::try_from(range_s).unwrap_or(usize::MAX);
         let appended = self.data.try_update_value(|held| match held {
@@ -171,7 +171,7 @@ impl MetricsScreen {
         self.data.try_set_value(Some(all));
         self.drawn.set(0);
         if held.is_some() && at.is_none() {
-            // That moment is no longer kept.
+            // The paused time is outside the retained range.
             self.say("at", None);
         }
         if let Some(at) = at {
@@ -207,7 +207,7 @@ impl MetricsScreen {
         format!("{}%", share.unwrap_or_default() * 100.0)
     }
 
-    /// Holds the charts at the crosshair's moment; they change no more until they are let go.
+    /// Pauses the charts at the crosshair's time.
     pub(super) fn hold(self) {
         let at = untrack(|| self.index());
         let Some(time) = self.read(|data| data.times.get(at).copied()).flatten() else {
@@ -217,7 +217,7 @@ impl MetricsScreen {
         self.say("at", Some(&time.to_string()));
     }
 
-    /// Lets the charts go on.
+    /// Resumes the charts.
     pub(super) fn let_go(self) {
         self.cursor.set(None);
         self.say("at", None);

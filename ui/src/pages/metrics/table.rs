@@ -1,4 +1,4 @@
-//! A chart as a table. Its cells follow the figures; its rows stay, so that it can be read and scrolled.
+//! A chart as a table. Cells are updated in place, so that reading and scrolling are not interrupted.
 
 use leptos::prelude::Get;
 
@@ -91,7 +91,7 @@ fn value(state: MetricsScreen, chart: &Chart, name: &str, row: usize) -> Option<
     value.flatten().map(|value| chart.unit.text(value))
 }
 
-/// Seconds of a row.
+/// Returns the number of seconds per row.
 fn block(points: usize) -> usize {
     points.div_ceil(ROWS).max(1)
 }

@@ -27,7 +27,7 @@ struct DialogState {
     is_busy: RwSignal<bool>,
     /// The user chose to proceed despite the loss of quorum.
     is_forced: RwSignal<bool>,
-    /// Force is needed, and would help.
+    /// True if the change was refused but can be forced.
     needs_force: RwSignal<bool>,
     typed: RwSignal<String>,
 }
@@ -45,7 +45,7 @@ impl DialogState {
         }
     }
 
-    /// Ends an attempt: closes the dialog and says the result, or says why there is none.
+    /// Closes the dialog and shows the result on success; otherwise shows the error.
     fn settle(self, result: Result<String, ApiError>) {
         self.is_busy.set(false);
         match result {
@@ -72,7 +72,7 @@ fn reason(failure: &ApiError) -> String {
     }
 }
 
-/// The dialogs of this screen; one is open while something is asked.
+/// This screen's confirmation dialogs; at most one is open.
 pub(super) fn dialogs(nodes: Nodes) -> View {
     dialog("Change membership", nodes.ask, move |ask: MemberDialog| {
         let state = DialogState::new(nodes);
@@ -115,7 +115,7 @@ fn planned(state: DialogState, ask: MemberDialog) -> View {
             .with(|plan| plan.as_ref().is_some_and(|plan| plan.allowed));
         let is_forced = state.needs_force.get() && state.is_forced.get();
         let is_named = !has_to_type || state.typed.with(|typed| *typed == expected);
-        // A refusal that came after the plan counts more than the plan.
+        // A refusal of the actual request overrides the dry run's result.
         let is_free = is_allowed && !state.needs_force.get();
         (is_free || is_forced) && is_named && !state.is_busy.get()
     };
@@ -202,7 +202,7 @@ fn quorums(state: DialogState) -> View {
     ])
 }
 
-/// The one refusal that a user may overrule.
+/// The option to force a removal despite the loss of quorum.
 fn force(state: DialogState, node: &str) -> View {
     let label = format!("Remove {node} anyway");
     when(
@@ -371,7 +371,7 @@ fn buttons(
         MemberCommand::Remove => "danger-button",
         _ => "primary",
     };
-    // The button is disabled while writes are; the fieldset while the form is incomplete.
+    // The button is disabled while writes are off; the fieldset is disabled while the form is incomplete.
     let confirm = writing_button(words)
         .class(class)
         .testid("confirm")

@@ -19,11 +19,11 @@ use crate::{
 
 use super::{MemberDialog, Nodes};
 
-/// Time between two looks at a member's own marks, milliseconds.
+/// Polling interval for a member's metric marks, milliseconds.
 const MARKS_EVERY_MS: u32 = 10_000;
 /// Marks that are shown.
 const MARKS: usize = 20;
-/// Height of the bar in its own units; its width is one for each entry.
+/// Height of the bar in SVG units. Each entry is one unit wide.
 const HEIGHT: &str = "12";
 
 /// Shows one member.
@@ -340,7 +340,7 @@ fn lines(changes: Vec<RoleChange>) -> Vec<String> {
     changes.into_iter().map(line).collect()
 }
 
-/// A list of lines, each of which begins with its moment.
+/// A list of timestamped lines.
 fn list(
     heading: &str,
     id: &str,

@@ -30,7 +30,7 @@ struct Nodes {
     observed: HistorySignal,
     probes: RwSignal<BTreeMap<String, Probe>>,
     rows: Memo<Vec<NodeRow>>,
-    /// What the open dialog asks.
+    /// The action that the open dialog confirms.
     ask: RwSignal<Option<MemberDialog>>,
 }
 
@@ -72,13 +72,13 @@ impl Nodes {
         }
     }
 
-    /// A text of one member's row, followed.
+    /// Returns reactive text derived from a member's row.
     fn text(self, name: &str, of: fn(&NodeRow) -> String) -> impl Fn() -> String + Clone + 'static {
         let name = name.to_owned();
         move || self.row(&name, of).unwrap_or_default()
     }
 
-    /// Something of one member's row, tracked; none when there is no such member.
+    /// Applies `of` to a member's row, with reactive tracking; `None` for an unknown member.
     fn row<T>(self, name: &str, of: impl FnOnce(&NodeRow) -> T) -> Option<T> {
         self.rows
             .with(|rows| rows.iter().find(|row| row.name == name).map(of))

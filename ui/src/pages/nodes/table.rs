@@ -94,7 +94,7 @@ fn body(nodes: Nodes, serving: Memo<String>, name: &str) -> El {
     el("tbody").child(row).child(note(nodes, name))
 }
 
-/// The row itself, with what tests and styles read.
+/// The row element, with the attributes that tests and styles use.
 fn row(nodes: Nodes, name: &str) -> El {
     let route = Route::from_context();
     let chosen = name.to_owned();
@@ -239,7 +239,7 @@ fn seat_of(
     move || nodes.row(&name, of).unwrap_or(NodeRole::Unknown)
 }
 
-/// A link to the same place of the member's own dashboard.
+/// A link to the same page on the member's own dashboard.
 fn open_its_dashboard(nodes: Nodes, name: &str) -> El {
     let address = nodes.text(name, |row| row.http.clone());
     let route = Route::from_context();

@@ -14,7 +14,7 @@ use crate::{
 const KEY: &str = "hello";
 const VALUE: &str = "Hello, conclave";
 
-/// Three lines, while there is no key.
+/// The getting-started hint, shown while there are no keys.
 pub(super) fn hint(live: Live) -> View {
     let is_empty = move || {
         live.status
@@ -89,7 +89,7 @@ fn lines() -> El {
         )
 }
 
-/// The same write for a shell.
+/// Returns the `curl` command that writes the example key.
 fn curl() -> String {
     let origin = window().location().origin().unwrap_or_default();
     format!("curl -X PUT --data-binary '{VALUE}' {origin}/api/keys/{KEY}")

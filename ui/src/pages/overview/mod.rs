@@ -219,9 +219,9 @@ fn listen(live: Live, shared: OverviewState) {
     });
 }
 
-/// Runs `begin` each time that this becomes true; what it starts ends when it is false.
+/// Runs `begin` whenever `is_true` becomes true, and cancels its tasks when `is_true` becomes false.
 fn when_true(is_true: Memo<bool>, begin: impl Fn() + 'static) {
-    // An empty part of the page: its owner ends what runs.
+    // An empty view whose reactive scope owns the tasks.
     let part = when(
         move || is_true.get(),
         move || {

@@ -153,7 +153,7 @@ fn column_of(event: &web_sys::Event) -> Option<u64> {
     Some((share.clamp(0.0, 0.999) * COLUMNS as f64) as u64)
 }
 
-/// What stands at the column that the pointer is on.
+/// Describes the log entry under the pointer.
 fn readout(shared: OverviewState, pointed: RwSignal<Option<u64>>) -> String {
     let Some(index) = pointed.get() else {
         return "The last 256 entries of each member".to_owned();

@@ -22,9 +22,9 @@ use crate::{
 };
 
 const SERIES: &str = "/api/metrics/series?range=5m&step=5s";
-/// Long enough to find out since when the leader leads.
+/// A range long enough to find the start of the leader's tenure.
 const LONG_SERIES: &str = "/api/metrics/series?range=15m&step=60s";
-/// Between two looks at the metrics, milliseconds.
+/// Polling interval for the metrics, milliseconds.
 const PACE_MS: u32 = 5_000;
 
 type Series = RwSignal<Option<Arc<MetricsSeries>>>;
@@ -165,7 +165,7 @@ fn figure(series: Series, word: &str, name: SeriesName, unit: &'static str) -> E
         )
 }
 
-/// Finds out since when the leader leads.
+/// Reads the start of the leader's tenure from the metrics.
 async fn learn(shared: OverviewState) {
     // Wait for the first heartbeat, which names the leader.
     while shared

@@ -19,12 +19,12 @@ use crate::{
     },
 };
 
-/// Side of a mark.
+/// Width and height of a member's icon.
 const MARK: f64 = 44.0;
-/// Radius of the table from which on the centre has room for large figures.
+/// Minimum diagram radius at which the centre fits large text.
 const ROOMY: f64 = 140.0;
 
-/// Draws the table as wide as there is room.
+/// Draws the diagram at the available width.
 pub(super) fn picture(shared: OverviewState) -> El {
     let frame = el("div").class("ov-table-frame");
     let width = width_of(&frame.element());

@@ -9,11 +9,11 @@ use web_sys::HtmlElement;
 use super::{Keys, KeysInner, ScrollTarget};
 use crate::{dom::after, model::keys::row::KeyRow};
 
-/// Longest text of open folders in the address.
+/// Maximum length of the list of open folders in the URL, bytes.
 const OPEN_BYTES: usize = 1_500;
 
 impl Keys {
-    /// Takes the element that scrolls.
+    /// Registers the scroll container.
     pub(in crate::pages::keys) fn take_list(self, list: HtmlElement) {
         if let Some(inner) = self.inner() {
             inner.borrow_mut().list = Some(list);
@@ -135,7 +135,7 @@ impl Keys {
         }
     }
 
-    /// Opens a closed folder, closes an open one, and says so in the address.
+    /// Toggles a folder and records the open folders in the URL.
     pub(in crate::pages::keys) fn toggle(self, folder: &str) {
         let mut open = String::new();
         self.change(|inner| {
@@ -153,7 +153,7 @@ impl Keys {
         self.change(|inner| inner.tree.read_on(level));
     }
 
-    /// Gives the focus to the active row, once it is there.
+    /// Focuses the active row once it is rendered.
     pub(in crate::pages::keys) fn focus(self) {
         self.run(|| {
             after(0, move || {
@@ -242,8 +242,7 @@ impl KeysInner {
     }
 }
 
-/// How far an element is scrolled, with the fractions that browsers have and `scrollTop` of `web_sys`
-/// has not.
+/// Returns an element's fractional scroll offset, which the `web_sys` getter would truncate.
 fn scroll_top(element: &HtmlElement) -> f64 {
     let top = js_sys::Reflect::get(element, &"scrollTop".into());
     top.ok().and_then(|top| top.as_f64()).unwrap_or_default()

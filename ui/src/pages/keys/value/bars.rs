@@ -13,7 +13,7 @@ use crate::{
     },
 };
 
-/// Shows them all, the gravest first.
+/// Shows all notices, most severe first.
 pub(super) fn bars(work: KeyEditor) -> View {
     let part = move |say: fn(&EditState) -> bool, body: fn(KeyEditor) -> View| {
         switch(

@@ -18,7 +18,7 @@ use crate::{
     parts::pieces,
 };
 
-/// Chunks that are drawn; of more, only whole texts can be taken.
+/// Maximum chunks rendered. Above this, the user can only choose a whole text.
 const MOST_CHUNKS: usize = 300;
 /// Lines of one chunk that are drawn.
 const MOST_LINES: usize = 300;
@@ -35,9 +35,9 @@ const fn of_side(side: Side) -> (&'static str, &'static str) {
     }
 }
 
-/// Shows the comparison, and what can be made of it.
+/// Shows the comparison and the actions that resolve the conflict.
 pub(super) fn compare(work: KeyEditor) -> View {
-    // Made once for a comparison; the choices in it follow the state.
+    // Built once per comparison; only the chosen sides are reactive.
     let compared = work.state.with_untracked(|state| state.compared.clone());
     let Some(compared) = compared else {
         return View::none();

@@ -20,14 +20,14 @@ use crate::{
     route::Route,
 };
 
-/// A larger value is shown in part first, bytes.
+/// Values larger than this many bytes are initially shown truncated.
 const WHOLE_WITHIN: usize = 256 << 10;
-/// That part, bytes.
+/// Bytes shown of a truncated value.
 const PART: usize = 64 << 10;
 /// Maximum bytes read from a chosen file. This only bounds memory; the node enforces the value limit.
 const FILE_BYTES: u32 = 4 << 20;
 
-/// A way to look at a value.
+/// A value's display mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ValueMode {
     Json,
@@ -122,7 +122,7 @@ pub(super) fn editor(pane: Pane) -> View {
         .into()
 }
 
-/// Says where a text stops being JSON, and why.
+/// Describes a JSON syntax error and its position.
 pub(super) fn position(fault: &JsonError) -> String {
     format!(
         "Line {}, column {}: {}.",
@@ -374,7 +374,7 @@ fn format(work: KeyEditor) {
     }
 }
 
-/// The last segment of the key, which a file system takes as a name.
+/// Derives a valid file name from the key's last segment.
 fn file_name(key: &str, record: &KeyRecord) -> String {
     let last = key
         .rsplit('/')

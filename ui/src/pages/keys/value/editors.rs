@@ -20,7 +20,7 @@ use crate::{
     route::Route,
 };
 
-/// Before the title of a page with something unsaved.
+/// Prefix of the tab's title while there are unsaved changes.
 const DOT: &str = "● ";
 
 #[derive(Default)]
@@ -70,7 +70,7 @@ fn begin(key: &str) -> KeyEditor {
             // Runs after the shell has set the tab's title.
             after(0, mark_title);
         });
-        // What was read without a leader is read again when there is one.
+        // Reload a value that was read without a leader once a leader is available.
         effect(move || {
             let is_led = live.writes_off.with(Option::is_none);
             let is_poor = work.state.with_untracked(|state| match &state.found {

@@ -14,7 +14,7 @@ use crate::{
     route::Route,
 };
 
-/// Bytes of values that one page of history may have, about.
+/// Approximate limit on the value bytes in one page of history.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// The versions that are loaded, newest first.
@@ -57,7 +57,7 @@ fn opened(work: KeyEditor) -> View {
         newer: RwSignal::new(0),
         oldest: RwSignal::new(0),
     };
-    // Again with each new revision of the key.
+    // Reload whenever the key's revision changes.
     let known_revision = Memo::new(move |_| work.state.with(|state| state.known_revision()));
     effect(move || {
         // A memo that nobody reads is not computed.
@@ -111,7 +111,7 @@ impl VersionList {
         });
     }
 
-    /// Compares the two newest, unless the user has chosen two that are still there.
+    /// Selects the two newest versions, unless the user's selection still exists.
     fn choose(self, history: &KeyHistory) {
         let revisions: Vec<u64> = history
             .versions
@@ -133,7 +133,7 @@ impl VersionList {
         }
     }
 
-    /// Where the history begins, when something before was dropped.
+    /// Describes where the history starts, if older versions were compacted.
     fn start(self) -> String {
         match self.oldest.get_untracked() {
             0 => "Older versions are not kept.".to_owned(),

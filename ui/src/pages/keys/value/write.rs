@@ -56,7 +56,7 @@ pub(super) fn save(work: KeyEditor) {
     save_over(work, known_revision);
 }
 
-/// Saves the draft over a revision; 0: where there is no such key.
+/// Saves the draft if the key is at revision `over`; 0 means that the key must not exist.
 pub(super) fn save_over(work: KeyEditor, over: u64) {
     let now = work.state.with_untracked(|state| {
         let theirs = state.compared.as_ref().and_then(|c| c.theirs.clone());
@@ -114,7 +114,7 @@ fn content(draft: &Draft, opened: Option<&KeyRecord>) -> (Vec<u8>, String) {
     }
 }
 
-/// The record that a write has made, as far as its answer says.
+/// Builds the saved record from the write's response.
 fn saved(
     answer: &HttpReply,
     bytes: Vec<u8>,
