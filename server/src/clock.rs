@@ -1,5 +1,4 @@
-//! The only place that reads a clock. Everything that decides something replicated gets its time
-//! from the log instead (invariant 1).
+//! The only place that reads a clock. Replicated decisions take their time from the log instead (invariant 1).
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

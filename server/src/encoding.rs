@@ -12,7 +12,7 @@ use serde::Serialize;
 ///
 /// # Errors
 ///
-/// The type has no encoding, which is a bug; the buffer may end with a part of it.
+/// Serialisation failed, which is a bug. The buffer may end with a partial encoding.
 pub(crate) fn append<T: Serialize>(value: &T, buffer: &mut impl BufMut) -> io::Result<()> {
     postcard::serialize_with_flavor(value, AppendBuffer(buffer)).map_err(io::Error::other)
 }

@@ -43,7 +43,7 @@ mod tests {
         paths.iter().map(|path| fs::read(path).unwrap()).collect()
     }
 
-    /// An input that is shown when it makes its target panic.
+    /// Prints the input if the fuzz target panics.
     struct PanicInput<'a>(&'a str, &'a [u8]);
 
     impl Drop for PanicInput<'_> {
@@ -61,7 +61,7 @@ mod tests {
     }
 
     impl Xorshift {
-        /// Changes an input in one place.
+        /// Applies one random mutation to an input.
         fn mutate(&mut self, input: &mut Vec<u8>, other: &[u8]) {
             if input.is_empty() {
                 input.extend_from_slice(other);
@@ -85,7 +85,7 @@ mod tests {
         }
     }
 
-    /// Replay with `CONCLAVE_FUZZ_SEED`, as a failure has printed it.
+    /// To replay a failure, set `CONCLAVE_FUZZ_SEED` to the random seed that was printed.
     #[test]
     fn no_target_panics_on_its_seeds_and_on_what_is_made_of_them() {
         let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
@@ -108,7 +108,7 @@ mod tests {
         }
     }
 
-    /// After a change of a format `CONCLAVE_WRITE_SEEDS=1` writes them again; those of `http` are text.
+    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. The `http` corpus is plain text.
     #[test]
     fn the_seeds_are_what_this_version_writes() {
         #[expect(clippy::disallowed_methods, reason = "asked for by a person")]

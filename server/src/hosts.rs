@@ -3,12 +3,12 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Asks the resolver. `localhost` also works without one and without `/etc/hosts`, as in an empty container (RFC 6761,
-/// section 6.3).
+/// Resolves a host name. `localhost` works even without a resolver and without `/etc/hosts`, as in an empty container
+/// (RFC 6761, section 6.3).
 ///
 /// # Errors
 ///
-/// The name is not known.
+/// The host name cannot be resolved.
 pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     match tokio::net::lookup_host((host, port)).await {
         Ok(found) => Ok(found.collect()),

@@ -48,7 +48,7 @@ pub enum Mutant {
     NoEarly = 18,
     /// M19: a copy of another node's keys omits the record of values overwritten before they arrived.
     CopyWithoutEarly = 19,
-    /// M20: a node goes on with a run of changes that it has read from its disk.
+    /// M20: a node continues a run of changes that it has read from its disk.
     RunFromDisk = 20,
     /// M21: a merge forgets the runs that have no live value left.
     EndedRunForgotten = 21,
@@ -113,7 +113,7 @@ mod chosen {
         })
     }
 
-    /// Digests with a seed of this process.
+    /// Hashes with a per-process random seed.
     pub(super) fn hash<T: Hash>(item: &T) -> u64 {
         static SEED: OnceLock<RandomState> = OnceLock::new();
         SEED.get_or_init(RandomState::new).hash_one(item)

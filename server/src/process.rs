@@ -16,8 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::signals;
 
-/// Exit statuses for a wrong command line, an output that cannot be written and a wrong configuration file, as
-/// BSD's `sysexits.h` has them.
+/// Exit statuses for a wrong command line, an output that cannot be written and a wrong configuration file, as BSD's
+/// `sysexits.h` defines them.
 const USAGE: u8 = 64;
 const OUTPUT: u8 = 74;
 const CONFIG: u8 = 78;

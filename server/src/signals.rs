@@ -14,14 +14,14 @@ use tokio_util::sync::CancellationToken;
 ///
 /// # Errors
 ///
-/// The kernel refuses a handler.
+/// A signal handler cannot be installed.
 pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut quit = signal(SignalKind::quit())?;
     let ends_with_terminal = has_terminal() && !ignores_hangup();
     let mut hangup = signal(SignalKind::hangup())?;
-    // With a handler they do nothing; without one they would end the process.
+    // Handle and ignore these signals, whose default action would terminate the process.
     let unused = [SignalKind::user_defined1(), SignalKind::user_defined2()];
     let unused: Vec<Signal> = unused.into_iter().map(signal).collect::<io::Result<_>>()?;
     Ok(tokio::spawn(async move {
@@ -54,6 +54,6 @@ fn ignores_hangup() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // The bit of a signal is its number less one, and SIGHUP is 1.
+    // Signal n is bit n - 1 of the mask, and SIGHUP is signal 1.
     mask.is_some_and(|mask| mask & 1 == 1)
 }

@@ -24,7 +24,7 @@ static REFUSED: AtomicU64 = AtomicU64::new(0);
 /// Lines dropped because the buffer was full.
 static CROWDED: OnceLock<ErrorCounter> = OnceLock::new();
 
-/// Writes the last lines when it is dropped, for at most a second.
+/// Flushes buffered lines on drop, waiting at most a second.
 #[derive(Debug)]
 pub struct Logging {
     _writer: WorkerGuard,
@@ -71,7 +71,7 @@ pub(crate) fn lost_lines() -> u64 {
 struct StandardError;
 
 impl Write for StandardError {
-    /// Takes a whole line.
+    /// Expects one whole line per call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if io::stderr().write_all(line).is_err() {
             REFUSED.fetch_add(1, Ordering::Relaxed);

@@ -4,7 +4,7 @@
 pub(crate) struct Xorshift(u64);
 
 impl Xorshift {
-    /// Takes the seed from an environment variable, or any, and prints it.
+    /// Reads the random seed from an environment variable, or picks one, and prints it.
     pub(crate) fn from_environment(variable: &str) -> Self {
         #[expect(
             clippy::disallowed_methods,

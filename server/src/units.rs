@@ -6,7 +6,7 @@ use bytesize::ByteSize;
 
 /// Parses a duration with units, such as `500ms`, `1h30m`, `1.5h` or `7d`.
 ///
-/// Months and years are refused: their length varies, and `1M` is easily meant as a minute.
+/// Months and years are refused: their length varies, and `1M` could be intended as one minute.
 pub(crate) fn duration(text: &str) -> Option<Duration> {
     let units = || {
         text.split(|c: char| !c.is_alphabetic())

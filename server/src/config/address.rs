@@ -79,7 +79,7 @@ impl HostPort {
     ///
     /// # Errors
     ///
-    /// The name is not known.
+    /// The host name cannot be resolved.
     pub async fn resolve(&self) -> std::io::Result<Vec<SocketAddr>> {
         let mut found = hosts::look_up(&self.host, self.port).await?;
         found.sort_unstable();

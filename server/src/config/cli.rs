@@ -249,7 +249,7 @@ pub struct Config {
     pub raft_options: RaftOptions,
     /// A clean stop removes the node from its cluster first.
     pub leave_on_stop: bool,
-    /// Clients' changes are refused.
+    /// Whether client writes are refused.
     pub read_only: bool,
     pub history: HistoryOptions,
     /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
@@ -309,7 +309,7 @@ pub enum ConfigError {
         limits::NODE_NAME_BYTES
     )]
     Env,
-    /// The configuration file cannot be used; the text names it, and the line.
+    /// The configuration file is unusable. The message names the file and the line.
     #[error("{0}")]
     File(String),
 }
@@ -397,7 +397,7 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     })
 }
 
-/// Returns the HTTP address and the Raft address that others dial.
+/// Returns the advertised HTTP and Raft addresses.
 fn advertised(
     flags: &Flags,
     compat_env: &CompatEnvironment,

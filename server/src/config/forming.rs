@@ -11,7 +11,7 @@ const CONSENS_PORT: &str = "3000";
 pub enum FormationMode {
     /// As a one-node cluster.
     Alone,
-    /// With the nodes at these HTTP addresses; this one's may be missing.
+    /// With the nodes at these HTTP addresses. The list need not include this node.
     List(Vec<HostPort>),
     /// With `expect` nodes of the same environment, found through mDNS.
     Discover { expect: u64 },
@@ -22,7 +22,7 @@ pub enum FormationMode {
 pub struct CompatEnvironment {
     /// `PORT`
     pub port: Option<String>,
-    /// `CLUSTER`, the URLs of the others.
+    /// `CLUSTER`, the URLs of the other nodes.
     pub cluster: Option<String>,
     /// `JOIN`
     pub join: Option<String>,

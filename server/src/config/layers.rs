@@ -44,7 +44,7 @@ impl fmt::Display for Source {
 /// Why parsing produced no configuration.
 #[derive(Debug)]
 pub(super) enum EarlyExit {
-    /// Help was asked for.
+    /// Help was requested.
     Show(String),
     Wrong(ConfigError),
 }
@@ -184,7 +184,7 @@ impl Layers {
                     format!("# id = {}", Value::from(name))
                 }
                 (None, None) => format!("# {key} ="),
-                // Also for a data directory that is given as DATA_DIR.
+                // This also covers a data directory given as DATA_DIR.
                 (_, Some((_, value))) => format!("{key} = {}", Value::from(value.as_str())),
                 (Some(value), None) => format!("{key} = {value}"),
             };

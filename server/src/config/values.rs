@@ -22,7 +22,7 @@ pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {
         .ok_or("must be between 50ms and 2s")
 }
 
-/// At least several elections long: a member that restarts must not be taken for a dead one.
+/// Must span several elections, so that a restarting member is not mistaken for a dead one.
 pub(super) fn dead_after(text: &str) -> Result<Duration, &'static str> {
     let value = duration(text)?;
     (value >= Duration::from_secs(5))

@@ -50,14 +50,14 @@ struct YzmaServer {
     db_path: Option<String>,
 }
 
-/// Returns whether a configuration file has this form.
+/// Returns whether a configuration file is in `YzmaDB`'s format.
 pub(super) fn is_it(text: &str) -> bool {
     text.trim_start_matches('\u{feff}')
         .trim_start()
         .starts_with('{')
 }
 
-/// Reads such a file.
+/// Parses a `YzmaDB` configuration file.
 ///
 /// # Errors
 ///
@@ -122,7 +122,7 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Setting>, String> {
     Ok(settings.into_iter().filter_map(setting).collect())
 }
 
-/// Returns the line of a field, or the first.
+/// Returns the line number of a field, or 1 if the field is not found.
 fn line_of(text: &str, field: &str) -> usize {
     let name = format!("\"{field}\"");
     text.lines()

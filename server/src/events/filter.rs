@@ -60,9 +60,9 @@ pub struct Filter {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Names {
-    /// Those that start with any of these; with none, all.
+    /// Names that start with any of these prefixes. An empty list matches all names.
     Prefixes(Vec<String>),
-    /// One key, and perhaps its immediate children below `key/`.
+    /// One key, and optionally its immediate children below `key/`.
     Key { key: String, children: bool },
 }
 
@@ -87,7 +87,7 @@ impl Filter {
         }
     }
 
-    /// Returns whether a change is wanted.
+    /// Returns whether the filter matches a change.
     #[must_use]
     pub fn matches(&self, change: &Change) -> bool {
         self.has(ChangeKind::of(change))
@@ -100,13 +100,13 @@ impl Filter {
             }
     }
 
-    /// Returns whether a kind is wanted at all.
+    /// Returns whether the filter includes this kind of change.
     #[must_use]
     pub const fn has(&self, kind: ChangeKind) -> bool {
         self.kinds & kind.bit() != 0
     }
 
-    /// Returns whether a key or a lock of this name is wanted.
+    /// Returns whether the filter matches this key or lock name.
     #[must_use]
     pub fn has_name(&self, name: &str) -> bool {
         self.names.contain(name)

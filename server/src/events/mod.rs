@@ -34,11 +34,11 @@ pub use selection::Selection;
 use ring::Ring;
 use selection::Selections;
 
-/// Most changes that go along with a snapshot, bytes.
+/// Maximum size of the changes included in a snapshot, in bytes.
 pub(crate) const TAIL_BYTES: usize = 8 << 20;
 /// Longest time that applying waits for an archive that cannot keep up.
 const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
-/// Readers that are served from the archive at the same time; the others wait for their turn.
+/// Maximum concurrent archive reads; further readers wait.
 const ARCHIVE_READS: usize = 4;
 
 /// Keeps the changes that the ring evicts.
@@ -54,7 +54,7 @@ pub trait Archive: Send + Sync {
     ///
     /// # Errors
     ///
-    /// The disk fails, or what was there is damaged.
+    /// The disk fails, or the archived data is corrupt.
     fn read(&self, after: u64, bytes: usize) -> io::Result<Vec<ChangeSet>>;
 
     /// Makes archived changes durable, as far as possible. Blocks.
@@ -79,7 +79,7 @@ pub enum EventBatch<C = Vec<Arc<RingEntry>>> {
     Gone { oldest: u64 },
 }
 
-/// The newest changes, for a snapshot: all of them after `floor`.
+/// The newest changes, for inclusion in a snapshot: every change after `floor`.
 #[derive(Debug, Default)]
 pub struct Tail {
     pub floor: u64,
@@ -93,13 +93,13 @@ pub struct Events(Arc<EventsInner>);
 #[derive(Default)]
 struct EventsInner {
     ring: parking_lot::RwLock<Ring>,
-    /// Locked after the ring.
+    /// Lock order: the ring first, then this mutex.
     selections: parking_lot::Mutex<Selections>,
     archive: OnceLock<Arc<dyn Archive>>,
     reads: Reads,
     /// Wakes readers after changes.
     published: Notify,
-    /// Wakes whoever waits for the archive to take something.
+    /// Wakes tasks that wait for the archive to make progress.
     archived: Notify,
 }
 
@@ -135,10 +135,9 @@ impl Events {
 
 /// For the state machine.
 impl Events {
-    /// Adds what a batch changed, and notes that everything up to `applied` is applied.
+    /// Publishes a batch's changes, and advances the applied index to `applied`.
     ///
-    /// Returns true when the archive must take something before more is published: see
-    /// [`Self::wait_for_archive`].
+    /// Returns true when the archive must catch up before more changes are published: see [`Self::wait_for_archive`].
     pub fn publish(&self, changes: Vec<ChangeSet>, applied: u64) -> bool {
         let is_empty = changes.is_empty();
         let is_full = {
@@ -232,13 +231,12 @@ impl Events {
 
 /// For the archive.
 impl Events {
-    /// Puts an archive behind the ring. Once; a second one is ignored.
+    /// Attaches an archive to the ring. Later calls are ignored.
     pub fn attach(&self, archive: Arc<dyn Archive>) {
         drop(self.0.archive.set(archive));
     }
 
-    /// Waits until there are changes after a revision, and returns what the ring has of them, within
-    /// `bytes`. Cancel safe.
+    /// Waits until there are changes after a revision, and returns those still in the ring, up to `bytes`. Cancel safe.
     ///
     /// Also returns the ring's floor. After a reset from a snapshot the floor may be above `revision`: then there
     /// is a gap, and the list may be empty.
@@ -270,7 +268,7 @@ impl Events {
 
 /// For readers.
 impl Events {
-    /// Returns the first revision from which on every change is kept.
+    /// Returns the oldest revision of the retained range.
     #[must_use]
     pub fn oldest(&self) -> u64 {
         let ring = self.0.ring.read().floor();
@@ -282,7 +280,7 @@ impl Events {
         archive.map_or(ring, |archive| archive.floor().min(ring)) + 1
     }
 
-    /// Returns the log index up to which everything is applied and its changes are here.
+    /// Returns the last log index that has been applied and published.
     #[must_use]
     pub fn applied(&self) -> u64 {
         self.0.ring.read().applied()

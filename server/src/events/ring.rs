@@ -10,7 +10,7 @@ use crate::state::ChangeSet;
 
 /// Size limit of the ring, bytes; the newest entry always stays.
 const BYTES: usize = 8 << 20;
-/// Entries that the ring keeps at most.
+/// Maximum number of entries in the ring.
 const ENTRIES: usize = 16_384;
 /// Ring size above which applying waits for the archive, bytes.
 const OVERFULL_BYTES: usize = 64 << 20;
@@ -25,7 +25,7 @@ pub enum Rendering {
 
 pub(super) const FORMS: usize = Rendering::Tansu as usize + 1;
 
-/// One revision's changes, with the bytes that readers are sent for them.
+/// One revision's changes, with their cached renderings.
 #[derive(Debug)]
 pub struct RingEntry {
     set: ChangeSet,
@@ -74,12 +74,12 @@ impl RingEntry {
 /// Entries in revision order, all of them after `floor`.
 #[derive(Debug)]
 pub(super) struct Ring {
-    /// Each with when it was published here.
+    /// The entries, each with the time at which this node published it.
     entries: VecDeque<(Instant, Arc<RingEntry>)>,
     bytes: usize,
     floor: u64,
     applied: u64,
-    /// Entries that are kept at most.
+    /// Maximum number of entries.
     most: usize,
 }
 
@@ -162,19 +162,19 @@ impl Ring {
         self.entries.iter().map(|(_, entry)| entry)
     }
 
-    /// Returns the revision after which every change is here.
+    /// Returns the revision after which the ring holds every change.
     pub(super) const fn floor(&self) -> u64 {
         self.floor
     }
 
-    /// Returns the revision of the newest entry, or where the ring starts.
+    /// Returns the revision of the newest entry, or the floor if the ring is empty.
     pub(super) fn last(&self) -> u64 {
         self.entries
             .back()
             .map_or(self.floor, |(_, entry)| entry.revision())
     }
 
-    /// Returns the revision of the newest entry that was published before a moment, or where the ring starts.
+    /// Returns the revision of the newest entry published earlier than `before`, or the floor if there is none.
     pub(super) fn newest(&self, before: Option<Instant>) -> u64 {
         let Some(before) = before else {
             return self.last();

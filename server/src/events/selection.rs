@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::filter::Filter;
 use super::ring::{FORMS, Rendering, RingEntry};
 
-/// Selections that are kept for further readers.
+/// Number of selections cached for other readers.
 const KEPT: usize = 16;
 /// Larger selections are not cached.
 const KEPT_BYTES: usize = 64 << 10;
@@ -21,7 +21,7 @@ pub struct Selection {
     /// The resume point, and the newest revision that was available.
     key: (u64, u64),
     filter: Filter,
-    /// The revision of the last change that was looked at.
+    /// The revision of the last change examined.
     upto: u64,
     entries: Vec<Arc<RingEntry>>,
     /// Each rendering is made once and shared by all readers.
@@ -82,7 +82,7 @@ impl Selection {
     }
 }
 
-/// The selections that were made last.
+/// A cache of the most recent selections.
 #[derive(Debug, Default)]
 pub(super) struct Selections(VecDeque<Arc<Selection>>);
 

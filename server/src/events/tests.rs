@@ -51,7 +51,7 @@ fn revisions(taken: &EventBatch) -> Vec<u64> {
     }
 }
 
-/// An archive in memory that takes only what it is told to.
+/// An in-memory archive that advances only when the test advances it.
 #[derive(Default)]
 struct FakeArchive {
     sets: Mutex<Vec<ChangeSet>>,
@@ -154,7 +154,7 @@ async fn what_the_archive_has_not_taken_stays_in_the_ring() {
     shelf.take(&events, 32);
     let floor = events.0.ring.read().floor();
     assert!(floor > 20, "{floor}");
-    // From the archive, and from the ring after it, without a gap.
+    // Changes come from the archive first, then from the ring, without a gap.
     let old = revisions(&events.take(0, 100, 1 << 20).await.unwrap());
     assert_eq!(old, (1..=32).collect::<Vec<_>>());
     assert_eq!(events.oldest(), 1);
@@ -193,14 +193,14 @@ async fn an_archive_that_stands_still_is_given_up() {
     assert!(events.oldest() > 1, "and history says since when it is");
 }
 
-/// As of a recursive delete of large values.
+/// A recursive delete of large values produces such a revision.
 #[tokio::test]
 async fn changes_of_one_revision_that_are_very_long_hold_up_nobody_once_they_are_taken() {
     let events = Events::default();
     let shelf = Arc::new(FakeArchive::default());
     events.attach(shelf.clone());
     assert!(events.publish(vec![set(1, 65 << 20)], 1));
-    // A snapshot must not have them: no record of it is so long.
+    // A snapshot must omit these changes: they exceed its record size limit.
     let tail = events.tail();
     assert_eq!((tail.floor, tail.entries.len()), (1, 0));
     shelf.take(&events, 1);

@@ -49,7 +49,7 @@ fn owned((name, value): (sled::IVec, sled::IVec)) -> IndexPair {
 }
 
 thread_local! {
-    /// A panic of this thread is caught and becomes an error.
+    /// Whether a panic on this thread will be caught and converted to an error.
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -70,7 +70,7 @@ fn print_only_what_is_not_caught() {
 ///
 /// # Errors
 ///
-/// Those of the function; a panic becomes `InvalidData`.
+/// Any error from `function`; a panic becomes `InvalidData`.
 pub(super) fn guarded<T>(function: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     print_only_what_is_not_caught();
     let before = IS_GUARDED.replace(true);
@@ -126,7 +126,7 @@ impl Index {
         }
     }
 
-    /// Returns the first one from `from` to `to`, both included.
+    /// Returns the first entry in `from..=to`.
     pub(super) fn first(&self, from: &[u8], to: &[u8]) -> io::Result<Option<IndexPair>> {
         if from > to {
             return Ok(None);
@@ -144,7 +144,7 @@ impl Index {
         }
     }
 
-    /// Returns the last one from `from` to `to`, both included.
+    /// Returns the last entry in `from..=to`.
     pub(super) fn last(&self, from: &[u8], to: &[u8]) -> io::Result<Option<IndexPair>> {
         if from > to {
             return Ok(None);

@@ -47,7 +47,7 @@ use writer::{PageWriter, TrimBacklog};
 const PULL_BYTES: usize = 1 << 20;
 /// Pause between reads of the ring, so that a busy node packs changes in batches.
 const GATHER: Duration = Duration::from_millis(20);
-/// The open page is stored when nothing has come for this long.
+/// The open page is stored when no change has arrived for this long.
 const IDLE: Duration = Duration::from_secs(5);
 /// Interval between free-space checks while the disk is full. Changes wait in the ring meanwhile.
 const ROOM: Duration = Duration::from_millis(100);
@@ -63,7 +63,7 @@ const SEGMENTS: u64 = 64;
 /// Retention limits. The oldest pages are trimmed while any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Newest revisions that are kept.
+    /// Number of revisions to retain.
     pub revisions: u64,
     /// Size of the change sets, bytes. Disk usage adds the index and up to one segment (16 MiB, or 1/64 of this).
     pub bytes: u64,
@@ -91,9 +91,9 @@ impl Limits {
 /// The range and size of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stats {
-    /// First revision that is kept, or will be the first one.
+    /// The oldest retained revision, or the next revision if the history is empty.
     pub oldest: u64,
-    /// Change sets that are kept.
+    /// Number of retained change sets.
     pub revisions: u64,
     /// Size on disk, or in memory with `-inmem`.
     pub bytes: u64,
@@ -104,10 +104,10 @@ pub struct Stats {
 pub struct History(Arc<HistoryInner>);
 
 struct HistoryInner {
-    /// Where it is kept; `None` in memory.
+    /// The store's directory; `None` for an in-memory history.
     path: Option<PathBuf>,
     limits: Limits,
-    /// `None` once it was closed.
+    /// `None` after the history is closed.
     store: RwLock<Option<Arc<Store>>>,
     /// Held while changing the store.
     writer: Mutex<PageWriter>,
@@ -139,7 +139,7 @@ impl History {
         recovery::open(path, owner, limits)
     }
 
-    /// Returns a history that is gone with the process.
+    /// Returns an in-memory history, which is lost when the process exits.
     #[must_use]
     pub fn in_memory(limits: Limits) -> Self {
         let bytes = limits.bytes.min(MEMORY_BYTES);

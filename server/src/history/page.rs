@@ -6,8 +6,8 @@
 //! ms                             revision up to which everything is durable, and where its pages end
 //! p [first u64]                  a page by its first revision: where it is, and its header
 //! e [length u16][key][rev u64]   where a key was deleted or expired
-//! t [second u64] -> revision     newest revision up to the end of that second of the wall clock, of
-//!                                the last one its first; the revisions rise with the seconds
+//! t [second u64] -> revision     newest revision up to the end of that second of the wall clock (for
+//!                                the last second, its first revision); revisions increase with time
 //! ```
 //!
 //! Numbers are big-endian, so index keys sort numerically. Pages are immutable. Each header has the running totals
@@ -25,18 +25,18 @@ use crate::state::{Change, ChangeSet};
 pub(super) const FORMAT: u8 = 2;
 /// Size above which a page is stored. Reading one change reads and decodes its page.
 pub(super) const BODY_BYTES: usize = 16 << 10;
-/// Where a page is, its header, and its checksum.
+/// Size of a page's index record: segment offset, header and checksum.
 const RECORD_BYTES: usize = 16 + 60 + 4;
 /// Largest set of changes that is kept, bytes: one command may delete 10,000 keys of any size.
 pub(super) const LONGEST_SET: usize = 256 << 20;
-/// Longest body: a page of one such set, whose encoding is shorter than its size in memory.
+/// Maximum body size. Fits the largest change set, whose encoding is smaller than its size in memory.
 const LONGEST_BODY: u32 = 1 << 30;
 
 pub(super) const META: &[u8] = b"m";
 pub(super) const META_FLOOR: &[u8] = b"mf";
 const META_SYNCED: &[u8] = b"ms";
 
-/// Revisions and bytes that were ever kept in a store.
+/// Running totals of the revisions and bytes ever written to a store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) revisions: u64,
@@ -56,9 +56,9 @@ pub(super) struct PageHeader {
     pub(super) before: Totals,
     /// Bytes counted against the size limit.
     pub(super) bytes: u64,
-    /// Newest wall clock time in it.
+    /// The newest wall clock time in the page.
     pub(super) wall_ms: u64,
-    /// Bytes of its change sets.
+    /// Size of the encoded change sets, in bytes.
     pub(super) body: u32,
 }
 
@@ -123,7 +123,7 @@ pub(super) fn ends(set: &ChangeSet) -> impl Iterator<Item = &str> {
 ///
 /// # Errors
 ///
-/// It has no encoding, which is a bug; the body may end with a part of it.
+/// Serialisation failed, which is a bug. The body may end with a partial encoding.
 pub(super) fn append(set: &ChangeSet, body: &mut Vec<u8>) -> io::Result<()> {
     encoding::append(set, body)
 }
@@ -144,7 +144,7 @@ pub(super) struct PageRecord {
     pub(super) first: u64,
     pub(super) header: PageHeader,
     pub(super) position: SegmentOffset,
-    /// Of the first revision, the header and the body.
+    /// Checksum of the first revision, the header and the body.
     crc: u32,
 }
 
@@ -297,7 +297,7 @@ pub(super) fn next(index: &Index, first: u64) -> io::Result<Option<PageRecord>> 
         .transpose()
 }
 
-/// Notes that everything up to a revision is durable, and where its pages end.
+/// Records the last durable revision and the end offset of its pages.
 ///
 /// # Errors
 ///
@@ -307,7 +307,7 @@ pub(super) fn note_synced(index: &Index, revision: u64, end: EndOffset) -> io::R
     index.insert(META_SYNCED, &numbers.concat())
 }
 
-/// Returns what [`note_synced`] noted last; zeros before that.
+/// Returns the values last recorded by [`note_synced`], or zeros if there are none.
 ///
 /// # Errors
 ///

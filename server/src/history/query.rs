@@ -38,7 +38,7 @@ pub struct Version {
     pub revision: u64,
     pub log_time_ms: u64,
     pub wall_time_ms: u64,
-    /// Name of the node that took the write from its client.
+    /// Name of the node that received the write from the client.
     pub origin: Arc<str>,
     /// The client's own label.
     pub client: Option<Arc<str>>,
@@ -65,7 +65,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// `Behind`, `TooFar` when nothing was found by then, or `Failed`.
+    /// `Behind`, `TooFar` if the page limit is reached before any version is found, or `Failed`.
     pub fn versions(
         &self,
         key: &str,
@@ -93,8 +93,8 @@ impl History {
         self.0.walk((key, PAGES), ask)
     }
 
-    /// Returns the newest revision whose wall clock time is not after `wall_ms`; 0 when all are.
-    /// Leaders' clocks may go back, so changes before it may be of a later time. Blocks.
+    /// Returns the newest revision written at or before `wall_ms`, or 0 if there is none. Leaders' clocks can go
+    /// backwards, so earlier revisions may have later times. Blocks.
     ///
     /// # Errors
     ///
@@ -210,11 +210,11 @@ pub(super) struct Walk<'a> {
     inner: &'a HistoryInner,
     store: &'a Store,
     key: &'a str,
-    /// The open page as it was at the beginning.
+    /// The open page as of the start of the query.
     open: Vec<Arc<RingEntry>>,
     /// The page that was read last: a key's next older change is often in it.
     page: Option<HistoryPage>,
-    /// Pages that it may read, and those that it has read.
+    /// The query's page limit. The next field counts the pages read.
     pages: u32,
     read: u32,
 }
@@ -228,14 +228,14 @@ enum VersionCursor {
     EndBefore(u64),
 }
 
-/// A change with what was before it.
+/// A change, with the key's previous record.
 struct VersionStep {
     version: Version,
     previous: Option<Arc<Record>>,
 }
 
 impl VersionStep {
-    /// Returns where the change before it is.
+    /// Returns a cursor to the key's previous change.
     fn older(&self) -> VersionCursor {
         match &self.previous {
             Some(previous) => VersionCursor::At(previous.mod_revision),
@@ -347,7 +347,7 @@ impl Walk<'_> {
             Some(revision) => page::number(&revision, 0)?,
             None => 0,
         };
-        // All changes between the two are of this second or a later one.
+        // All changes between `earlier` and `at` were made in this second or a later one.
         while at > earlier && at > self.inner.floor() {
             let Some(page) = self.page_of(at)? else {
                 break;
@@ -388,7 +388,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns the key's change at a revision, if that is kept and has one.
+    /// Returns the key's change at a revision; `None` if the revision was trimmed or did not change the key.
     fn step_at(&mut self, revision: u64) -> Result<Option<VersionStep>, HistoryError> {
         if revision <= self.inner.floor() || revision > self.inner.taken() {
             return Ok(None);
@@ -423,7 +423,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns the newest revision before `bound` at which the key ended, if that is kept.
+    /// Returns the newest retained revision before `bound` at which the key was deleted or expired.
     fn end_before(&self, bound: u64) -> io::Result<Option<u64>> {
         let ends = |entry: &&Arc<RingEntry>| {
             entry.revision() < bound && page::ends(entry.set()).any(|key| key == self.key)

@@ -18,7 +18,7 @@ const IN_USE: &str = "in-use";
 /// Number of newest pages verified at startup. Damage in older pages is detected when they are read.
 const CHECKED: usize = 256;
 
-/// What was found in a store.
+/// The state recovered from a store at startup.
 #[derive(Debug, Default)]
 pub(super) struct RecoveredHistory {
     pub(super) floor: u64,
@@ -137,7 +137,7 @@ fn recover(store: &Store, owner: &str) -> io::Result<RecoveredHistory> {
         None => 0,
     };
     let synced = cut(store)?;
-    // A gap is noted before anything after it is stored.
+    // A gap is recorded before any later change is stored.
     let taken = synced.max(gap);
     let Some(last) = page::at_or_below(index, u64::MAX)? else {
         return Ok(RecoveredHistory {
@@ -182,7 +182,7 @@ fn cut(store: &Store) -> io::Result<u64> {
     Ok(synced)
 }
 
-/// Checks that the newest pages are whole and follow each other.
+/// Checks that the newest pages are intact and contiguous.
 fn check(store: &Store, last: PageRecord, gap: u64) -> io::Result<()> {
     let mut this = last;
     for _ in 0..CHECKED {

@@ -20,7 +20,7 @@ use parking_lot::RwLock;
 
 use super::page::damaged;
 
-/// Where a page is.
+/// The location of a page.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SegmentOffset {
     pub(super) segment: u64,
@@ -33,9 +33,9 @@ pub(super) type EndOffset = SegmentOffset;
 /// Segments of one history. One writer at a time, any number of readers.
 #[derive(Debug)]
 pub(super) struct Segments {
-    /// `None` in memory.
+    /// `None` for an in-memory history.
     folder: Option<PathBuf>,
-    /// Size from which on the next page begins another segment, bytes.
+    /// Segment size in bytes at which the next page starts a new segment.
     segment_bytes: u64,
     all: RwLock<BTreeMap<u64, Arc<Segment>>>,
     /// The first segment that may have unsynced data.
@@ -160,7 +160,7 @@ impl Segments {
         Ok(Some(page))
     }
 
-    /// Removes the segments before one.
+    /// Removes the segments numbered below `number`.
     ///
     /// # Errors
     ///
@@ -194,7 +194,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Makes durable what was appended, and returns where it ends.
+    /// Syncs the appended pages, and returns the end offset.
     ///
     /// # Errors
     ///

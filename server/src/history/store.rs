@@ -16,7 +16,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// Opens what is in a directory. May panic: use [`super::index::guarded`].
+    /// Opens the store in a directory. May panic: use [`super::index::guarded`].
     ///
     /// # Errors
     ///

@@ -67,7 +67,7 @@ impl PageWriter {
         self.first.get_or_insert(set.revision);
     }
 
-    /// Returns what is kept now, the open page included.
+    /// Returns the retained totals, including the open page.
     fn kept(&self) -> Totals {
         let now = self.header.through();
         let front = self.front.map_or(self.header.before, |it| it.header.before);
@@ -117,8 +117,7 @@ impl PageWriter {
             index.insert(&page::time_name(self.second), &before.to_be_bytes())?;
         }
         while second < self.second {
-            // The clock went back: up to any of the seconds after this one, this revision is now
-            // the newest.
+            // The clock went backwards: this revision is now also the newest one for every later second in the index.
             index.remove(&page::time_name(self.second))?;
             let earlier = index.last(&page::time_name(0), &page::time_name(self.second))?;
             let earlier = earlier
@@ -183,7 +182,7 @@ impl HistoryInner {
         done.unwrap_or(TrimBacklog::Nothing)
     }
 
-    /// Removes more of what is above a limit.
+    /// Continues trimming pages that exceed a limit.
     pub(super) fn trim_more(&self) -> TrimBacklog {
         let mut writer = self.writer.lock();
         let done = self.using(|store| self.trim(store, &mut writer));
@@ -265,7 +264,7 @@ impl HistoryInner {
             ..writer.header
         };
         let stored = page::write(store, first, header, &writer.body)?;
-        // Nobody else writes to it.
+        // Only this task writes to the open page.
         let sets = self.open.read().clone();
         writer.index(&store.index, sets.iter().map(|entry| entry.set()))?;
         // Clear only after storing: readers check the open page first, so they never miss a change.

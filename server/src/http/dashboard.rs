@@ -48,7 +48,7 @@ const EMBEDDED: Embedded = include!(concat!(env!("OUT_DIR"), "/dashboard_files.r
 #[derive(Debug)]
 struct Embedded {
     build: &'static str,
-    /// Source expressions of the page's inline scripts, each after a space.
+    /// CSP source expressions for the page's inline scripts, each preceded by a space.
     script_hashes: &'static str,
     /// Sorted by name.
     files: &'static [Asset],
@@ -60,7 +60,7 @@ struct Asset {
     name: &'static str,
     /// Digest of the uncompressed content, hexadecimal.
     tag: &'static str,
-    /// Missing where the compressed copies are enough.
+    /// The uncompressed content; `None` if only compressed copies are embedded.
     identity: Option<&'static [u8]>,
     brotli: Option<&'static [u8]>,
     gzip: Option<&'static [u8]>,
@@ -79,7 +79,7 @@ pub(crate) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> R
     ready(EMBEDDED_FILES.answer(uri.path(), &headers, &members))
 }
 
-/// Returns the source expressions of members, each after a space.
+/// Returns CSP source expressions for the members, each preceded by a space.
 fn sources<'a>(addresses: impl Iterator<Item = &'a str>) -> String {
     let mut sources = String::new();
     for address in addresses.filter(|address| is_source(address)) {
@@ -212,7 +212,7 @@ impl Asset {
         format!("{}-{:016x}", self.tag, hasher.finish())
     }
 
-    /// Picks the encoding of the smallest copy that the client takes.
+    /// Picks the encoding of the smallest copy that the client accepts.
     fn negotiate(&self, headers: &HeaderMap) -> Option<&'static str> {
         let copies = [(BROTLI, self.brotli), (GZIP, self.gzip)];
         let mut usable = copies.into_iter().filter(|(_, copy)| copy.is_some());
@@ -240,7 +240,7 @@ fn unpacked(gzip: Option<&[u8]>) -> Bytes {
     content.into()
 }
 
-/// Returns whether a client takes an encoding: named or `*`, and not with a weight of zero.
+/// Returns whether the client accepts an encoding, by name or through `*`, with a non-zero weight.
 fn accepts(headers: &HeaderMap, encoding: &str) -> bool {
     let offers = headers
         .get_all(ACCEPT_ENCODING)

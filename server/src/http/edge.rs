@@ -70,7 +70,7 @@ impl fmt::Debug for Edge {
 }
 
 impl Edge {
-    /// Returns an edge without a node. `http_address` is what others dial, `host:port`.
+    /// Returns an edge without a node. `http_address` is the advertised `host:port`.
     #[must_use]
     pub fn new(options: HttpOptions, http_address: impl Into<String>) -> Self {
         Self::measured(options, http_address, Metrics::default())
@@ -170,7 +170,7 @@ impl Edge {
         self.0.whoami.load_full()
     }
 
-    /// Returns what the node waits for: until it is attached, or until it has a leader.
+    /// Returns what the node is waiting for while it is starting or has no leader.
     pub(crate) fn waiting(&self, status: Option<&NodeStatus>) -> Option<String> {
         match status {
             None => Some(self.0.starting.load().to_string()),
@@ -197,7 +197,7 @@ impl Edge {
         self.0.attached.notify_waiters();
     }
 
-    /// Makes the node not ready and refuses new writes; reads and running requests go on, streams end.
+    /// Makes the node not ready and refuses new writes; reads and running requests continue, streams end.
     pub fn drain(&self) {
         self.0.draining.cancel();
     }
@@ -252,7 +252,7 @@ impl Edge {
         }
     }
 
-    /// Returns what a request that needs a leader waits for now; `None` when there is one.
+    /// Returns why a request that needs a leader must wait; `None` if there is a leader.
     pub(crate) fn waits_for(&self) -> Option<String> {
         let status = self.node().ok().map(|node| node.status());
         self.waiting(status.as_ref())
@@ -271,7 +271,7 @@ impl Edge {
         self.node()
     }
 
-    /// Checks whether this node takes changes from clients at all.
+    /// Checks whether this node accepts client writes.
     ///
     /// # Errors
     ///

@@ -41,7 +41,7 @@ struct ErrorFields {
     redirect: Option<MemberAddress>,
 }
 
-/// Where a 307 leads; `http::service` completes it with the request's path and query.
+/// The target of a 307 redirect; `http::service` completes it with the request's path and query.
 #[derive(Debug, Clone)]
 pub(crate) struct LeaderLocation(pub(crate) String);
 
@@ -93,7 +93,7 @@ impl Failure {
         self
     }
 
-    /// Adds who holds a lock.
+    /// Adds the lock's holder.
     pub(crate) fn with_lock(mut self, lock: LockProblem) -> Self {
         self.more().lock = Some(lock);
         self

@@ -99,7 +99,7 @@ pub(super) async fn answer(service: RequestService, request: Request<Body>) {
         request.headers()
     );
     let is_head = request.method() == Method::HEAD;
-    // The dashboard, the probes and YzmaDB's API answer in their own forms.
+    // The dashboard, the probes and YzmaDB's API have their own error formats.
     let path = request.uri().path();
     let own_forms = ["/readyz", "/ui", "/keys", "/cluster"];
     let has_own_form = own_forms.iter().any(|form| path.starts_with(form));

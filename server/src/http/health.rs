@@ -44,7 +44,7 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
     answer(&uri, &checks)
 }
 
-/// The node's metrics for Prometheus; those of the process alone before the node is up.
+/// The node's metrics for Prometheus. During startup, only process metrics are available.
 pub(crate) async fn metrics(State(edge): State<Edge>) -> Result<Response, Failure> {
     let status = edge.node().ok().map(|node| node.status());
     let text = edge.metrics().exposition(status);

@@ -9,7 +9,7 @@ use super::routes::ROUTER;
 use crate::clock;
 use crate::metrics::{Level, Method, Metrics, RequestLabels, Route, Status};
 
-/// A request that is being answered.
+/// Times a request in progress.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestTimer {
     pub(crate) route: Route,

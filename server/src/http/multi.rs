@@ -109,7 +109,7 @@ pub(crate) fn context_of(key: &str, values: &[Sibling]) -> String {
     multi::context(key, values.iter().map(|value| value.name))
 }
 
-/// Adds the headers of an absent key to a refusal.
+/// Adds the headers for a missing key to an error response.
 pub(crate) fn absent(edge: &Edge, failure: Failure) -> axum::response::Response {
     let is_absent = failure.code() == ErrorCode::KeyNotFound;
     let response = axum::response::IntoResponse::into_response(failure);

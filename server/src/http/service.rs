@@ -22,7 +22,7 @@ use super::routing::ResponseFuture;
 use crate::clock;
 use crate::metrics::Metrics;
 
-/// Longest `Location` that a redirect is given.
+/// Maximum length of a redirect's `Location` header.
 const LOCATION_BYTES: usize = 16 << 10;
 
 /// Answers requests; cheap to clone.

@@ -66,7 +66,7 @@ pub(crate) fn write_resume_point(out: &mut BytesMut, id: u64) {
 /// Appends a comment, which fires no event.
 pub(crate) fn comment(out: &mut BytesMut, text: &str) {
     out.extend_from_slice(b": ");
-    // A line end would begin a field.
+    // A line break would start a new SSE field.
     let bytes = text.bytes();
     out.extend(bytes.map(|byte| {
         if matches!(byte, b'\r' | b'\n') {
@@ -101,7 +101,7 @@ pub(crate) trait EventFormat: Send + Sync + 'static {
     /// Appends one change.
     fn write_change(&self, out: &mut BytesMut, set: &ChangeSet, change: &Change, id: Option<u64>);
 
-    /// Appends anything but changes.
+    /// Appends any event other than a change.
     fn write_event(&self, out: &mut BytesMut, event: &WatchEvent);
 }
 
@@ -159,7 +159,7 @@ struct SseWriter<S> {
     out: BytesMut,
 }
 
-/// A revision that goes out in several pieces.
+/// A revision that is sent in several chunks.
 struct LargeRevision {
     selection: Arc<Selection>,
     /// Number of changes already written.
@@ -292,7 +292,7 @@ fn render(entry: &RingEntry, filter: &Filter, shape: &impl EventFormat) -> Bytes
     }
 }
 
-/// Responds with a stream of events. The first piece goes out at once.
+/// Responds with a stream of events. The first chunk is sent immediately.
 pub(crate) fn response(pieces: impl Stream<Item = Bytes> + Send + 'static) -> Response {
     use futures::StreamExt as _;
     let mut response = Response::new(Body::from_stream(pieces.map(Ok::<_, Infallible>)));

@@ -420,7 +420,7 @@ impl TestApi {
     }
 }
 
-/// Reads until the text is there or the connection ends.
+/// Reads until `wanted` arrives or the connection closes.
 async fn read_until(stream: &mut TcpStream, wanted: &str) -> String {
     let mut text = String::new();
     let mut buffer = [0; 4096];

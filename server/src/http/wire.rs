@@ -33,7 +33,7 @@ pub(crate) enum ListDetail {
     KeysOnly,
 }
 
-/// Shows a record as it is at log time `now_ms`.
+/// Renders a record as of log time `now_ms`.
 pub(crate) fn envelope_ref<'a>(
     key: &'a str,
     record: &'a Record,
@@ -60,7 +60,7 @@ pub(crate) fn envelope_ref<'a>(
     }
 }
 
-/// Returns a record as the wire shows it at log time `now_ms`.
+/// Returns a record's wire representation as of log time `now_ms`.
 pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
     let shown = envelope_ref(key, record, ListDetail::Values, now_ms);
     Envelope {
@@ -101,8 +101,8 @@ pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
     response
 }
 
-/// Answers a read whose condition does not hold: 304 for `If-None-Match`, 412 for `If-Match` (RFC 9110
-/// §13.2.2). `None` for all others.
+/// Answers a read whose condition does not hold: 304 for `If-None-Match`, 412 for `If-Match` (RFC 9110 §13.2.2). `None`
+/// if the conditions hold.
 pub(crate) fn unmet(
     request_headers: &HeaderMap,
     key: &str,
@@ -184,8 +184,8 @@ pub(crate) fn key_not_found(key: &str, meta: AnswerMeta) -> Failure {
     Failure::new(ErrorCode::KeyNotFound, format!("there is no key `{key}`")).with_meta(meta)
 }
 
-/// Passes an applied outcome on, and turns a rejection into the response that goes with it. `subject` is the key or
-/// prefix that was to be written.
+/// Returns an applied outcome unchanged, and converts a rejection into its error response. `subject` is the key or
+/// prefix of the write.
 pub(crate) fn applied(subject: &str, answer: Answer<Outcome>) -> Result<Answer<Outcome>, Failure> {
     let Answer { value, meta } = answer;
     match value {
@@ -314,7 +314,7 @@ pub(crate) fn lock_held(
         .with_meta(meta)
 }
 
-/// Returns the holder of a lock as the wire shows it.
+/// Returns the wire representation of a lock's holder.
 pub(crate) fn held_by(holder: &HolderInfo) -> LockHolder {
     LockHolder {
         owner: holder.owner.to_string(),

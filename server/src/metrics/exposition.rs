@@ -1,7 +1,7 @@
 //! Every family that `/metrics` shows, declared with its unit and help, and their values.
 //!
-//! Text format of `OpenMetrics` 1.0, which `prometheus-client` writes. A combination of labels that has
-//! never occurred is not shown; its family is.
+//! Text format of `OpenMetrics` 1.0, which `prometheus-client` writes. A combination of labels that has never occurred
+//! is omitted, but its family is still declared.
 
 use std::fmt;
 use std::sync::atomic::Ordering;
@@ -308,7 +308,7 @@ impl Scrape {
     }
 
     fn replication(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
-        // While a member is replaced, two have its name; the samples of a family must differ.
+        // During a replacement, two members share a name, but a family's samples need distinct labels.
         let mut followers = std::collections::BTreeMap::new();
         let mut members = [("voter", 0_u64), ("learner", 0)];
         if let Some(status) = &self.status {

@@ -1,6 +1,6 @@
 //! Histograms that many threads record into with two atomic additions and no lock.
 //!
-//! `prometheus-client` has one of its own, but behind a mutex.
+//! The histogram of `prometheus-client` is not used, because it takes a mutex.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -95,13 +95,13 @@ impl BucketCounts {
         }))
     }
 
-    /// Returns the counts of both.
+    /// Returns the sum of both sets of counts.
     pub(super) fn and(&self, other: &Self) -> Self {
         Self(std::array::from_fn(|at| self.0[at] + other.0[at]))
     }
 
-    /// Returns the value that `share` of the records do not exceed, milliseconds, interpolated within
-    /// its bucket; `None` without records. Above 10 s it is 10 s.
+    /// Returns the `share` quantile in milliseconds, interpolated within its bucket and capped at 10 s; `None` if there
+    /// are no observations.
     pub(super) fn quantile_ms(&self, share: f64) -> Option<f64> {
         let total: u64 = self.0.iter().sum();
         if total == 0 {
@@ -149,7 +149,7 @@ impl Sizes {
     }
 }
 
-/// A histogram as the exposition wants it; the buckets are not cumulative.
+/// A histogram prepared for exposition; the buckets are not cumulative.
 #[derive(Debug)]
 pub(super) struct HistogramData {
     pub(super) sum: f64,
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_percentile_lies_in_the_bucket_of_its_rank() {
-        // 98 of about 1 ms, two of about 40 ms.
+        // 98 observations of about 1 ms, two of about 40 ms.
         let counts = recorded((0..98).map(|_| 900).chain([39_000, 39_500])).counts();
         let p50 = counts.quantile_ms(0.5).unwrap();
         assert!((0.7..=1.0).contains(&p50), "{p50}");

@@ -58,7 +58,7 @@ pub struct Metrics(Arc<MetricsInner>);
 
 #[derive(Debug)]
 struct MetricsInner {
-    /// The seconds of the series count from here.
+    /// The origin of the time series.
     started: Instant,
     started_wall_ms: u64,
     requests: RequestCounters,
@@ -70,11 +70,11 @@ struct MetricsInner {
     sync: Latencies,
     leader_changes: AtomicU64,
     watchers: AtomicU64,
-    /// Of the multi-master keys: number of keys, conflicts, missing changes, unsent changes, and copies received.
+    /// Multi-master metrics: number of keys, conflicts, missing changes, unsent changes, and copies received.
     multi: [AtomicU64; 5],
     /// The last count made while this node was the leader.
     dead_voters: AtomicU64,
-    /// Counts the lines that are missing in the log.
+    /// Returns the number of dropped log lines.
     lost_lines: OnceLock<fn() -> u64>,
     /// Locked by the sampler, by series requests, and on leader and membership changes.
     series: Mutex<SampleRing>,
@@ -133,20 +133,20 @@ impl Metrics {
         self.0.sync.record(duration);
     }
 
-    /// Counts a new leader or term, and marks it.
+    /// Counts a new leader or term, and marks the change on the charts.
     pub fn leader_changed(&self, text: String) {
         self.0.leader_changes.fetch_add(1, Ordering::Relaxed);
         self.mark(MarkKind::Leader, text);
     }
 
-    /// Notes how many multi-master keys there are, and how many of them have several values.
+    /// Records how many multi-master keys there are, and how many of them have several values.
     pub fn multi_keys(&self, keys: u64, conflicts: u64) {
         let [all, several, ..] = &self.0.multi;
         all.store(keys, Ordering::Relaxed);
         several.store(conflicts, Ordering::Relaxed);
     }
 
-    /// Notes how many changes of multi-master keys this node lacks, and how many only it has.
+    /// Records how many multi-master changes this node is missing, and how many no other node has yet.
     pub fn multi_exchange(&self, missing: u64, unsent: u64) {
         let [_, _, lacking, own, _] = &self.0.multi;
         lacking.store(missing, Ordering::Relaxed);
@@ -194,9 +194,9 @@ impl Drop for WatcherGauge {
     }
 }
 
-/// Showing.
+/// Reporting.
 impl Metrics {
-    /// Returns the watchers at this moment.
+    /// Returns the current number of watchers.
     #[must_use]
     pub fn watchers(&self) -> u64 {
         self.0.watchers.load(Ordering::Relaxed)
@@ -209,7 +209,7 @@ impl Metrics {
         Duration::from_secs(elapsed.as_secs() + 1).saturating_sub(elapsed)
     }
 
-    /// Appends this second's sample; a second one of the same second is dropped.
+    /// Appends the sample for the current second, unless that second already has one.
     pub fn sample(&self, status: &NodeStatus) {
         let resident = process::resident_bytes();
         let moment = CounterSample {

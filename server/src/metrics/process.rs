@@ -9,7 +9,7 @@ pub(super) fn resident_bytes() -> Option<u64> {
     Some(resident * rustix::param::page_size() as u64)
 }
 
-/// Returns the open file descriptors, the one that counts them not included.
+/// Returns the number of open file descriptors, excluding the one used for counting.
 pub(super) fn open_fds() -> Option<u64> {
     let open = fs::read_dir("/proc/self/fd").ok()?.count() as u64;
     Some(open.saturating_sub(1))

@@ -31,7 +31,7 @@ macro_rules! labels {
 }
 
 labels! {
-    /// A class of routes. Never a path: labels must stay few, whatever clients ask for.
+    /// A class of routes. Never a path: label cardinality must stay low, whatever clients request.
     Route {
         /// `/api/keys` and below.
         Keys = "keys",

@@ -12,7 +12,7 @@ use super::histogram::BucketCounts;
 use super::lag;
 use super::requests::{Level, Method, RequestLabels, Route, Status};
 
-/// Marks that are kept.
+/// Maximum number of chart marks retained.
 const MARKS: usize = 256;
 /// Followers in a sample: a leader's six voters and some learners.
 const FOLLOWERS: usize = 8;
@@ -68,7 +68,7 @@ pub(super) struct CounterSample {
 struct Sample {
     second: u64,
     values: [f64; SERIES],
-    /// Raft ids, 0 for none, and the entries they are behind.
+    /// Each follower's Raft id (0 for an unused slot) and its lag in entries.
     followers: [(u64, u64); FOLLOWERS],
 }
 
@@ -116,7 +116,7 @@ pub(super) struct SampleRing {
 }
 
 impl SampleRing {
-    /// Appends the sample of a second that has none.
+    /// Appends the sample for a second, unless that second already has one.
     pub(super) fn append(
         &mut self,
         now: CounterSample,
@@ -157,8 +157,8 @@ impl SampleRing {
         self.marks.push_back((at, kind, text));
     }
 
-    /// Returns the last second to show: this one, or the one before when this one's sample is about
-    /// to be taken.
+    /// Returns the last second to show: the current second, or the previous one if the current sample is about to be
+    /// taken.
     pub(super) fn newest_second(&self, elapsed: Duration) -> u64 {
         let now = elapsed.as_secs();
         let newest = self.samples.back().map_or(0, |sample| sample.second);
@@ -367,7 +367,7 @@ mod tests {
         }
     }
 
-    /// Samples of the given seconds: their number in keys, ten times as much applied.
+    /// Builds one sample per given second n, with n keys and an applied index of 10 × n.
     fn ring(seconds: impl IntoIterator<Item = u64>) -> SampleRing {
         let mut ring = SampleRing::default();
         for second in seconds {
@@ -403,7 +403,7 @@ mod tests {
         let series = shown(&ring, 8, 8, 1);
         let keys = [1, 2, 3, 0, 0, 0, 7, 8].map(|n| (n > 0).then_some(f64::from(n)));
         assert_eq!(points(&series, SeriesName::Keys), keys);
-        // The sample after the gap does not know its rate; the first one counts from the start.
+        // The sample after the gap has no rate. The first sample's rate is measured from the start.
         let none = None;
         let ten = Some(10.0);
         let applied = [ten, ten, ten, none, none, none, none, ten];
@@ -452,7 +452,7 @@ mod tests {
         let series = shown(&ring, 1_999, 900, 1);
         let keys = points(&series, SeriesName::Keys);
         assert_eq!((keys.len(), keys[0]), (900, Some(1_100.0)));
-        // A pause empties what is too old.
+        // After a pause, samples that are too old are dropped.
         let mut paused = ring;
         let sums = Cumulative::default();
         let at = Duration::from_secs(2_500);

@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 
 use super::state::ChangeId;
 
-/// A context without any name: of an absent key, and after a delete.
+/// The empty context, used for a missing key and after a delete.
 const NONE: &str = "none";
 
-/// Writes the context of values of a key.
+/// Encodes the context for the given values of a key.
 #[must_use]
 pub fn context(key: &str, names: impl IntoIterator<Item = ChangeId>) -> String {
     let mut names: Vec<_> = names.into_iter().collect();
@@ -25,7 +25,7 @@ pub fn context(key: &str, names: impl IntoIterator<Item = ChangeId>) -> String {
     text + &format!("{sum:08x}")
 }
 
-/// Reads a context; `None` for one that is damaged or of another key.
+/// Parses a context; `None` if it is corrupt or belongs to another key.
 #[must_use]
 pub fn parse(key: &str, text: &str) -> Option<Vec<ChangeId>> {
     if text == NONE {

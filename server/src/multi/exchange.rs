@@ -21,7 +21,7 @@ const FRAME_BYTES: usize = 256 << 10;
 /// How long a receiver must make no progress in another node's run before this node relays that run.
 const STILL: Duration = Duration::from_secs(1);
 
-/// From the receiver of changes.
+/// A message from the receiver of changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerReport {
     /// The receiver's last change in each run. The first report has all runs, later reports only updates.
@@ -30,7 +30,7 @@ pub enum PeerReport {
     Copy,
 }
 
-/// From the sender of changes. Variants are only appended.
+/// A message from the sender of changes. Add new variants only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SyncMessage {
     Changes(Vec<Arc<MultiChange>>),
@@ -76,25 +76,25 @@ fn last(of: &BTreeMap<u64, u64>, run: u64) -> u64 {
 }
 
 impl Outbox {
-    /// Takes a report of the receiver.
+    /// Records a progress report from the receiver.
     pub fn record_report(&mut self, seen: &[(u64, u64)]) {
         self.known.extend(seen.iter().copied());
         (self.has_first_report, self.has_new_report) = (true, true);
     }
 
-    /// Returns what the receiver has, by its reports.
+    /// Returns the receiver's reported progress.
     #[must_use]
     pub const fn known(&self) -> &BTreeMap<u64, u64> {
         &self.known
     }
 
-    /// Returns what is to be sent of this node's own run.
+    /// Returns the next batch to send from this node's own run.
     pub fn next_own(&mut self, view: &MultiView, now: Instant) -> NextBatch {
         let own = view.run.map(|run| (run, view.state.last(run)));
         self.next_of(own.into_iter(), view, now)
     }
 
-    /// Returns what is to be sent of all runs.
+    /// Returns the next batch to send from any run.
     pub fn next(&mut self, view: &MultiView, now: Instant) -> NextBatch {
         self.next_of(view.state.seen(), view, now)
     }
@@ -162,7 +162,7 @@ pub struct Frames {
 #[derive(Debug)]
 enum CopyCursor {
     Start,
-    /// After this key; `None`: at the first one.
+    /// Resume after this key, or start at the first key if `None`.
     After(Option<Key>),
     End,
     Over,

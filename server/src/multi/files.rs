@@ -34,7 +34,7 @@ pub(super) struct Files {
     directory: PathBuf,
     log: File,
     number: u64,
-    /// Since the last state file.
+    /// Log bytes written since the last state file.
     log_bytes: u64,
     state_bytes: u64,
 }
@@ -300,7 +300,7 @@ mod tests {
     use crate::multi::state::{ChangeId, Content, MultiWrite};
     use crate::state::{Key, shared};
 
-    /// Writes so many values, each in a record of its own, and returns what the state is then.
+    /// Writes `values` values, one per record, and returns the resulting state.
     fn fill(directory: &Path, run: u64, values: u64) -> (Files, ViewWriter) {
         let mut keeper = ViewWriter::default();
         let files = Files::load(directory, &mut keeper).unwrap();
@@ -394,7 +394,7 @@ mod tests {
         );
     }
 
-    /// What is stored opens in every later release.
+    /// Pins the record format, which every later release must be able to read.
     #[test]
     fn a_record_has_these_bytes() {
         let change = MultiChange {

@@ -64,7 +64,7 @@ pub enum Error {
     /// The files are damaged or cannot be written. The text names the file and what to do.
     #[error("{0}")]
     Closed(Arc<str>),
-    /// The disk failed while the write was made durable: the next start shows whether it is there.
+    /// The disk failed while persisting the write. Its outcome is unknown until the next start.
     #[error("the outcome of the write is unknown: {0}")]
     Unknown(Arc<str>),
     #[error("not enough free disk space for the write")]
@@ -93,7 +93,7 @@ pub struct MultiOutcome {
     pub name: ChangeId,
     /// This node had a value of the key before.
     pub had_value: bool,
-    /// Different values that the key has now.
+    /// Number of distinct values that the key now has.
     pub values: usize,
 }
 
@@ -115,7 +115,7 @@ struct MultiInner {
     jobs: Sender<Job>,
     waiting: Arc<Semaphore>,
     received: Arc<Semaphore>,
-    /// One copy at a time.
+    /// Allows only one incoming full copy at a time.
     copying: Arc<Semaphore>,
     backups: Arc<Semaphore>,
     reports: Mutex<Reports>,
@@ -193,7 +193,7 @@ impl Multi {
     ///
     /// # Errors
     ///
-    /// `Starting` after a while, and `Closed`.
+    /// `Starting` if the wait times out, and `Closed`.
     pub async fn state(&self) -> Result<MultiState, Error> {
         let opened = async {
             loop {
@@ -222,7 +222,7 @@ impl Multi {
         }
     }
 
-    /// Writes or deletes a key. It is on the disk when this returns.
+    /// Writes or deletes a key. The change is durable when this returns.
     ///
     /// # Errors
     ///
@@ -234,7 +234,7 @@ impl Multi {
         let permit = permit.map_err(|_full| Error::Overloaded)?;
         let admitted = self.0.shown.disk.admit(1, bytes, DiskWriter::Leader);
         let Some(admitted) = admitted else {
-            // No group follows that would refresh the free space.
+            // Refresh the free space here, because no group commit will follow to do so.
             self.0.shown.disk.look();
             return Err(Error::DiskFull);
         };
@@ -280,7 +280,7 @@ impl Multi {
     ///
     /// # Errors
     ///
-    /// The files are being read, or closed.
+    /// The files are still loading, or the key space is closed.
     pub fn view(&self) -> Result<MultiView, Error> {
         self.0.shown.view()
     }
@@ -329,7 +329,7 @@ impl Multi {
         self.0.copying.clone().try_acquire_owned().ok()
     }
 
-    /// Merges a copy that was received whole. Returns when it is on the disk.
+    /// Merges a fully received copy. Returns once the result is durable.
     pub async fn merge(&self, copy: StateCopy) {
         let (done, is_done) = oneshot::channel();
         if self.0.jobs.send(Job::Merge(copy, done)).is_ok() {
@@ -355,7 +355,7 @@ impl Multi {
             .record_report(member, seen, is_first, now);
     }
 
-    /// Notes that the connection to a member has ended.
+    /// Records that the connection to a member has ended.
     pub fn lost(&self, member: u64) {
         self.0.reports.lock().ended(member);
     }

@@ -7,7 +7,7 @@ use imbl::OrdMap;
 
 use super::state::{ChangeGap, ChangeId, MultiChange, MultiState};
 
-/// Bytes of changes that are kept.
+/// Size limit of the buffer of recent changes, in bytes.
 const KEPT_BYTES: usize = 16 << 20;
 /// Approximate overhead of a change, bytes.
 const CHANGE_BYTES: usize = 64;
@@ -25,7 +25,7 @@ pub struct MultiView {
 #[derive(Debug, Clone)]
 pub(super) struct ViewWriter {
     pub(super) view: MultiView,
-    /// The kept changes in the order in which they came.
+    /// The buffered changes, in arrival order.
     order: VecDeque<(ChangeId, usize)>,
     bytes: usize,
     most: usize,
@@ -38,7 +38,7 @@ impl Default for ViewWriter {
 }
 
 impl ViewWriter {
-    /// Keeps so many bytes of changes.
+    /// Creates a writer that buffers up to `most` bytes of changes.
     pub(super) fn keeping(most: usize) -> Self {
         Self {
             view: MultiView::default(),

@@ -15,7 +15,7 @@ use crate::encoding;
 
 const FORMAT: u8 = 1;
 const HEADER: usize = 12;
-/// Longest body. A group of writes and a part of the state are far smaller: a longer one is damage.
+/// Maximum body size. Valid records are far smaller, so a larger length indicates corruption.
 const BODY_BYTES: usize = 256 << 20;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {

@@ -16,7 +16,7 @@ pub(super) const RECENT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 struct PeerProgress {
     name: String,
-    /// The last change of each run that it has.
+    /// The member's last change in each run.
     seen: BTreeMap<u64, u64>,
     last_contact: Option<Instant>,
     /// The member's first report.
@@ -44,7 +44,7 @@ pub struct SyncStatus {
     pub covered: usize,
     /// Other members.
     pub members: usize,
-    /// Changes that a member has and this node has not.
+    /// Number of changes that another member has and this node lacks.
     pub missing: u64,
     /// Changes that no other member has.
     pub unsent: u64,
@@ -83,7 +83,7 @@ impl Reports {
         };
         member.last_contact = Some(now);
         if is_first {
-            // It may have lost its disk.
+            // The member may have lost its disk.
             member.seen.clear();
         }
         member.seen.extend(seen.iter().copied());

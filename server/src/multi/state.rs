@@ -24,7 +24,7 @@ use crate::state::{ContentType, Key, decode_shared};
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
 pub const VALUES: usize = 16;
 
-/// The name of a change, which is never given twice. A run begins with a node's first write after its start.
+/// The unique name of a change. A run begins with a node's first write after its start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChangeId {
     pub run: u64,
@@ -43,7 +43,7 @@ pub struct Content {
 /// One value of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sibling {
-    /// Of the change that wrote it.
+    /// The name of the change that wrote this value.
     pub name: ChangeId,
     pub content: Content,
     /// Wall clock of the node that took the write, milliseconds since 1970.
@@ -89,7 +89,7 @@ pub struct MultiWrite {
 pub enum WriteRefusal {
     /// There is nothing to delete.
     NotFound,
-    /// The key would have so many values.
+    /// The write would leave the key with this many values, which exceeds the limit.
     TooManyValues(usize),
 }
 
@@ -202,7 +202,7 @@ impl MultiState {
     ///
     /// # Errors
     ///
-    /// See [`WriteRefusal`]. Nothing has changed then, and the name is still free.
+    /// See [`WriteRefusal`]. The state is unchanged, and the change name stays unused.
     pub fn change(
         &self,
         name: ChangeId,

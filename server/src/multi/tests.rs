@@ -1,7 +1,7 @@
 //! Random schedules of several nodes, checked after every step, in memory and replayed from disk. The oracle uses
 //! only the journal of all changes and each node's `seen`, not the merge rules.
 //!
-//! Half of the schedules lose disks, put old ones back, and let disks lie.
+//! Half of the schedules lose disks, restore old disks, and lose synced writes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -19,12 +19,12 @@ use crate::state::{Key, shared};
 use crate::testing::Xorshift;
 
 const SCHEDULES: u64 = 2_000;
-/// With `CONCLAVE_TEST_FULL`.
+/// Number of schedules when `CONCLAVE_TEST_FULL` is set.
 const ALL_SCHEDULES: u64 = 1_000_000;
 const KEYS: [&str; 3] = ["x", "y", "z"];
 const START_MS: u64 = 10_000_000;
 
-/// Returns true in so many of a hundred cases.
+/// Returns true with a probability of `chance` percent.
 fn percent(random: &mut Xorshift, chance: usize) -> bool {
     random.below(100) < chance
 }
@@ -37,13 +37,13 @@ struct MultiNode {
     is_member: bool,
     clock_ms: u64,
     keeper: ViewWriter,
-    /// What the last state file has, the changes after it, and what follows from both.
+    /// The last state file's contents. The next fields hold the later changes and the resulting state.
     file: MultiState,
     log: Vec<Arc<MultiChange>>,
     disk: MultiState,
-    /// Steps until the state file is written that a copy needs, with what it has, and how much of the log is in it.
+    /// The pending state file for a copy: (steps remaining, contents, number of log changes covered).
     saving: Option<(usize, MultiState, usize)>,
-    /// The link over which a copy comes, and what has come.
+    /// The incoming copy, as (link, data received so far).
     copying: Option<(usize, StateCopy)>,
     /// Something has changed since the last check.
     is_unchecked: bool,
@@ -68,7 +68,7 @@ impl MultiNode {
         &self.keeper.view.state
     }
 
-    /// The process starts with what is on the disk.
+    /// Simulates a process start from the state on disk.
     fn start(&mut self, state: MultiState, recent: usize) {
         self.keeper = ViewWriter::keeping(recent);
         self.keeper.view.state = state.clone();
@@ -78,7 +78,7 @@ impl MultiNode {
         self.is_unchecked = true;
     }
 
-    /// The state file is written that has the first changes of the log.
+    /// Completes a state file that covers the first `changes` changes of the log.
     fn saved(&mut self, file: MultiState, changes: usize) {
         self.log.drain(..changes);
         (self.disk, self.file) = (file.clone(), file);
@@ -96,7 +96,7 @@ impl MultiNode {
         }
     }
 
-    /// Takes what came over a link; returns whether a copy is complete.
+    /// Handles a message from a link; returns whether a copy is complete.
     fn receive(&mut self, sent: SyncMessage) -> bool {
         match (sent, &mut self.copying) {
             (SyncMessage::Changes(changes), _) => {
@@ -118,7 +118,7 @@ impl MultiNode {
     }
 }
 
-/// One sends, the other reports what it has; a cut empties it.
+/// A link that carries changes one way and reports the other. Cutting it drops messages in flight.
 struct TestLink {
     from: usize,
     to: usize,
@@ -173,7 +173,7 @@ impl MultiSim {
         let view = &mut node.keeper.view;
         let run = *view.run.get_or_insert_with(|| {
             self.runs += 1;
-            // Not in the order in which they begin.
+            // Scramble run ids, so that they do not sort by start order.
             new_run(&view.state, self.runs.wrapping_mul(0x9e37_79b9_7f4a_7c15))
         });
         let name = ChangeId {
@@ -219,13 +219,13 @@ impl MultiSim {
         link.is_open = is_open;
     }
 
-    /// Sends what the other has not, and lets it take some of it.
+    /// Sends the changes that the receiver lacks, and delivers some of them.
     fn step(&mut self, at: usize, most: usize) {
         let link = &mut self.links[at];
         let seen: Vec<_> = self.nodes[link.to].state().seen().collect();
         link.outbox.record_report(&seen);
         let from = &self.nodes[link.from].keeper.view;
-        // Two steps are the time after which a receiver counts as standing still.
+        // A receiver counts as stalled after two steps.
         let now = self.began + Duration::from_millis(500) * u32::try_from(self.ticks).unwrap();
         // A sender that is busy with a copy sends nothing else.
         let is_copying = matches!(self.nodes[link.to].copying, Some((over, _)) if over == at);
@@ -247,7 +247,7 @@ impl MultiSim {
         }
         let to = &mut self.nodes[link.to];
         for _ in 0..most {
-            // After a copy members' changes wait for the state file.
+            // After a copy is merged, members' changes wait until the state file is written.
             if to.saving.is_some() {
                 return;
             }
@@ -294,7 +294,7 @@ impl MultiSim {
         }
     }
 
-    /// Checks that a state is what follows from the changes that it has seen.
+    /// Checks that a state matches the changes that it has seen.
     fn check(&self, state: &MultiState) {
         let covered = |name: ChangeId| name.n <= state.last(name.run);
         let taken = || self.journal.iter().filter(|change| covered(change.name));
@@ -321,7 +321,7 @@ impl MultiSim {
     }
 }
 
-/// Returns whether two states have seen, and show, the same.
+/// Returns whether two states have seen the same changes and hold the same values.
 fn is_same(one: &MultiState, other: &MultiState) -> bool {
     let live = |state: &MultiState| {
         state
@@ -355,7 +355,7 @@ fn play(seed: u64, has_bad_disks: bool, recent: usize) {
                 let (key, context) = one(&mut world.random, &read).clone();
                 let value = percent(&mut world.random, 50).then_some(now);
                 world.write(at, key, Some(context.clone()), value);
-                // Repeated through another node.
+                // Retry the write through another node.
                 let other = world.random.below(world.nodes.len());
                 world.write(other, key, Some(context), value);
             }

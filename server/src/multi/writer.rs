@@ -21,14 +21,14 @@ use crate::mutants::{self, Mutant};
 use crate::runtime;
 use crate::storage::Reservation;
 
-/// Jobs in one group.
+/// Maximum number of jobs in one group.
 const GROUP: usize = 4_096;
 /// Polling interval while a state file is being written.
 const LOOK: Duration = Duration::from_millis(5);
 /// Delay before retrying a failed state file.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Something that waits for this thread.
+/// Work queued for the writer thread.
 #[derive(Debug)]
 pub(super) enum Job {
     Write(WriteJob),
@@ -48,7 +48,7 @@ pub(super) struct WriteJob {
 /// Changes that a member has sent.
 pub(super) struct ChangesJob {
     pub(super) changes: Vec<Arc<MultiChange>>,
-    /// Cancelled when one of them cannot be taken.
+    /// Cancelled if one of the changes cannot be applied.
     pub(super) failed: CancellationToken,
     pub(super) held: (OwnedSemaphorePermit, Reservation),
 }
@@ -73,7 +73,7 @@ impl std::fmt::Debug for ChangesJob {
 type JobResult = (WriteJob, Result<MultiOutcome, Error>);
 
 pub(super) struct MultiWriter {
-    /// `None`: nothing is written.
+    /// `None` if the keys are kept in memory only.
     directory: Option<PathBuf>,
     /// `None` until the first change.
     files: Option<Files>,
@@ -83,7 +83,7 @@ pub(super) struct MultiWriter {
     /// Set until a merged copy is durable in a state file. Members' changes may depend on the copy, so they wait.
     merging: Option<oneshot::Sender<()>>,
     waiting: VecDeque<Job>,
-    /// When a state file could not be written.
+    /// The time of the last failure to write a state file.
     failed: Option<Instant>,
 }
 
@@ -157,7 +157,7 @@ impl MultiWriter {
         Ok(group)
     }
 
-    /// Makes a group durable, shows it, and answers.
+    /// Syncs a group, publishes the new state, and responds.
     fn commit(&mut self, group: Vec<Job>) -> io::Result<()> {
         self.note_saved()?;
         if group.is_empty() {
@@ -166,7 +166,7 @@ impl MultiWriter {
         self.shown.disk.look();
         let (mut changes, mut answers, mut copy) = (Vec::new(), Vec::new(), None);
         let before = self.keeper.view.clone();
-        // Given back after the sync.
+        // Released after the sync.
         let mut held = Vec::new();
         for job in group {
             match job {
@@ -218,7 +218,7 @@ impl MultiWriter {
         }
     }
 
-    /// Makes a change of a client's write.
+    /// Converts a client's write into a change.
     fn change(&mut self, write: &MultiWrite) -> Result<(Arc<MultiChange>, MultiOutcome), Error> {
         let view = &mut self.keeper.view;
         let run = view

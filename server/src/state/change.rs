@@ -42,7 +42,7 @@ pub struct ClaimChange {
     pub kind: LockChangeKind,
     pub session: SessionId,
     pub owner: Arc<str>,
-    /// Name of the node that took the claim from its client.
+    /// Name of the node that received the claim from the client.
     pub node: Arc<str>,
     /// The fencing token that was given, or that has ended; `None` for a waiter.
     pub token: Option<u64>,
@@ -53,17 +53,17 @@ pub struct ClaimChange {
 /// How a claim on a lock changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockChangeKind {
-    /// It holds the lock now.
+    /// The session now holds the lock.
     Granted,
-    /// It waits in the queue now.
+    /// The session joined the queue.
     Queued,
-    /// Its holder released the lock.
+    /// The holder released the lock.
     Released,
-    /// Its holder did not renew it in time.
+    /// The holder did not renew its claim in time.
     Expired,
     /// The lock was released by force.
     Broken,
-    /// It waited and has left the queue, by itself or because it was not renewed.
+    /// A waiter left the queue, voluntarily or because its claim expired.
     Left,
 }
 
@@ -96,7 +96,7 @@ pub struct ChangeSet {
     /// The leader's wall clock when it proposed the entry, milliseconds since 1970; 0 for a change
     /// of the membership, which carries no time.
     pub wall_time_ms: u64,
-    /// Name of the node that took the write from its client.
+    /// Name of the node that received the write from the client.
     pub origin: Arc<str>,
     /// The client's own label.
     pub client: Option<Arc<str>>,

@@ -1,7 +1,7 @@
 //! The log format: what a client's write becomes before it is replicated.
 //!
-//! The encoding is positional. Enum variants are only ever appended; any other change takes a new
-//! format version in `storage::codec`, whose golden bytes fail first.
+//! The encoding is positional. Enum variants are only ever appended; any other change requires a new format version in
+//! `storage::codec`, whose golden tests detect such changes.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -106,10 +106,10 @@ impl RequestId {
     }
 }
 
-/// Most digits of a number in base 36.
+/// Maximum number of digits of a `u64` in base 36.
 const DIGITS: usize = 13;
 
-/// Pushes the digits of a number in base 36, the last one first.
+/// Pushes the digits of a number in base 36, least significant first.
 fn push_digits(number: u64, least: usize, push: &mut impl FnMut(u8)) {
     let (mut rest, mut pushed) = (number, 0);
     while rest > 0 || pushed < least {
@@ -182,8 +182,7 @@ impl fmt::Display for LockName {
     }
 }
 
-/// The id of one claim on one lock: the log index of the entry that made the claim, so it is never
-/// given twice.
+/// The id of one claim on one lock: the log index of the entry that made the claim, so it is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
@@ -242,13 +241,13 @@ impl Put {
 /// What a command does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
-    /// Writes one key if `condition` holds; a rejected condition answers with the current record.
+    /// Writes one key if `condition` holds; otherwise the rejection includes the current record.
     Put {
         put: Put,
         condition: KeyCondition,
         return_previous: bool,
     },
-    /// Writes several keys at one revision. Of a key named twice only the last value is written.
+    /// Writes several keys at one revision. If a key appears twice, the last value wins.
     PutMany { puts: Vec<Put> },
     /// Removes one key if `condition` holds.
     Delete {
@@ -256,11 +255,11 @@ pub enum Op {
         condition: KeyCondition,
         return_previous: bool,
     },
-    /// Removes every key that starts with `prefix`, or none if they are more than the limit.
+    /// Removes every key that starts with `prefix`, or none if their number exceeds the limit.
     DeletePrefix { prefix: String },
-    /// Makes a Raft id for a new data directory: the index of this entry, never given twice.
+    /// Allocates a Raft id for a new data directory. The id is this entry's index, so it is never reused.
     AllocateNode { name: Arc<str> },
-    /// Settles a request id: answers its outcome, or withdraws it so that it can never be applied.
+    /// Settles a request id: returns its outcome, or withdraws it so that it can never be applied.
     SettleRequest { id: RequestId },
     /// Runs one of two lists of operations atomically, depending on the conditions.
     Transaction(TxnCommand),
@@ -273,11 +272,11 @@ pub enum Op {
         /// Joins the queue if the lock is held.
         queue: bool,
     },
-    /// Starts the TTL of a claim again.
+    /// Resets a claim's TTL.
     RenewLock { lock: LockName, session: SessionId },
     /// As [`Self::RenewLock`] for claims that a node keeps alive for open connections.
     KeepClaims { claims: Vec<(LockName, SessionId)> },
-    /// Gives a lock back, leaves its queue, or breaks it.
+    /// Releases a lock, leaves its queue, or releases it by force.
     ReleaseLock { lock: LockName, by: Release },
     /// Advances log time and expires keys and claims. Only the leader proposes it.
     Tick,
@@ -291,12 +290,12 @@ pub enum Release {
         session: Option<SessionId>,
         token: Option<u64>,
     },
-    /// The holder's, whoever that is.
+    /// The current holder's claim, regardless of session.
     Break,
 }
 
 impl Op {
-    /// Returns the bytes of the keys and values in it, never more than its encoding has.
+    /// Returns the size of the operation's keys and values: a lower bound on its encoded size.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
@@ -324,9 +323,9 @@ pub struct Command {
     /// The leader's wall clock, milliseconds since 1970. For display and retention only.
     pub wall_time_ms: u64,
     pub request_id: RequestId,
-    /// Log index that the origin had applied when it took the write from its client.
+    /// Log index that the origin had applied when it received the write from the client.
     pub taken_at: u64,
-    /// Name of the node that took the write from its client.
+    /// Name of the node that received the write from the client.
     #[serde(deserialize_with = "texts::decode")]
     pub origin: Arc<str>,
     /// The client's own label, at most 64 bytes.

@@ -22,7 +22,7 @@ pub struct Record {
     pub mod_revision: u64,
     /// Writes since the key was created; the creation is 1.
     pub version: u64,
-    /// Name of the node that took the last write from its client.
+    /// Name of the node that received the last write from the client.
     #[serde(deserialize_with = "texts::decode")]
     pub origin: Arc<str>,
     /// Log time at which the key expires; `None`: never.
@@ -175,7 +175,7 @@ impl KeySpace {
     }
 }
 
-/// Returns whether a condition holds for a record, or for none.
+/// Returns whether a condition holds for a record, or for a missing key.
 pub(super) fn holds(condition: &KeyCondition, current: Option<&Record>) -> bool {
     condition
         .exists

@@ -1,7 +1,7 @@
 //! One page of an ordered listing: keys and folders of one frozen state, in byte order.
 //!
-//! Pure, and bounded in entries, in bytes of values and in keys walked for folder counts. It must
-//! not know cursors or pins: where a page ends is a text, [`Page::next`], and nothing else.
+//! Pure, and bounded in entries, in bytes of values and in keys walked for folder counts. This module is independent of
+//! cursors and pins: a page's end is just a string, [`Page::next`].
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use conclave_shared::limits;
 
 use super::{Key, Record, State};
 
-/// Keys that one page walks to count its folders; folders met later are capped sooner.
+/// Maximum keys scanned per page for folder counts. Later folders get only the remaining budget.
 const COUNT_BUDGET: u64 = 100_000;
 
 /// What to list, and how much of it.
@@ -21,9 +21,9 @@ pub struct Listing<'a> {
     pub delimiter: Option<&'a str>,
     /// First key or folder of the page. A start within a folder shows that folder.
     pub start: &'a str,
-    /// Most keys and folders together; at least one is returned.
+    /// Maximum number of keys and folders combined; at least one is returned.
     pub limit: usize,
-    /// Most bytes of keys and values; one entry may exceed it.
+    /// Maximum bytes of keys and values; one entry may exceed it.
     pub bytes: usize,
 }
 
@@ -93,8 +93,8 @@ pub fn count(state: &State, prefix: &str) -> u64 {
 
 /// Returns the smallest text above every text that starts with `prefix`.
 ///
-/// UTF-8 orders as its code points do, so the last code point that has a successor is replaced by
-/// it. `None` when there is no such text.
+/// UTF-8 sorts by code point, so this increments the last code point that can be incremented. Returns `None` if there
+/// is no such code point.
 #[must_use]
 pub fn after_prefix(prefix: &str) -> Option<String> {
     let mut text = prefix.to_owned();

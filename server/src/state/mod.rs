@@ -1,9 +1,8 @@
 //! The replicated state machine: pure, synchronous, no IO, no clock, no randomness, no logging.
 //!
-//! [`apply`] is a function of (state, requests, index, command) and nothing else (invariant 1). The
-//! maps of a [`State`] are persistent: cloning it freezes it in constant time, which is how listings
-//! and snapshots see one revision while applies go on. [`Requests`], which only a look-up and a
-//! snapshot read, is an ordinary table.
+//! [`apply`] is a function of (state, requests, index, command) and nothing else (invariant 1). The maps of a [`State`]
+//! are persistent: cloning it freezes it in constant time, which is how listings and snapshots see one revision while
+//! applying continues. [`Requests`], which only a look-up and a snapshot read, is an ordinary table.
 
 mod change;
 mod command;
@@ -37,7 +36,7 @@ pub use view::{Position, StateView};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApplyResult {
     pub outcome: Outcome,
-    /// What it changed, in the order of its operations; each key at most once.
+    /// What the command changed, in the order of its operations; each key at most once.
     pub changes: Vec<Change>,
 }
 

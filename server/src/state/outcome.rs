@@ -1,4 +1,4 @@
-//! Deterministic answers of apply, refusals included (invariant 2).
+//! Deterministic results of applying commands, including rejections (invariant 2).
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -27,17 +27,17 @@ pub enum Outcome {
     },
     /// A prefix was removed; `keys` may be 0, and then nothing changed.
     DeletedPrefix { revision: u64, keys: u64 },
-    /// A Raft id that no data directory ever had.
+    /// A new Raft id that has never been used.
     NodeAllocated { id: u64 },
     /// Nothing was changed.
     Rejected(Rejection),
     /// The final outcome of a request id.
     Settlement(SettledRequest),
-    /// The id was settled before: this is its first outcome again, without records.
+    /// The request id was already settled: this is the original outcome, without records.
     Replayed(#[serde(deserialize_with = "first_outcome")] Box<Self>),
     /// A transaction ran; `results` are those of the chosen branch, in order.
     Transaction {
-        /// All conditions held, so it was `then`.
+        /// All conditions held, so the `then` branch ran.
         succeeded: bool,
         /// Revision of the change, or the current revision if nothing changed.
         revision: u64,
@@ -56,7 +56,7 @@ pub enum Outcome {
         session: SessionId,
         /// Queue position, from 1.
         position: u64,
-        /// Who holds it; `None` in a replayed outcome.
+        /// The lock's holder; `None` in a replayed outcome.
         holder: Option<HolderInfo>,
     },
     /// A claim has ended.
@@ -85,7 +85,7 @@ fn first_outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Outco
 pub enum Rejection {
     /// The key to delete is absent.
     KeyNotFound,
-    /// The condition does not hold; `current` is the record it was held against.
+    /// The condition does not hold; `current` is the record it was checked against.
     PreconditionFailed { current: Option<Arc<Record>> },
     /// A recursive delete would remove more keys than one command may.
     TooManyKeys { keys: u64 },
@@ -98,8 +98,7 @@ pub enum Rejection {
     Forgotten { requested: u64 },
     /// Condition `at` of the transaction, from 0, does not hold, and it has no `else`.
     ConditionFailed { at: u64 },
-    /// The lock is held by another, and the caller does not wait. `holder` is `None` in a replayed
-    /// outcome.
+    /// The lock is held by another session, and the caller does not wait. `holder` is `None` in a replayed outcome.
     LockHeld {
         holder: Option<HolderInfo>,
         /// The queue position that the caller would have.
@@ -113,7 +112,7 @@ pub enum Rejection {
     TokenSuperseded { token: u64 },
     /// The guard's lock is not held under its token.
     LockNotHeld,
-    /// The values that the transaction would answer with are above the limit.
+    /// The values that the transaction would return exceed the size limit.
     ResultsTooLong { bytes: u64 },
 }
 

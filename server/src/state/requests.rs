@@ -16,13 +16,13 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::{Command, Op, Outcome, Rejection, RequestId, SessionId, Stamps};
 use crate::mutants::{self, Mutant};
 
-/// Ids that are kept whatever their age.
+/// Number of ids retained regardless of age.
 const KEPT: usize = 100_000;
 /// Maximum age of ids beyond [`KEPT`], milliseconds of log time.
 const LONGEST_MS: u64 = 10 * 60 * 1_000;
-/// Size of the table from which on no more than [`KEPT`] ids are kept.
+/// Once the table reaches this size, at most [`KEPT`] ids are retained.
 const BYTES: u64 = 16 << 20;
-/// Three numbers, and an outcome of one variant and at most four more, ten bytes each.
+/// Room for three `u64`s and an outcome: a variant tag and up to four numbers, at most ten bytes each.
 const HASHED_BYTES: usize = 3 * 8 + 5 * 10;
 /// Overhead of one entry, bytes.
 const ENTRY_BYTES: u64 = 96;
@@ -88,7 +88,7 @@ pub enum StoredOutcome {
 }
 
 impl StoredOutcome {
-    /// Returns what is kept of an outcome; `None` for one that belongs to no id.
+    /// Returns the stored form of an outcome; `None` for outcomes that are not stored by request id.
     fn of(outcome: &Outcome) -> Option<Self> {
         Some(match outcome {
             Outcome::Put { stamps, .. } => Self::Put(*stamps),
@@ -225,7 +225,7 @@ impl StoredOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettledRequest {
     pub id: RequestId,
-    /// Log index of the entry that settled it.
+    /// Log index of the entry that settled the request.
     pub index: u64,
     log_time_ms: u64,
     /// Digest of the request, to distinguish a retry from a different request with the same id.
@@ -250,7 +250,7 @@ pub struct Requests {
     first: u32,
     bytes: u64,
     hash: u64,
-    /// Log index of the newest entry that was forgotten.
+    /// Log index of the newest entry that was evicted.
     forgotten: u64,
 }
 
@@ -279,7 +279,7 @@ impl Requests {
         }
     }
 
-    /// Keeps the outcome of a command that was applied under an id of its own.
+    /// Stores an applied command's outcome under its request id.
     pub(super) fn keep(&mut self, index: u64, log_time_ms: u64, command: &Command, new: &Outcome) {
         // These commands are safe to repeat and need no entry.
         let is_repeatable = matches!(
@@ -301,7 +301,7 @@ impl Requests {
         }
     }
 
-    /// Settles an id for good: answers its outcome, or withdraws it.
+    /// Settles an id permanently: returns its outcome, or withdraws the id if it has none.
     pub(super) fn settle(&mut self, index: u64, log_time_ms: u64, id: &RequestId) -> Outcome {
         if let Some(known) = self.get(id) {
             return Outcome::Settlement(known.clone());
@@ -383,13 +383,13 @@ impl Requests {
         self.entries.is_empty()
     }
 
-    /// Returns a digest of all entries, kept incrementally as that of the keys.
+    /// Returns a digest of all entries, maintained incrementally like the key digest.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// Returns the log index of the newest outcome that was forgotten; 0 when none was.
+    /// Returns the log index of the newest evicted outcome, or 0 if none was evicted.
     #[must_use]
     pub const fn forgotten(&self) -> u64 {
         self.forgotten
@@ -404,7 +404,7 @@ impl Requests {
 
 /// Rebuilding from a snapshot.
 impl Requests {
-    /// Returns an empty table that has forgotten everything up to a log index.
+    /// Returns an empty table in which outcomes up to log index `forgotten` count as evicted.
     #[must_use]
     pub fn restore(forgotten: u64) -> Self {
         Self {
@@ -413,7 +413,7 @@ impl Requests {
         }
     }
 
-    /// Puts back one id of a snapshot; they come from the oldest to the newest.
+    /// Restores one entry from a snapshot. Entries must be restored oldest first.
     pub fn restore_entry(&mut self, entry: SettledRequest) {
         self.push(entry);
     }
@@ -433,7 +433,7 @@ fn size(entry: &SettledRequest) -> u64 {
 
 /// Digest of a request's stored encoding, which never changes for a given operation.
 fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
-    // An operation always has an encoding: its entry had one.
+    // Serialisation cannot fail: the operation was already encoded in its log entry.
     xxh3_64(&postcard::to_allocvec(&(op, guard)).unwrap_or_default())
 }
 
@@ -551,7 +551,7 @@ mod tests {
         let late = machine.put("r", "1");
         assert_eq!(late, Outcome::Rejected(Rejection::Withdrawn));
         assert!(machine.state.is_empty());
-        // Asked again, it is still what it was.
+        // Settling the id again returns the same outcome.
         let again = machine.apply("y", 0, 0, withdraw("r"));
         assert_eq!(again, Outcome::Settlement(mark));
     }

@@ -10,9 +10,9 @@ use serde::Deserializer;
 use serde::de::{Error, Visitor};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Texts that each thread remembers.
+/// Number of strings cached per thread.
 const REMEMBERED: usize = 64;
-/// Longest text that is remembered, bytes.
+/// Maximum length of a cached string, in bytes.
 const LONGEST: usize = 256;
 
 thread_local! {

@@ -16,7 +16,7 @@ pub struct TxnCommand {
     pub or_else: Option<Vec<TxnOp>>,
 }
 
-/// What must hold.
+/// A condition of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnCondition {
     Key {
@@ -30,7 +30,7 @@ pub enum TxnCondition {
     },
 }
 
-/// One operation; each sees what those before it did.
+/// One operation. Each sees the effects of the preceding operations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TxnOp {
     Get {
@@ -79,7 +79,7 @@ impl TxnCommand {
         self.conditions.len() + of(&self.then).max(or_else)
     }
 
-    /// Returns the bytes of the keys and values in it.
+    /// Returns the size of the transaction's keys and values, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let conditions = self.conditions.iter().map(|condition| match condition {
             TxnCondition::Key { key, condition } => {

@@ -13,7 +13,7 @@ pub struct StateView {
     pub applied_term: u64,
     /// Digest of the request table at that index.
     pub requests_hash: u64,
-    /// Log index of the oldest outcome kept in it.
+    /// Log index of the oldest outcome in the request table.
     pub oldest_outcome: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ pub struct Position {
 }
 
 impl StateView {
-    /// Returns where in the log it is.
+    /// Returns the view's log position.
     #[must_use]
     pub const fn position(&self) -> Position {
         Position {
@@ -38,7 +38,7 @@ impl StateView {
         }
     }
 
-    /// Returns the digest of the whole replicated state; equal on nodes that have applied the same.
+    /// Returns the digest of the whole replicated state; equal on nodes that have applied the same entries.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.state.hash().wrapping_add(self.requests_hash)

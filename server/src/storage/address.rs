@@ -7,7 +7,7 @@ use super::DataDirectory;
 use super::directory::LOCK_FILE;
 
 impl DataDirectory {
-    /// Returns the HTTP address that was noted last; none in a directory of an earlier version.
+    /// Returns the last recorded HTTP address; `None` for a directory written by an earlier version.
     #[must_use]
     pub fn last_address(&self) -> Option<String> {
         let text = fs::read_to_string(self.path().join(LOCK_FILE)).ok()?;
@@ -15,7 +15,7 @@ impl DataDirectory {
         (!address.is_empty()).then(|| address.to_owned())
     }
 
-    /// Notes the HTTP address of this start. The directory stays locked.
+    /// Records the current HTTP address. The directory stays locked.
     ///
     /// # Errors
     ///

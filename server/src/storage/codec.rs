@@ -1,8 +1,8 @@
 //! Versioned encodings of everything this node writes to disk.
 //!
-//! A record is `[format u8][postcard bytes]`. Postcard is positional, so any change of a stored
-//! type that is not a variant appended at the end takes the next format number and a decoder for
-//! the old one. The golden bytes below fail first.
+//! A record is `[format u8][postcard bytes]`. Postcard is positional, so any change of a stored type that is not a
+//! variant appended at the end takes the next format number and a decoder for the old one. The golden tests below
+//! detect such changes.
 
 use std::io::{self, Read, Write};
 
@@ -21,7 +21,7 @@ const USUAL_BYTES: usize = 512;
 ///
 /// # Errors
 ///
-/// The type has no encoding, which is a bug.
+/// Serialisation failed, which is a bug.
 pub(super) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     let mut record = Vec::with_capacity(USUAL_BYTES);
     record.push(FORMAT);

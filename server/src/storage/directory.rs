@@ -34,15 +34,15 @@ const OWN_ENTRIES: [&str; 12] = [
 /// Name prefixes of damaged history folders, and of folders left by earlier identities.
 const SET_ASIDE: [&str; 2] = ["history.broken-", "left-"];
 
-/// How a node came to its cluster.
+/// How a node became a member of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Formation {
-    /// It made the cluster and is its first member.
+    /// The node created the cluster and is its first member.
     Formed,
-    /// A leader added it.
+    /// A leader added the node.
     Joined,
-    /// It was removed from the cluster.
+    /// The node was removed from the cluster.
     Removed,
 }
 
@@ -57,7 +57,7 @@ pub struct Identity {
     pub directory: Option<DirectoryId>,
     /// The founding members, if several nodes formed the cluster.
     pub founding: Option<Founding>,
-    /// It was invited, and has not yet seen a committed membership with itself in it.
+    /// The node was invited, but has not yet seen a committed membership that includes it.
     pub unconfirmed: bool,
 }
 
@@ -211,7 +211,7 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// It cannot be created, is no directory, holds files of somebody else, or is locked.
+    /// The path cannot be created, is not a directory, contains foreign files, or is locked.
     pub fn open(path: &Path) -> Result<Self, DirectoryError> {
         let io_error = |source| DirectoryError::Io {
             path: path.to_owned(),
@@ -233,7 +233,7 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// It is not there, cannot be read, or is locked.
+    /// The directory is missing, unreadable or locked.
     pub fn open_stopped(path: &Path) -> Result<Self, DirectoryError> {
         let io_error = |source| DirectoryError::Io {
             path: path.to_owned(),
@@ -252,7 +252,7 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// It cannot be read, or holds files of somebody else.
+    /// The directory is unreadable or contains foreign files.
     pub fn look_at(path: &Path) -> Result<Self, DirectoryError> {
         only_own_entries(path)?;
         Self::locked(path, None)
@@ -274,7 +274,7 @@ impl DataDirectory {
         })
     }
 
-    /// Returns where it is.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -344,7 +344,7 @@ impl DataDirectory {
         self.mark(|identity| identity.formation = Formation::Removed)
     }
 
-    /// Notes durably that the node has seen itself in a committed membership.
+    /// Records durably that the node has seen itself in a committed membership.
     ///
     /// # Errors
     ///
@@ -395,7 +395,7 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// It is damaged or of another format.
+    /// The file is corrupt or has an unsupported format.
     pub fn seeking(&self) -> Result<Option<SeekerState>, DirectoryError> {
         let path = self.path.clone();
         let text = match fs::read_to_string(path.join(SEEKING_FILE)) {
@@ -577,7 +577,7 @@ mod tests {
         for bit in 0..8 * whole.len() {
             let mut damaged = whole.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            // A file that is replaced in place is written to the disk at once, by some file systems.
+            // Remove the file first: some file systems flush immediately when a file is overwritten.
             fs::remove_file(&path).unwrap();
             fs::write(&path, &damaged).unwrap();
             match data.identity(Some("node0")) {

@@ -25,8 +25,8 @@ use rustix::fs::statvfs;
 const PART: u64 = 16;
 const LEAST: u64 = 8 << 20;
 const MOST: u64 = 128 << 20;
-/// Below this many reserves, every admission checks the free space: another process could fill the disk between two
-/// periodic checks.
+/// Below this multiple of the reserve, every admission checks the free space: another process could fill the disk
+/// between two periodic checks.
 const NEAR: u64 = 16;
 /// Bytes that a follower still accepts each time its disk becomes full, for entries already in flight. The log
 /// preallocates more than this (`Wal::secure`).
@@ -73,7 +73,7 @@ struct SpaceSample {
     state: DiskState,
 }
 
-/// Bytes that count as taken until this is dropped.
+/// Bytes that count as used until the reservation is dropped.
 #[derive(Debug)]
 pub struct Reservation(Option<(Arc<SpaceInner>, u64)>);
 
@@ -142,8 +142,7 @@ impl DiskSpace {
         })
     }
 
-    /// Admits entries whose payloads have `bytes`, or refuses them; they count as taken until the
-    /// result is dropped.
+    /// Admits or refuses entries with `bytes` of payload. The space counts as used until the result is dropped.
     #[must_use]
     pub fn admit(&self, entries: usize, bytes: usize, writer: WriterRole) -> Option<Reservation> {
         let Some(inner) = &self.0 else {
@@ -235,7 +234,7 @@ mod tests {
 
     const RESERVE: u64 = 1_000;
 
-    /// A file system with that much free, which nobody looks at any more.
+    /// A fake file system with `free` bytes free, a value that is never refreshed.
     fn with(free: u64) -> DiskSpace {
         DiskSpace(Some(Arc::new(SpaceInner {
             directory: PathBuf::from("/nowhere/at/all"),

@@ -27,12 +27,12 @@ const BLOCK: usize = 4_096;
 ///
 /// # Panics
 ///
-/// There is a defect.
+/// If the input exposes a bug.
 pub fn log_entry(bytes: &[u8]) {
     same_again::<Payload>(bytes);
     same_again::<LogId>(bytes);
     same_again::<Vote>(bytes);
-    // A file that does not even begin with a record tells nothing new, and a file costs time.
+    // Skip input that does not start with a record: writing a file is slow and would add no coverage.
     if RaftLogRecord::<WalTypes>::decode(bytes).is_ok() {
         opens(bytes);
     }
@@ -47,7 +47,7 @@ fn same_again<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8])
     assert_eq!(again, value);
 }
 
-/// Returns whether a log opens that has only this file. All entries of one that does are read.
+/// Returns whether a log consisting of only this file opens. If so, reads all its entries.
 fn opens(bytes: &[u8]) -> bool {
     let folder = scratch();
     let path = folder.path().join("raft");
@@ -82,11 +82,11 @@ fn scratch() -> TempDir {
     made.expect("a temporary folder")
 }
 
-/// Reads bytes as a snapshot: as they are, and with the checksums that their records should have.
+/// Parses bytes as a snapshot twice: unchanged, and with corrected checksums.
 ///
 /// # Panics
 ///
-/// There is a defect.
+/// If the input exposes a bug.
 pub fn snapshot(bytes: &[u8]) {
     loads(bytes);
     let mut corrected = bytes.to_vec();
@@ -285,7 +285,7 @@ pub(crate) mod tests {
         runtime.enable_all().build().unwrap().block_on(future)
     }
 
-    /// Returns the file of a log that entries were appended to, some of them in vain.
+    /// Returns the contents of a log file after appending entries and truncating some of them.
     async fn log_file(written: Vec<LogEntry>) -> Vec<u8> {
         let folder = scratch();
         let path = folder.path().join("raft");
@@ -296,7 +296,7 @@ pub(crate) mod tests {
         log.truncate_after(Some(id(1, last - 1))).await.unwrap();
         log.save_committed(Some(id(1, last - 1))).await.unwrap();
         log.purge(id(1, 1)).await.unwrap();
-        // Its sync takes along what is before it.
+        // Syncing the vote also syncs all earlier records.
         log.save_vote(&Vote::new(2, 3)).await.unwrap();
         let file = torn_tail::last_file(&path).unwrap().unwrap();
         fs::read(file).unwrap()

@@ -32,8 +32,8 @@ pub(super) enum Notify {
     Opening(mpsc::Sender<io::Result<()>>),
 }
 
-/// Answers exactly once. raft-log drops queued callbacks when its thread dies, and Raft would wait
-/// for ever: an unanswered waiter reports the failure when it is dropped.
+/// Reports a sync's result exactly once. raft-log drops queued callbacks when its thread dies, and Raft would wait for
+/// ever: an unanswered waiter reports the failure when it is dropped.
 pub(super) struct SyncWaiter(pub(super) Option<Notify>);
 
 impl SyncWaiter {
@@ -139,7 +139,7 @@ impl Syncs {
     }
 }
 
-/// One group commit. raft-log's thread tells it the result, or drops it when it dies.
+/// One group commit. raft-log's thread reports the result, or drops the group if the thread dies.
 pub(super) struct CommitGroup {
     waiters: Vec<SyncWaiter>,
     syncs: Option<Arc<Syncs>>,

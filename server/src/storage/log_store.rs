@@ -46,7 +46,7 @@ pub fn approximate_size(payload: &Payload) -> usize {
 #[derive(Debug, Clone)]
 pub enum LogStore {
     Durable(Wal),
-    /// `-inmem`: gone with the process.
+    /// `-inmem`: lost when the process exits.
     Memory(MemoryLog),
 }
 
@@ -252,7 +252,7 @@ mod tests {
         }
     }
 
-    /// Returns what a log says that has everything from `first` on, the last entry being `last`.
+    /// Returns the result of `never_voted` for a log that starts at index `first` and is blank except for `last`.
     async fn says(first: u64, last: Entry, voted_for: NodeId) -> bool {
         let memory = MemoryLog::default();
         if first > 0 {

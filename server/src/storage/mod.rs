@@ -87,7 +87,7 @@ impl Storage {
         })
     }
 
-    /// Returns storage that writes nothing and is gone with the process.
+    /// Returns in-memory storage, which is lost when the process exits.
     #[must_use]
     pub fn in_memory() -> Self {
         Self {
@@ -97,9 +97,9 @@ impl Storage {
     }
 }
 
-/// Returns true when this node may have granted a lease before it was restarted, and must stay
-/// silent until that has run out: it neither votes nor campaigns for one lease (invariant 14). The
-/// only voter of a cluster need not wait for itself.
+/// Returns true when this node may have granted a lease before it was restarted, and must wait for that lease to
+/// expire: it neither votes nor campaigns for one lease (invariant 14). The only voter of a cluster need not wait for
+/// itself.
 ///
 /// # Errors
 ///

@@ -23,7 +23,7 @@ struct MoveMarker {
 
 /// Storage must be closed.
 impl DataDirectory {
-    /// Moves everything of this identity into a folder of its own, `left-N`, and returns that.
+    /// Moves this identity's files into a new folder, `left-N`, and returns its path.
     ///
     /// # Errors
     ///
@@ -82,7 +82,7 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// The disk fails, or the mark is damaged.
+    /// The disk fails, or the marker file is damaged.
     pub fn undo_move(&self) -> io::Result<bool> {
         let mark = match fs::read(self.path().join(MOVING_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -177,7 +177,7 @@ mod tests {
         assert!(!data.undo_move().unwrap());
         assert_eq!(own(folder.path()), vec![Some("new".to_owned()); 4]);
         assert_eq!(own(&left), vec![Some("old".to_owned()); 4]);
-        // A join that is not finished goes back after all.
+        // An unfinished join is still rolled back.
         data.bring_back(&left).unwrap();
         assert_eq!(own(folder.path()), vec![Some("old".to_owned()); 4]);
     }

@@ -69,7 +69,7 @@ pub struct LogEnd {
     pub snapshot: u64,
     /// The stored commit index, which may lag behind the real one.
     pub committed: u64,
-    /// Highest term that it has voted in.
+    /// Highest term in which the node has voted.
     pub voted: u64,
 }
 
@@ -86,8 +86,8 @@ fn figures(meta: &SnapshotMeta, revision: u64, keys: u64, locks: u64) -> StateSu
     }
 }
 
-/// Returns the members that the newest snapshot of a data directory has, whether or not a node runs
-/// on it; none without a snapshot.
+/// Returns the members in a data directory's newest snapshot, or an empty list if there is no snapshot. Works even
+/// while a node is using the directory.
 ///
 /// # Errors
 ///
@@ -109,7 +109,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     ///
-    /// The file is damaged, was cut off or is no snapshot, or the disk fails.
+    /// The file is corrupt, truncated or not a snapshot, or the disk fails.
     pub fn figures(&self) -> io::Result<StateSummary> {
         let header = snapshot_file::verify(&self.file)?;
         Ok(figures(
@@ -126,7 +126,7 @@ impl FullState {
     ///
     /// # Errors
     ///
-    /// It is damaged, was cut off or is no snapshot, or the disk fails.
+    /// The file is corrupt, truncated or not a snapshot, or the disk fails.
     pub fn of_snapshot(file: &SnapshotFile) -> io::Result<Self> {
         let (meta, contents) = file.read()?;
         let Contents {
@@ -153,7 +153,7 @@ impl FullState {
     ///
     /// # Errors
     ///
-    /// A file is damaged (the text names it), there is nothing, or the disk fails.
+    /// A file is damaged (the error names it), the directory holds no data, or the disk fails.
     pub async fn of_directory(
         directory: &DataDirectory,
         scratch: &Path,
@@ -202,7 +202,7 @@ impl FullState {
         figures(&self.meta, self.state.revision(), keys, locks)
     }
 
-    /// Writes it as a snapshot and syncs the file. Blocks.
+    /// Writes the state as a snapshot and syncs the file. Blocks.
     ///
     /// # Errors
     ///
@@ -217,12 +217,12 @@ impl FullState {
         snapshot_file::write(file, meta, state, requests, tail)
     }
 
-    /// Makes it the data directory of a new cluster whose only member is `member`, in a term above
-    /// `term`. The identity is written last: a directory without one is never started.
+    /// Writes this state as the data directory of a new cluster whose only member is `member`, in a term above `term`.
+    /// The identity is written last: a directory without one is never started.
     ///
     /// # Errors
     ///
-    /// The directory cannot be made or holds something, or the disk fails.
+    /// The directory cannot be created or is not empty, or the disk fails.
     pub async fn found(self, path: &Path, member: &Member, term: u64) -> io::Result<Identity> {
         let directory = DataDirectory::open(path).map_err(io::Error::other)?;
         let last = LogPosition::of(self.meta.last_log_id);
@@ -261,7 +261,7 @@ impl FullState {
     }
 }
 
-/// Applies every entry of a log after what the machine has.
+/// Applies every log entry after the state machine's last applied index.
 async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io::Result<LogEnd> {
     if !files.is_dir() {
         return Ok(LogEnd {
@@ -301,7 +301,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
     })
 }
 
-/// Copies log files with their holes: where a power cut left one the log ends (`torn_tail`).
+/// Copies log files, preserving holes: a hole left by a power cut marks the end of the log (`torn_tail`).
 fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
     // This must come first: after a read, a hole looks like data.
     torn_tail::find(from)?;

@@ -27,9 +27,9 @@ pub(super) struct PublishedData {
 pub struct PublishedState {
     /// Only the state machine writes it, one batch at a time.
     pub(super) live: RwLock<PublishedData>,
-    /// Wakes those who wait for an index after each batch.
+    /// After each batch, wakes the tasks that wait for a log index.
     pub(super) applied: Notify,
-    /// The changes, for whoever watches.
+    /// The change stream for watchers.
     pub(super) events: Events,
     /// Voters of the newest applied membership.
     voters: ArcSwap<Vec<NodeId>>,
@@ -58,7 +58,7 @@ impl PublishedState {
         read(&self.live.read().view)
     }
 
-    /// Returns where in the log the newest revision is.
+    /// Returns the log position of the newest revision.
     #[must_use]
     pub fn position(&self) -> Position {
         self.read(StateView::position)
@@ -103,7 +103,7 @@ impl PublishedState {
         self.applied_bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns about how many bytes a snapshot would have at most.
+    /// Estimates an upper bound on a snapshot's size, in bytes.
     #[must_use]
     pub fn snapshot_estimate(&self) -> u64 {
         let live = self.live.read();

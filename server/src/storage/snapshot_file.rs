@@ -1,8 +1,7 @@
 //! The snapshot format: `[length u32][crc32 u32][record]` repeated, the header first.
 //!
-//! A file counts only when every record's checksum holds, as many records of each kind as the header
-//! says are there, nothing follows them, and the rebuilt state has the header's hash. A file that was
-//! cut off or damaged is therefore never loaded, wherever the damage is.
+//! A file is valid only if all checksums match, the record counts match the header, there is no trailing data, and the
+//! rebuilt state has the header's hash. A truncated or corrupt file is therefore never loaded.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -26,7 +25,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// A complete snapshot that is open. It stays readable after a newer one replaced it.
 #[derive(Debug, Clone)]
 pub struct SnapshotFile {
-    /// Where it is; `None` for one in memory.
+    /// The file's path; `None` for an in-memory snapshot.
     pub(super) path: Option<PathBuf>,
     pub(super) file: Arc<File>,
     pub bytes: u64,
@@ -45,7 +44,7 @@ impl Drop for PartialFile {
             .extension()
             .is_some_and(|extension| extension == "tmp")
         {
-            // What is left after a failure here is deleted at the next start.
+            // If this fails, the file is deleted at the next start.
             drop(std::fs::remove_file(&self.0));
         }
     }
@@ -56,7 +55,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     ///
-    /// It cannot be opened.
+    /// The file cannot be opened.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         Ok(Self {
@@ -67,7 +66,7 @@ impl SnapshotFile {
         })
     }
 
-    /// Reads and verifies it whole. Blocks.
+    /// Reads and verifies the whole snapshot. Blocks.
     pub(super) fn read(&self) -> io::Result<(SnapshotMeta, Contents)> {
         read(&self.file).map_err(|error| match &self.path {
             None => error,
@@ -97,7 +96,7 @@ impl SnapshotFile {
     }
 }
 
-/// Reads a shared file from its beginning without moving anybody else's position.
+/// Reads a shared file from its beginning without moving the shared file offset.
 struct OffsetReader<'a> {
     file: &'a File,
     position: u64,
@@ -121,7 +120,7 @@ pub(super) struct SnapshotHeader {
     pub(super) keys: u64,
     /// Settled requests, which follow the keys, oldest first.
     requests: u64,
-    /// Log index of the newest settled request that was forgotten.
+    /// Log index of the newest settled request that was evicted.
     forgotten: u64,
     /// Locks, which follow the requests.
     pub(super) locks: u64,

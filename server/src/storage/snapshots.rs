@@ -1,4 +1,4 @@
-//! Where snapshots are kept: one complete file, replaced by rename; unfinished ones never count.
+//! Where snapshots are kept: one complete file, replaced by rename; unfinished files are ignored.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -31,11 +31,11 @@ pub struct Snapshots {
     unfinished: Arc<AtomicU64>,
 }
 
-/// A snapshot that is being written or received. Dropped unfinished, it is deleted.
+/// A snapshot that is being written or received. The file is deleted on drop unless finished.
 #[derive(Debug)]
 pub struct IncomingSnapshot {
     file: File,
-    /// `None` in memory.
+    /// `None` for an in-memory snapshot.
     unfinished: Option<PartialFile>,
     bytes: u64,
 }
@@ -56,7 +56,7 @@ impl IncomingSnapshot {
     ///
     /// # Errors
     ///
-    /// Another number of bytes arrived than was announced, or the disk fails.
+    /// The received size differs from the announced size, or the disk fails.
     pub fn finish(mut self, announced: u64) -> io::Result<SnapshotFile> {
         if self.bytes != announced {
             let message = format!("snapshot of {announced} bytes ended after {}", self.bytes);
@@ -184,7 +184,7 @@ impl Snapshots {
         Ok((meta, contents))
     }
 
-    /// Returns the current snapshot, unverified but for its header.
+    /// Returns the current snapshot. Only its header is verified.
     pub(super) fn current(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
         let file = match &*self.store {
             SnapshotStore::Memory(current) => current.lock().clone(),
@@ -194,7 +194,7 @@ impl Snapshots {
                 };
                 match SnapshotFile::open(&path) {
                     Ok(file) => break Some(file),
-                    // A newer snapshot has just replaced it.
+                    // A newer snapshot has just replaced this file.
                     Err(error)
                         if error.kind() == io::ErrorKind::NotFound
                             && newest(directory)? != Some(path) => {}
@@ -221,7 +221,7 @@ impl Snapshots {
                 let kept = current
                     .as_ref()
                     .map(|kept| snapshot_file::read_meta(&kept.file));
-                // One that was received while this one was built may be newer.
+                // A snapshot received during this build may be newer.
                 let is_newest = kept
                     .transpose()?
                     .is_none_or(|kept| kept.last_log_id <= meta.last_log_id);
@@ -244,7 +244,7 @@ impl Snapshots {
         }
         for older in complete(directory)?.into_iter().filter(|path| *path < to) {
             match fs::remove_file(older) {
-                // A concurrent call has already deleted it.
+                // A concurrent call has already deleted the file.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 removed => removed?,
             }
@@ -261,7 +261,7 @@ fn name_of(meta: &SnapshotMeta) -> String {
     format!("{next:020}.snap")
 }
 
-/// Complete snapshots; the names are zero-padded, so that their order is the log's.
+/// Complete snapshots; the names are zero-padded, so that they sort in log order.
 fn complete(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {

@@ -60,7 +60,7 @@ impl StateMachine {
         }
     }
 
-    /// Counts what it applies in `metrics`.
+    /// Records applied entries in `metrics`.
     #[must_use]
     pub fn measured(mut self, metrics: Metrics) -> Self {
         self.metrics = metrics;
@@ -74,7 +74,7 @@ impl StateMachine {
         self
     }
 
-    /// Makes the view claim one entry more than it has, to see that the simulation notices.
+    /// Makes the view overstate its applied index by one, to test that the simulation detects this.
     #[cfg(feature = "simulation")]
     pub fn run_ahead(&mut self) {
         self.ahead = 1;
@@ -86,7 +86,7 @@ impl StateMachine {
         self.published.clone()
     }
 
-    /// Starts over with what a snapshot holds.
+    /// Replaces the state with a snapshot's contents.
     pub(super) fn load(&mut self, meta: SnapshotMeta, contents: Contents) {
         let Contents {
             state,
@@ -108,7 +108,7 @@ impl StateMachine {
         self.published.events.restore(floor, tail, applied);
     }
 
-    /// Returns everything that a snapshot of it would hold.
+    /// Returns everything that a snapshot of the state machine would hold.
     pub(super) fn whole(&self) -> (SnapshotMeta, State, Requests, Tail) {
         let meta = SnapshotMeta {
             last_log_id: self.applied,
@@ -241,7 +241,7 @@ fn work(entry: &Entry) -> usize {
         Op::Tick => limits::EXPIRIES_PER_TICK,
         _ => 1,
     };
-    // Hashing a value takes a microsecond for some KiB.
+    // Hashing takes about a microsecond per 8 KiB.
     keys + (command.op.bytes() >> 13)
 }
 
@@ -261,7 +261,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         while let Some(first) = entries.try_next().await? {
             let mut left = BATCH_WORK.saturating_sub(work(&first.0));
             batch.push(first);
-            // As many as are there already, without waiting for more.
+            // Take the entries that are ready, without waiting for more.
             while left > 0 {
                 let Some(next) = entries.next().now_or_never().flatten().transpose()? else {
                     break;
@@ -328,7 +328,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// A frozen state on its way to disk; applies go on meanwhile.
+/// A frozen state being written to disk, while further entries are applied.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     /// The preallocated file.

@@ -155,7 +155,7 @@ async fn everything_acknowledged_is_there_after_a_reopen() {
     assert_eq!(found[0].payload, put(100, 5_000));
 }
 
-/// On a full disk nothing else is written that would have them deleted.
+/// On a full disk, no later write would trigger the deletion of purged files.
 #[tokio::test]
 async fn purged_files_go_by_themselves() {
     let directory = tempfile::tempdir().unwrap();
@@ -191,7 +191,7 @@ async fn entries_of_an_older_term_after_a_truncation_stay_readable() {
     assert_eq!(found[199].log_id, id(2, 199));
 }
 
-/// What fails while the log is written, and not only a sync, ends it: the node is about to stop.
+/// Any write failure, not only a failed sync, disables the log: the node is about to stop.
 #[tokio::test]
 async fn a_log_that_could_not_begin_a_new_file_takes_nothing_more() {
     let directory = tempfile::tempdir().unwrap();
@@ -243,7 +243,7 @@ async fn a_damaged_record_that_is_not_the_last_is_an_error() {
     }
 }
 
-/// Returns the folder of a closed log, all of it in one file, and that file.
+/// Writes and closes a single-file log. Returns its folder and that file.
 async fn closed_log(folder: &Path, written: Vec<Entry>) -> (PathBuf, PathBuf) {
     let path = folder.join("raft");
     let mut log = LogStore::Durable(Wal::open(&path, Metrics::default()).unwrap());
@@ -254,7 +254,7 @@ async fn closed_log(folder: &Path, written: Vec<Entry>) -> (PathBuf, PathBuf) {
     (path, file)
 }
 
-/// Returns how raft-log names the file that begins at an offset: digits in threes.
+/// Returns raft-log's name for the file that starts at `offset`, with digits in groups of three.
 fn file_name(offset: u64) -> String {
     let digits = format!("{offset:020}");
     let threes = digits.as_bytes()[2..].chunks(3);
@@ -277,7 +277,7 @@ async fn an_unfinished_last_record_is_cut_off() {
     );
 }
 
-/// Blocks of the last log file that a power cut left unwritten, wherever they are.
+/// A power cut may leave unwritten blocks anywhere in the last log file.
 #[tokio::test]
 async fn a_log_with_a_hole_opens_up_to_it() {
     const BLOCK: u64 = 4_096;
@@ -458,7 +458,7 @@ async fn a_received_snapshot_of_another_length_than_announced_is_refused() {
     assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
 }
 
-/// Makes what a killed node left: an identity, a log with `written`, and no more.
+/// Creates the directory of a killed node: only an identity and a log containing `written`.
 async fn dead_node(written: Vec<Entry>) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let directory = DataDirectory::open(folder.path()).unwrap();
@@ -482,7 +482,7 @@ async fn read_dead(folder: &Path) -> io::Result<(FullState, LogEnd)> {
     FullState::of_directory(&directory, scratch.path()).await
 }
 
-/// Entries that nobody committed are taken along, up to the hole that a power cut left.
+/// Uncommitted entries are included, up to the hole left by a power cut.
 #[tokio::test]
 async fn a_stopped_directory_is_read_whole_and_left_as_it_is() {
     const BLOCK: u64 = 4_096;
@@ -539,7 +539,7 @@ async fn a_founded_directory_begins_after_everything_of_the_old_log() {
         ..Member::default()
     };
     let target = tempfile::tempdir().unwrap();
-    // It had voted in a term of which it has no entry.
+    // The node had voted in a term for which it has no log entry.
     let identity = whole.found(target.path(), &member, 8).await.unwrap();
     assert_eq!((identity.id, &*identity.name), (60, "new"));
     assert_ne!(identity.cluster, ClusterId([7; 16]));

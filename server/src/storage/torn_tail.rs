@@ -48,7 +48,7 @@ pub(crate) fn find(directory: &Path) -> io::Result<Option<Hole>> {
 }
 
 impl Hole {
-    /// Cuts the file off where the hole begins.
+    /// Truncates the file at the start of the hole.
     ///
     /// # Errors
     ///
@@ -66,8 +66,7 @@ impl Hole {
     }
 }
 
-/// Returns the file that is written to, if there is one. The names hold zero-padded offsets, so that
-/// their order is the log's.
+/// Returns the active log file, if any. File names contain zero-padded offsets, so they sort in log order.
 ///
 /// # Errors
 ///
@@ -88,8 +87,8 @@ fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Returns where the first hole begins, the end of the file included; `None` for an empty file and
-/// where the file system knows no holes. Whether the file can be read at all is found out later.
+/// Returns the offset of the first hole, counting the end of the file as a hole. `None` if the file is empty or the
+/// file system does not report holes. Read errors are detected later.
 fn first_hole(file: &File) -> Option<u64> {
     rustix::fs::seek(file, SeekFrom::Hole(0)).ok()
 }

@@ -47,7 +47,7 @@ const HOT_ENTRIES: u64 = 512;
 /// Space that [`Wal::secure`] preallocates after the newest file's end. It covers in-flight entries and elections
 /// if another process suddenly fills the disk.
 const SECURED_BYTES: u64 = 2 * UNDER_WAY_BYTES;
-/// Entries read under one hold of the lock.
+/// Maximum entries read per lock acquisition.
 const READ_SLICE: u64 = 256;
 
 /// The record types of raft-log.
@@ -79,7 +79,7 @@ pub struct Wal {
     log: Arc<RwLock<RaftLog<WalTypes>>>,
     syncs: Arc<Syncs>,
     unsynced: Arc<Semaphore>,
-    /// Counts truncations and purges, so that a read in slices notices one in between.
+    /// Counts truncations and purges, so that a sliced read can detect one between two slices.
     rewrites: Arc<AtomicU64>,
 }
 
@@ -180,7 +180,7 @@ impl Wal {
         let file = File::options().write(true).open(path)?;
         let metadata = file.metadata()?;
         let end = metadata.len();
-        // In units of 512 bytes, whatever the file system's are (stat(2)).
+        // In units of 512 bytes, regardless of the file system's block size (stat(2)).
         if metadata.blocks() * 512 >= end + SECURED_BYTES / 2 {
             return Ok(());
         }

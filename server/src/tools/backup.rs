@@ -25,7 +25,7 @@ pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, 
     }
     let multi_out = multi_file(&options.out);
     let mut new = NewFile::at(&options.out)?;
-    // Reserved even without such keys: `restore` would take an older file for a part of this backup.
+    // Reserve the name even without multi-master keys: `restore` would mistake an old file for part of this backup.
     let mut new_multi = NewFile::at(&multi_out)?;
     let summary = save_snapshot(options, &mut new, say).await?;
     let mut text = format!("saved `{}`: {summary}", options.out.display());
@@ -100,7 +100,7 @@ async fn save_multi(
     match options.source() {
         BackupOrigin::Node(node) => {
             let answer = request(node, "/api/multi/snapshot").await?;
-            // Version 0.1.0 has neither the route nor such keys.
+            // Version 0.1.0 has neither the route nor multi-master keys.
             if answer.status == 404 && request(node, "/api/multi").await?.status == 404 {
                 return Ok(0);
             }

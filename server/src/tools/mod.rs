@@ -17,7 +17,7 @@ use crate::config::{NewNode, Tool};
 use crate::raft::Member;
 use crate::storage::{DirectoryError, StateSummary};
 
-/// Exit statuses of failures, as BSD's `sysexits.h` has them.
+/// Exit statuses of failures, as BSD's `sysexits.h` defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
     Usage = 64,

@@ -73,7 +73,7 @@ fn copy_multi(from: &Path, to: &Path) -> Result<String, ToolError> {
     }
 }
 
-/// The new directory must not change the old one.
+/// Refuses an output path inside the old directory, which must stay unchanged.
 fn refuse_inside(out: &Path, dead: &Path) -> Result<(), ToolError> {
     let absolute = |path: &Path| {
         // The nearest existing ancestor, with symlinks resolved.

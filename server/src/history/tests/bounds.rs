@@ -9,7 +9,7 @@ use crate::history::{History, HistoryError, Version};
 fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
     let (mut world, history) = (HistoryModel::new(), History::in_memory(ALL));
     world.puts("other", 20_000, 1);
-    // A page each, of revisions 2 to 41.
+    // One page per revision, for revisions 2 to 41.
     world.puts("a", 20_000, 40);
     history.0.take(0, &world.entries(0));
     let current = world.keys["a"].clone();
@@ -28,7 +28,7 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
         }
     }
     assert_eq!(found, world.versions("a"));
-    // All of the key's changes are newer: there is nothing to go on from.
+    // All of the key's changes are newer: the query finds no version to resume from.
     let error = look(Some(1), 7).unwrap_err();
     assert!(matches!(error, HistoryError::TooFar { pages: 7 }));
 
@@ -62,7 +62,7 @@ fn ends_that_a_crash_left_go_when_history_starts_over() {
         let name = page::end_name(key, revision);
         store.index.insert(&name, &[]).unwrap();
     };
-    // Their pages were cut off, and the log does not bring them again.
+    // The pages of these entries were truncated, and log replay does not restore them.
     note("never", floor);
     note("b", floor - 5);
     note("later", floor + 1);

@@ -1,4 +1,4 @@
-//! Damage of every kind: set aside or disabled, and never served.
+//! A damaged history is set aside or disabled; corrupt data is never served.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -42,7 +42,7 @@ fn damage(folder: &Path, random: &mut Xorshift) -> String {
     files.sort();
     let path = &files[random.below(files.len())];
     let mut bytes = fs::read(path).unwrap();
-    // sled's file ends with what was never written.
+    // sled's file ends with unused space.
     let used = bytes
         .iter()
         .rposition(|byte| *byte != 0)
@@ -89,7 +89,7 @@ fn damage_is_never_served_and_ends_with_a_usable_history() {
         let what = damage(&copy.path(), &mut random);
         let history = copy.open(ALL);
         let known = history.taken().expect("a history after any damage");
-        // What the log brings again.
+        // Simulate log replay.
         history.0.take(known, &world.entries(known));
         let floor = history.floor();
         let mut at = floor;
@@ -145,14 +145,14 @@ fn pages_that_are_lost_are_damage() {
     };
     let paths = segments();
     assert!(paths.len() > 3, "{paths:?}");
-    // The oldest are trimmed before the index says so.
+    // Trimming may delete the oldest segments before the index is updated.
     fs::remove_file(&paths[0]).unwrap();
     let history = dir.open(ALL);
     assert_eq!(dir.set_aside(), [""; 0]);
     assert!(history.floor() > 0 && taken(&history) == world.revision);
     assert_answers(&world, &history, &mut Xorshift::new(1));
     drop(history);
-    // Nothing else ever goes.
+    // Trimming never deletes a later segment, so this counts as damage.
     fs::remove_file(&paths[2]).unwrap();
     drop(dir.open(ALL));
     assert_eq!(dir.set_aside(), ["history.broken-1"]);
@@ -173,7 +173,7 @@ fn a_history_that_was_given_up_takes_and_answers_nothing() {
     let error = history.versions("a", Some(&current), None, 10).unwrap_err();
     assert!(matches!(error, HistoryError::Failed(_)), "{error}");
     history.sync().unwrap();
-    // It is no damage: the next start goes on with what was stored.
+    // This does not count as damage: the next start reuses the stored data.
     drop(history);
     let again = dir.open(ALL);
     assert_eq!(dir.set_aside(), [""; 0]);

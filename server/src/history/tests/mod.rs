@@ -1,6 +1,6 @@
 //! History against a plain list of all changes, through restarts, crashes, gaps and damage.
 //!
-//! A random test repeats with `CONCLAVE_HISTORY_SEED=<seed>`, as it printed it.
+//! To replay a random test, set `CONCLAVE_HISTORY_SEED=<seed>` to the value it printed.
 
 mod bounds;
 mod damage;
@@ -48,8 +48,8 @@ impl HistoryDir {
         names.filter(|name| name != "history").collect()
     }
 
-    /// Copies the directory of a history that runs: about what a crash leaves behind. Files that
-    /// change meanwhile may not fit each other, which no crash does; then it is set aside.
+    /// Copies the directory of a running history to approximate a crash. Unlike in a real crash, files that change
+    /// during the copy may be inconsistent; such a copy is set aside when opened.
     fn crash(&self) -> Self {
         let copy = Self::new();
         copy_folder(&self.path(), &copy.path());
@@ -64,7 +64,7 @@ fn copy_folder(from: &Path, to: &Path) {
         let to = to.join(entry.file_name());
         match entry.file_type().unwrap().is_dir() {
             true => copy_folder(&entry.path(), &to),
-            // Files come and go while sled runs.
+            // sled may delete files during the copy.
             false => drop(fs::copy(entry.path(), to)),
         }
     }
@@ -87,7 +87,7 @@ fn read_all(history: &History, bytes: usize) -> Vec<ChangeSet> {
     }
 }
 
-/// Compares every answer with the list.
+/// Compares every query result with the model.
 fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift) {
     let floor = history.floor();
     let kept: Vec<_> = world
@@ -111,7 +111,7 @@ fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift
             .unwrap();
         assert!(!all.more && all.complete == (floor == 0));
         assert_eq!(all.versions, expected, "versions of {key:?}");
-        // In small pages.
+        // Repeat the query in small pages.
         let (mut paged, mut before) = (Vec::new(), None);
         loop {
             let page = history
@@ -206,7 +206,7 @@ fn random_changes_read_back_through_restarts_and_crashes() {
                     history = dir.open(limits);
                     let known = taken(&history);
                     assert!(known <= world.revision);
-                    // The log brings more than is missing.
+                    // Log replay overlaps with changes that are already stored.
                     let from = known.saturating_sub(random.below(50) as u64);
                     history.0.take(0, &world.entries(from));
                 }
@@ -312,7 +312,7 @@ fn a_gap_drops_what_is_older_for_good() {
     history.0.take(0, &world.entries(0));
     world.puts("a", 500, 50);
     let floor = world.revision - 10;
-    // The ring starts over before anything comes after it.
+    // The ring is reset before any later change arrives.
     history.0.take(floor, &[]);
     assert_eq!((history.floor(), history.taken()), (floor, Some(floor)));
     history.0.take(floor, &world.entries(floor));
@@ -357,7 +357,7 @@ fn what_is_too_old_or_too_much_goes() {
     world.puts("b", 500, 50);
     history.0.take(0, &world.entries(taken(&history)));
     assert!(history.floor() >= 150, "{history:?}");
-    // Nothing is left behind of what was trimmed.
+    // Trimming leaves no index entries behind.
     let mut names = Vec::new();
     let index = &history.0.store().unwrap().index;
     let mut from = vec![b'e'];
@@ -403,7 +403,7 @@ fn a_crash_keeps_what_was_made_durable() {
         let again = crashed.open(ALL);
         assert_eq!(crashed.set_aside(), [""; 0]);
         assert_eq!((again.floor(), taken(&again)), (0, durable));
-        // The log brings the rest.
+        // Log replay restores the rest.
         again.0.take(0, &world.entries(durable - 10));
         assert_answers(&world, &again, &mut Xorshift::new(1));
     }
@@ -434,7 +434,7 @@ async fn it_takes_what_the_ring_lets_go_of_and_stops() {
         }
     }
     assert_eq!(events.oldest(), 1);
-    // A snapshot was installed, and nothing has come after it.
+    // A snapshot was installed, and no change has followed.
     events.restore(100, Vec::new(), 120);
     history.reached(100).await;
     assert_eq!((history.floor(), events.oldest()), (100, 101));
@@ -444,6 +444,6 @@ async fn it_takes_what_the_ring_lets_go_of_and_stops() {
     drop(task);
     history.close().await;
     assert_eq!(history.taken(), None);
-    // sled has let go of its files, though handles are left.
+    // sled has released its files, although handles to the history still exist.
     assert_eq!(taken(&dir.open(ALL)), 100);
 }

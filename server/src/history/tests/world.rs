@@ -11,7 +11,7 @@ use crate::history::Version;
 use crate::state::{Change, ChangeSet, ClaimChange, Key, LockChangeKind, LockName, Record};
 use crate::testing::Xorshift;
 
-/// What a state machine would have changed, from the beginning.
+/// Every change that a state machine would have produced, from the first revision.
 #[derive(Default)]
 pub(super) struct HistoryModel {
     pub(super) keys: BTreeMap<String, Arc<Record>>,
@@ -58,7 +58,7 @@ impl HistoryModel {
         })
     }
 
-    /// Makes one revision of what `change` changes; without changes there is none.
+    /// Records the changes that `change` returns as one revision. An empty list creates no revision.
     pub(super) fn change(&mut self, change: impl FnOnce(&mut Self) -> Vec<Change>) {
         self.revision += 1;
         let changes = change(self);
@@ -89,7 +89,7 @@ impl HistoryModel {
         }
         let mut names = Vec::new();
         for _ in 0..=random.below(3) {
-            // One is the other with a zero byte, as between a key and what follows it in a name.
+            // Two keys differ only by a trailing zero byte, which could be confused with an index name's suffix.
             names.push(["a", "b", "a\0", "b/c/d", "é"][random.below(5)]);
         }
         names.sort_unstable();

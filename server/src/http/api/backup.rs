@@ -1,4 +1,4 @@
-//! Each key space as a file, for `conclave backup`.
+//! Downloads each key space as a file, for `conclave backup`.
 
 use axum::body::Body;
 use axum::extract::{Request, State};

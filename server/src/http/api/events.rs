@@ -23,7 +23,7 @@ use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockNam
 
 /// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;
-/// Intervals of heartbeats that a stream may ask for.
+/// The heartbeat intervals that a client may request.
 const HEARTBEATS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
 
 /// `GET /api/events?prefix=&types=&since=&values=&heartbeat=&on_compacted=snapshot`.

@@ -78,7 +78,7 @@ fn wall_time(text: &str) -> Result<u64, Failure> {
     })
 }
 
-/// Finds the version that `?restore=<rev>` is to write back. It gets no TTL.
+/// Finds the version that `?restore=<rev>` writes back. The restored value has no TTL.
 pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result<Put, Failure> {
     let revision = number("restore", revision)?;
     let options = ReadOptions::level(ReadLevel::Consistent);

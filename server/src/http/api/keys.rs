@@ -13,7 +13,7 @@ use crate::http::request::params::Params;
 use crate::http::wire::{self, ListDetail, envelope_ref};
 use crate::state::Key;
 
-/// `GET|HEAD /api/keys/{key}`, or `?key=`; without either a listing.
+/// `GET|HEAD /api/keys/{key}`, or `?key=`. Lists keys if no key is given.
 pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let uri = request.uri();
     let mut params = Params::parse(uri.query())?;

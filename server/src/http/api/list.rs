@@ -28,7 +28,7 @@ use crate::node::{Answer, ReadOptions, ServiceError, StateView};
 use crate::state::Key;
 use crate::state::listing::{self, ListEntry, Listing, Page};
 
-/// Most bytes of keys and values of a page.
+/// Maximum size of the keys and values in one page, in bytes.
 const PAGE_BYTES: usize = 8 << 20;
 /// Lines are written in chunks of about this size; one chunk is in memory at a time.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -206,7 +206,7 @@ impl Query {
         )
     }
 
-    /// Returns the address of the page at `cursor`, escaped.
+    /// Returns the escaped URL of the page at `cursor`.
     fn link(&self, cursor: &str) -> String {
         let mut link = String::from("/api/keys?prefix=");
         link.extend(utf8_percent_encode(&self.prefix, NON_ALPHANUMERIC));
@@ -345,8 +345,8 @@ fn accepts_lines(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Streams the prefix from one frozen view. A chunk is made when the client has taken the one
-/// before, so a slow client costs the view and one chunk.
+/// Streams the prefix from one frozen view. A chunk is rendered once the client has read the previous one, so a slow
+/// client costs the view and one chunk.
 fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     let Answer { value: view, meta } = answer;
     let start = Some(query.start.clone());

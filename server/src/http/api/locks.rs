@@ -35,7 +35,7 @@ const RENEW: &str = "/renew";
 /// Interval of pings on a connection that holds a lock.
 const PING: Duration = Duration::from_secs(5);
 
-/// Returns the lock of a request: in the path, `/` as `%2F`, or as `?name=`, but not both.
+/// Returns the lock name of a request: in the path, `/` as `%2F`, or as `?name=`, but not both.
 fn name(uri: &Uri, suffix: &str, params: &mut Params<'_>) -> Result<Option<LockName>, Failure> {
     let rest = uri.path().strip_prefix(LOCKS).unwrap_or_default();
     let rest = rest.strip_suffix(suffix).unwrap_or(rest);

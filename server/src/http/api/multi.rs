@@ -25,7 +25,7 @@ use crate::multi::{Content, Error, PeerContact, Sibling, context, distinct};
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/api/multi/keys/";
-/// Most bytes of keys and values of a page.
+/// Maximum size of the keys and values in one page, in bytes.
 const PAGE_BYTES: usize = 8 << 20;
 
 fn envelope<'a>(key: &'a str, values: &'a [Sibling]) -> MultiKey<&'a str> {
@@ -45,7 +45,7 @@ fn envelope<'a>(key: &'a str, values: &'a [Sibling]) -> MultiKey<&'a str> {
     }
 }
 
-/// `GET|HEAD /api/multi/keys/{key}`, or `?key=`; without either a listing.
+/// `GET|HEAD /api/multi/keys/{key}`, or `?key=`. Lists keys if no key is given.
 pub(crate) async fn read(State(edge): State<Edge>, uri: Uri) -> Response {
     let read = try_read(&edge, &uri).await;
     read.unwrap_or_else(|failure| multi::absent(&edge, failure))
@@ -87,7 +87,7 @@ struct MultiListing {
 }
 
 impl MultiListing {
-    /// Renders a page; returns its last key, too, when there are more.
+    /// Renders a page. Also returns its last key if more keys follow.
     fn page(&self, state: &crate::multi::MultiState) -> Result<(Vec<u8>, Option<String>), Failure> {
         let from = match self.after.as_str() < self.prefix.as_str() {
             true => Bound::Included(self.prefix.as_str()),
@@ -115,7 +115,7 @@ impl MultiListing {
         Ok((body, None))
     }
 
-    /// Returns the address of the page after a key.
+    /// Returns the URL of the page after a key.
     fn link(&self, after: &str) -> String {
         let escaped = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
         let (prefix, after, limit) = (escaped(&self.prefix), escaped(after), self.limit);

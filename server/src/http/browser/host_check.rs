@@ -1,7 +1,7 @@
 //! Protects a node on `localhost` from DNS rebinding.
 //!
-//! A site can point its own name at 127.0.0.1. Its pages are then same-origin with the node, and only the `Host`
-//! header gives them away.
+//! A site can point its own name at 127.0.0.1. Its pages are then same-origin with the node, and only the `Host` header
+//! reveals their real origin.
 
 use std::net::IpAddr;
 

@@ -32,7 +32,7 @@ pub(super) fn is_ours(edge: &Edge, headers: &HeaderMap, origin: &str) -> bool {
     let Some(page) = Authority::of_origin(origin) else {
         return false;
     };
-    // Behind a proxy that ends TLS, a `Host` without a port means 443.
+    // Behind a proxy that terminates TLS, a `Host` without a port means 443.
     let serves_page = |address: &str| {
         Authority::of(address, default_port(origin)).is_some_and(|at| at.is_same(page))
     };

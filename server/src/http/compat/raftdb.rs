@@ -2,10 +2,9 @@
 //!
 //! Origin: `POST /key` with a JSON object, `GET|DELETE /key/{k}`, `POST /join`.
 //!
-//! Deviations, all towards what their users expected: the object is one transaction at one
-//! revision; an absent key is 404 (with their body `{"k":""}`) and not 200; DELETE is one log entry;
-//! an unknown level is 400; any node takes writes, so `-L` has nothing to follow unless
-//! `?redirect=true` asks for it; a refused join is an error.
+//! Deviations, all in line with what their users expect: the object is one transaction at one revision; an absent key
+//! is 404 (with their body `{"k":""}`) and not 200; DELETE is one log entry; an unknown level is 400; any node takes
+//! writes, so `-L` has nothing to follow unless `?redirect=true` asks for it; a refused join is an error.
 
 use axum::extract::{Request, State};
 use axum::response::Response;

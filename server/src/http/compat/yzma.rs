@@ -24,7 +24,7 @@ use crate::multi::{Content, context, distinct};
 use crate::node::JoinOutcome;
 use crate::state::shared;
 
-/// Peers in one request.
+/// Maximum number of peers in one request.
 const PEERS: usize = 64;
 
 /// Prefix of the routes of keys.
@@ -112,7 +112,7 @@ fn answered<T: Serialize>(edge: &Edge, answer: Result<YzmaKeyData<T>, Failure>) 
     }
 }
 
-/// `POST /cluster/join {"Peers":["host:port"]}`: this node joins them.
+/// `POST /cluster/join {"Peers":["host:port"]}`: this node joins the cluster of those peers.
 pub(crate) async fn join(State(edge): State<Edge>, request: Request) -> Response {
     framed(try_join(&edge, request).await.map(members::join_result))
 }

@@ -51,7 +51,7 @@ impl Future for Deadline {
             return sleep.as_mut().poll(cx);
         };
         match (sleep.is_elapsed(), sleep.deadline() < deadline) {
-            // It will wake this task in time, or too early.
+            // The shared timer will wake this task at or before the deadline.
             (false, true) => Poll::Pending,
             (true, false) => Poll::Ready(()),
             _ => {

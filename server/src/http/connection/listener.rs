@@ -32,15 +32,15 @@ use crate::metrics::Route;
 
 /// Pause after an accept error that concerns the process and not one connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// At most one warning of a kind in this time.
+/// Minimum interval between warnings of the same kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 /// How often idle listing pins are released.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// Serves HTTP on `threads` until `stop`, then lets running requests finish and returns.
 ///
-/// Returns at the latest [`HttpOptions::stop_grace`] after `stop`. Dropping the future stops
-/// accepting, but leaves connections that are open to run out by themselves.
+/// Returns at the latest [`HttpOptions::stop_grace`] after `stop`. Dropping the future stops accepting, but leaves open
+/// connections running until they close.
 pub async fn serve(
     listener: TcpListener,
     edge: Edge,
@@ -117,7 +117,7 @@ impl HttpServer {
     }
 
     fn start(&self, stream: TcpStream, slot: OwnedSemaphorePermit) {
-        // Without it a small response could wait for the client's delayed acknowledgement.
+        // Without TCP_NODELAY, a small response could wait for the client's delayed acknowledgement.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
@@ -139,7 +139,7 @@ impl HttpServer {
     }
 }
 
-/// What serves one connection.
+/// The state needed to serve one connection.
 struct HttpConnection {
     service: RequestService,
     options: HttpOptions,
@@ -165,8 +165,8 @@ impl HttpConnection {
             .timer(HeadTimer::default())
             .header_read_timeout(self.options.header_timeout)
             .max_header_size(self.options.max_header_bytes)
-            // No `pipeline_flush`: with it hyper 1.12 never sends a 431, because unread bytes of
-            // the head look to it like a next request to wait for.
+            // No `pipeline_flush`: it stops hyper 1.12 from sending a 431, because hyper mistakes unread header bytes
+            // for a pipelined request.
             .serve_connection(TokioIo::new(stream), handler);
         let mut connection = std::pin::pin!(connection);
         let ended = tokio::select! {
@@ -215,7 +215,7 @@ fn concerns_one_connection(error: &io::Error) -> bool {
     )
 }
 
-/// Keeps a lasting condition from filling the log.
+/// Rate-limits warnings, so that a persistent problem does not flood the log.
 #[derive(Debug, Default)]
 struct Warnings {
     accept: Option<Instant>,

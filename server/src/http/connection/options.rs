@@ -7,13 +7,13 @@ use crate::http::browser::host_check::HostCheck;
 /// Limits of the listener and its connections.
 #[derive(Debug, Clone)]
 pub struct HttpOptions {
-    /// Connections at a time, from all clients; further ones wait to be accepted.
+    /// Maximum concurrent connections across all clients; further connections wait to be accepted.
     pub max_connections: usize,
     /// Timeout for receiving a request's headers. It also closes idle connections.
     pub header_timeout: Duration,
-    /// Largest head of a request, bytes; 431 above it.
+    /// Maximum size of the request line and headers, in bytes. Larger requests get a 431.
     pub max_header_bytes: usize,
-    /// Longest time without a byte of a request's body; 408 after it.
+    /// Idle timeout while reading a request body. Exceeding it results in a 408.
     pub body_idle_timeout: Duration,
     /// Timeout for a client that stops reading a response.
     pub write_idle_timeout: Duration,
@@ -25,7 +25,7 @@ pub struct HttpOptions {
     pub stream_comment: Duration,
     /// Time that running requests get to finish when the node stops.
     pub stop_grace: Duration,
-    /// Clients' changes are refused.
+    /// Whether client writes are refused.
     pub read_only: bool,
     /// `None` for a node that other machines can reach.
     pub host_check: Option<HostCheck>,

@@ -18,7 +18,7 @@ use crate::http::error::Failure;
 /// Limits concurrent decompression. A small body can expand to megabytes.
 static DECODERS: Semaphore = Semaphore::const_new(8);
 
-/// Reads a whole body, and decompresses it as its headers say.
+/// Reads a whole body, and decompresses it according to its headers.
 ///
 /// # Errors
 ///
@@ -37,7 +37,7 @@ pub(crate) async fn read(edge: &Edge, headers: &HeaderMap, body: Body) -> Result
     decoded.await.map_err(|error| Failure::internal(&error))?
 }
 
-/// Reads a body as a JSON object, whatever its content type says.
+/// Reads a body as a JSON object, regardless of its content type.
 ///
 /// # Errors
 ///
@@ -68,7 +68,7 @@ pub(crate) async fn read_optional_json<T: DeserializeOwned + Default>(
 ///
 /// # Errors
 ///
-/// 413 above the limit, 408 when nothing arrives for `idle`, 400 when it breaks off.
+/// 413 above the limit, 408 when nothing arrives for `idle`, 400 when the body is truncated.
 async fn receive(mut body: Body, idle: Duration) -> Result<Bytes, Failure> {
     let most = limits::BODY_BYTES;
     if body.size_hint().lower() > most as u64 {

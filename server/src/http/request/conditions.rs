@@ -9,7 +9,7 @@ use crate::http::error::Failure;
 use crate::node::RevisionList;
 use crate::state::KeyCondition;
 
-/// Most entity tags in one header of a write.
+/// Maximum number of entity tags in one header of a write.
 const TAGS: usize = 64;
 /// What Apache and Caddy append to an entity tag when they compress the response.
 const SUFFIXES: [&str; 4] = ["-gzip", "-br", "-deflate", "-zstd"];
@@ -18,7 +18,7 @@ const SUFFIXES: [&str; 4] = ["-gzip", "-br", "-deflate", "-zstd"];
 ///
 /// # Errors
 ///
-/// 400 when two of them contradict each other or one can never be met.
+/// 400 when two conditions contradict each other, or a condition can never be met.
 pub(crate) fn of_write(
     headers: &HeaderMap,
     params: &mut Params<'_>,
@@ -86,7 +86,7 @@ impl ConditionBuilder {
         }
     }
 
-    /// Adds the revisions of both headers. Returns a list unless they come down to one revision.
+    /// Adds the revisions of both headers. Returns a list unless they reduce to one revision.
     fn lists(
         &mut self,
         one_of: Option<Vec<u64>>,

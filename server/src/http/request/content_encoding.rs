@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderName};
 
 use crate::http::error::Failure;
 
-/// Most compressions of one body, one inside the other.
+/// Maximum number of nested content encodings.
 const LAYERS: usize = 4;
 /// First byte of a brotli extension that HTTP does not allow. Its window can take a gigabyte.
 const BROTLI_LARGE_WINDOW: u8 = 0x11;
@@ -80,7 +80,7 @@ fn is_character_set(word: &str) -> bool {
             .any(|family| word.starts_with(family))
 }
 
-/// Undoes the compressions. Blocks.
+/// Decompresses a body. Blocks.
 ///
 /// # Errors
 ///
@@ -98,7 +98,7 @@ pub(super) fn decode(layers: &[Compression], mut body: Bytes) -> Result<Bytes, F
                 limits::BODY_BYTES,
             ));
         }
-        // Without spare capacity, which a stored value would keep.
+        // Drop spare capacity, which a stored value would otherwise retain.
         body = decoded.into_boxed_slice().into();
     }
     Ok(body)

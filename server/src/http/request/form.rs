@@ -40,7 +40,7 @@ pub(crate) fn submitted(
     params: &mut Params<'_>,
 ) -> Result<SubmittedValue, Failure> {
     let label = stored_content_type(headers)?;
-    // Forms escape their line ends. A body that ends in one is a file, sent with `--data-binary`.
+    // Forms escape line breaks, so a body that ends in one is a file sent with `--data-binary`.
     let is_form = label
         .as_ref()
         .is_some_and(|label| has_type(label, URL_ENCODED))

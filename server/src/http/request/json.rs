@@ -8,7 +8,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use crate::http::error::Failure;
 use crate::text;
 
-/// Bytes of a wrong body that its error shows.
+/// Number of bytes of an invalid body quoted in the error.
 const SHOWN_BYTES: usize = 32;
 
 /// Parses a body that must be one JSON object.
@@ -18,7 +18,7 @@ const SHOWN_BYTES: usize = 32;
 /// 400, with the start of the body and advice where the cause is a common one.
 pub(crate) fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     let text = decode(body)?;
-    // serde would take an array for a structure whose fields may all be missing.
+    // serde would accept an array for a struct whose fields are all optional.
     if !text.trim_start().starts_with('{') {
         return Err(malformed(body, "expected an object"));
     }

@@ -7,7 +7,7 @@ use futures::{FutureExt as _, stream};
 
 use crate::http::error::Failure;
 
-/// Most fields of one form.
+/// Maximum number of fields in one form.
 const FIELDS: usize = 1_000;
 
 /// One field of a form.
@@ -22,7 +22,7 @@ pub(super) struct FormField {
 ///
 /// # Errors
 ///
-/// 400 when the body is no such form, or has too many fields.
+/// 400 when the body is not a valid multipart form, or has too many fields.
 pub(super) fn fields(content_type: &str, body: Bytes) -> Result<Vec<FormField>, Failure> {
     // The whole body is in memory, so the parser never waits.
     let parsed = parse(content_type, body).now_or_never();

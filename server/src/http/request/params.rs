@@ -65,7 +65,7 @@ impl<'q> Params<'q> {
     ///
     /// # Errors
     ///
-    /// 400 when it is there more than once, or without a value.
+    /// 400 when the parameter is repeated or has no value.
     pub(crate) fn take(&mut self, name: &str) -> Result<Option<Cow<'q, str>>, Failure> {
         match self.take_bare(name)? {
             None => Ok(None),
@@ -107,7 +107,7 @@ impl<'q> Params<'q> {
         }
     }
 
-    /// Returns true when a switch is there and on.
+    /// Returns true when a boolean parameter is present and true.
     pub(crate) fn is_on(&mut self, name: &str) -> Result<bool, Failure> {
         Ok(self.take_switch(name)?.unwrap_or(false))
     }

@@ -15,7 +15,7 @@ pub(crate) struct Parameter {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ParameterType {
     Text,
-    /// A text that may be given several times.
+    /// A repeatable string.
     Texts,
     Number,
     PageSize,
@@ -47,7 +47,7 @@ pub(super) const REDIRECT: Parameter = query(
     "Answer 307 with the leader's address instead of forwarding the request.",
 );
 
-/// Taken by every route with a body.
+/// Accepted by every route with a body.
 pub(super) const ENCODING: Parameter = header(
     "Content-Encoding",
     Text,

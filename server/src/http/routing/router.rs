@@ -1,7 +1,7 @@
 //! Finds a request's row in the route table, and answers `HEAD`, `OPTIONS`, 404 and 405 from the table.
 //!
-//! It uses axum's path matcher without axum's `Router`, which can neither be asked about a path nor call a handler
-//! without boxing it again for each request.
+//! It uses axum's path matcher directly. axum's `Router` cannot be queried for a path, and boxes the handler again for
+//! each request.
 
 use std::collections::BTreeMap;
 use std::future::ready;

@@ -12,16 +12,16 @@ pub struct Claim {
     pub session: SessionId,
     /// The owner name given by the client.
     pub owner: Arc<str>,
-    /// Name of the node that took the claim from its client.
+    /// Name of the node that received the claim from the client.
     pub node: Arc<str>,
     pub ttl_ms: u64,
-    /// When it ends unless it is renewed.
+    /// When the claim expires unless renewed.
     pub deadline_ms: u64,
-    /// Since when it holds the lock, or waits.
+    /// When the session acquired the lock or started waiting.
     pub since_ms: u64,
 }
 
-/// A lock that is held. One that nobody holds does not exist.
+/// A held lock. Free locks are not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
     pub holder: Claim,

@@ -1,9 +1,8 @@
 //! The lock table: holders, waiters and deadlines.
 //!
-//! First come, first served. A claim is one session on one lock, and both the holder's claim and a
-//! waiter's end unless they are renewed. The fencing token is the log index of the grant, so tokens
-//! of one lock rise for ever, and of all locks never fall (Kleppmann, "How to do distributed
-//! locking", 2016; Chubby §2.4 calls it a sequencer).
+//! First come, first served. A claim is one session on one lock, and both the holder's claim and a waiter's end unless
+//! they are renewed. The fencing token is the log index of the grant, so tokens strictly increase per lock and never
+//! decrease across locks (Kleppmann, "How to do distributed locking", 2016; Chubby §2.4 calls it a sequencer).
 
 mod lock;
 #[cfg(test)]
@@ -37,7 +36,7 @@ struct ClaimIndex {
 }
 
 impl ClaimIndex {
-    /// Enters a claim; a holder's has a token.
+    /// Indexes a claim. Only a holder's claim has a token.
     fn enter(&mut self, name: &LockName, claim: &Claim, token: Option<u64>) {
         self.hash = self.hash.wrapping_add(hash(name, claim, token));
         self.deadlines
@@ -177,7 +176,7 @@ impl Locks {
         }
     }
 
-    /// Starts the TTL of a claim again; false when there is no such claim.
+    /// Resets a claim's TTL. Returns false if there is no such claim.
     fn restart(
         &mut self,
         name: &LockName,
@@ -356,7 +355,7 @@ impl Locks {
         self.locks.is_empty()
     }
 
-    /// Returns a digest of all locks and claims, kept incrementally as that of the keys.
+    /// Returns a digest of all locks and claims, maintained incrementally like the key digest.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.ledger.hash
@@ -368,7 +367,7 @@ impl Locks {
         self.ledger.deadlines.get_min().map(|(at, ..)| *at)
     }
 
-    /// Puts back one lock of a snapshot.
+    /// Restores one lock from a snapshot.
     pub fn restore(&mut self, name: &LockName, lock: Lock) {
         self.ledger.enter(name, &lock.holder, Some(lock.token));
         for waiter in &lock.waiters {
@@ -392,7 +391,7 @@ impl LockContext<'_> {
     }
 }
 
-/// Returns the token of a grant at a log index, after an earlier one of the lock.
+/// Returns the fencing token for a grant at `index`. `last` is the lock's previous token.
 fn token_after(last: u64, index: u64) -> u64 {
     if mutants::is(Mutant::TokenPerLock) {
         return last + 1;
@@ -415,6 +414,6 @@ fn lost(lock: Option<&Lock>) -> Outcome {
 }
 
 fn hash(name: &LockName, claim: &Claim, token: Option<u64>) -> u64 {
-    // A claim always has an encoding.
+    // Serialising a claim cannot fail.
     xxh3_64(&postcard::to_allocvec(&(name, claim, token)).unwrap_or_default())
 }

@@ -24,7 +24,7 @@ pub struct State {
     locks: Locks,
 }
 
-/// The command that is carried out, and where its changes go.
+/// The command being applied, and the list that collects its changes.
 struct ApplyContext<'a> {
     index: u64,
     command: &'a Command,
@@ -32,13 +32,13 @@ struct ApplyContext<'a> {
 }
 
 impl State {
-    /// Takes over the times of a command.
+    /// Updates the state's log time and wall time from a command.
     pub(super) fn advance(&mut self, command: &Command) {
         self.log_time_ms = self.log_time_ms.max(command.log_time_ms);
         self.wall_time_ms = command.wall_time_ms;
     }
 
-    /// Carries out a command that is applied for the first time, and adds what it changed.
+    /// Executes a command that is not a duplicate, and records its changes.
     pub(super) fn execute(
         &mut self,
         index: u64,
@@ -113,7 +113,7 @@ impl State {
         }
     }
 
-    /// Notes a change that is not in the key space: a new membership.
+    /// Records a membership change, which does not affect the key space.
     pub fn apply_membership(
         &mut self,
         index: u64,
@@ -375,12 +375,12 @@ impl State {
         }
     }
 
-    /// Puts back one key of a snapshot.
+    /// Restores one key from a snapshot.
     pub fn restore_key(&mut self, key: &Key, record: Arc<Record>) {
         self.keys.insert(key, record);
     }
 
-    /// Puts back one lock of a snapshot.
+    /// Restores one lock from a snapshot.
     pub fn restore_lock(&mut self, name: &LockName, lock: Lock) {
         self.locks.restore(name, lock);
     }

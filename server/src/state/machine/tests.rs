@@ -472,7 +472,7 @@ fn a_transaction_answers_with_at_most_8_mib_of_values() {
         state.run(2, &command(fits)),
         Outcome::Transaction { .. }
     ));
-    // What it puts itself counts as well, and nothing of it is done.
+    // Values that the transaction itself puts also count, and none of its operations is applied.
     let b = TxnOp::Get {
         key: Key::try_from("b").unwrap(),
     };

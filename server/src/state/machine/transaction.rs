@@ -48,7 +48,7 @@ impl State {
     fn returned_bytes(&self, ops: &[TxnOp], op: &TxnOp) -> u64 {
         let stored = |key| self.get(key).map_or(0, |record| record.value.len());
         let bytes = match op {
-            // It may see what the transaction itself has put.
+            // A get may return a value put by the same transaction.
             TxnOp::Get { key } => {
                 let put = ops.iter().find_map(|op| match op {
                     TxnOp::Put { put, .. } if put.key == *key => Some(put.value.len()),

@@ -13,9 +13,9 @@ pub(super) struct DirectoryInfo {
     /// The directory or its nearest existing ancestor; `None` with `-inmem`.
     pub(super) existing: Option<PathBuf>,
     pub(super) identity: Option<Identity>,
-    /// A process holds its lock.
+    /// A process holds the directory's lock.
     pub(super) is_in_use: bool,
-    /// Members as the last snapshot has them.
+    /// The members recorded in the last snapshot.
     pub(super) members: Vec<Member>,
 }
 

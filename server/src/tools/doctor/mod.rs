@@ -33,7 +33,7 @@ impl Severity {
     }
 }
 
-/// What one check found: the figure and, where something is wrong, what to do.
+/// The result of one check: the measurement and, if there is a problem, the remedy.
 #[derive(Debug, Serialize)]
 pub(super) struct Finding {
     verdict: Severity,

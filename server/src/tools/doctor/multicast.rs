@@ -19,10 +19,10 @@ const BACK: Duration = Duration::from_millis(700);
 const UP: u32 = 0x1;
 const LOOPBACK: u32 = 0x8;
 const MULTICAST: u32 = 0x1000;
-/// Most interfaces that are tried.
+/// Maximum number of interfaces tested.
 const INTERFACES: usize = 32;
 
-/// What the node needs of multicast.
+/// How far multicast must reach for this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MulticastScope {
     Nothing,
@@ -117,7 +117,7 @@ fn interfaces(need: MulticastScope) -> Vec<(String, u32)> {
 fn echo(interface: u32) -> io::Result<Duration> {
     let any = Ipv4Addr::UNSPECIFIED;
     let socket = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
-    // A responder of this machine may have the port.
+    // A local mDNS responder may already be bound to the port.
     sockopt::set_socket_reuseaddr(&socket, true)?;
     sockopt::set_socket_reuseport(&socket, true)?;
     bind(&socket, &SocketAddrV4::new(any, PORT))?;

@@ -1,4 +1,4 @@
-//! Names and ports.
+//! Checks name resolution and ports.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -56,7 +56,7 @@ pub(super) async fn names(config: &Config) -> Vec<Finding> {
     findings
 }
 
-/// Returns the addresses of others that are configured.
+/// Returns the configured addresses of other nodes.
 pub(super) fn targets(config: &Config) -> Vec<HostPort> {
     match &config.forming {
         FormationMode::List(list) => list.clone(),
@@ -125,7 +125,7 @@ async fn shared_port(config: &Config) -> Option<Finding> {
     if http.port != raft.port || http.port == 0 {
         return None;
     }
-    // `::` takes the IPv4 addresses too.
+    // `::` binds the IPv4 addresses too.
     let covers = |a: &SocketAddr, b: &SocketAddr| {
         a == b || (a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4()))
     };

@@ -12,7 +12,7 @@ use crate::tools::client;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);
-/// Several full packets, also with jumbo frames.
+/// Large enough to fill several packets, even with jumbo frames.
 const LARGE_REQUEST_BYTES: usize = 32 << 10;
 
 /// Returns the problems on the path to a member that has just answered a small request at `http`.
