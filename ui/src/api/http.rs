@@ -95,7 +95,7 @@ impl FetchRequest {
     ///
     /// # Errors
     ///
-    /// When there is no answer.
+    /// If there is no response.
     pub(crate) fn exchange(self) -> PendingReply {
         Box::pin(self.exchange_now())
     }

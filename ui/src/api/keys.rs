@@ -1,4 +1,4 @@
-//! Listings of keys, as the serving node has them.
+//! Key listing requests.
 
 use super::http::FetchRequest;
 use crate::model::{address::escape, failure::ApiError, keys::tree::PageRequest};
@@ -30,7 +30,7 @@ pub(crate) async fn page(page_request: &PageRequest, delimiter: &str) -> Result<
     .await
 }
 
-/// Reads the first keys, in folders or not, that start with a prefix, and counts all of them.
+/// Reads the first keys under a prefix, with or without folders, and the total key count.
 pub(crate) async fn first(
     prefix: &str,
     delimiter: &str,

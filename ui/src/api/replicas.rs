@@ -55,7 +55,7 @@ impl Replica {
     ///
     /// # Errors
     ///
-    /// When no quorum answers.
+    /// If no quorum is reachable.
     pub(crate) async fn newest(&self) -> Result<(Option<String>, u64), ApiError> {
         value_of(&self.request(ReadLevel::Consistent).exchange().await?)
     }

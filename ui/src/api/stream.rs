@@ -11,7 +11,7 @@ use crate::model::live::{
     sse::{SseMessage, SseParser},
 };
 
-/// Status of an answer to a resume point that is too old.
+/// HTTP status returned for a resume point that is too old.
 pub(super) const GONE: u16 = 410;
 
 /// Opens the stream at `target` and reads until the stream ends or is aborted.

@@ -1,4 +1,4 @@
-//! Rows that keep their identity while the list around them changes.
+//! Keyed lists, whose rows keep their elements when the list changes.
 
 use std::{cell::RefCell, collections::HashMap, rc::Rc};
 

@@ -201,7 +201,7 @@ impl El {
         self.attr_of(name, move || is_set().then(String::new))
     }
 
-    /// Shows the element while this is true.
+    /// Shows the element while `is_shown` returns true.
     pub(crate) fn shown_if(self, is_shown: impl Fn() -> bool + 'static) -> Self {
         self.flag_of("hidden", move || !is_shown())
     }

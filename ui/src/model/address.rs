@@ -81,7 +81,7 @@ impl Address {
         Self { screen, query }
     }
 
-    /// Reads a path and a query with or without its `?`. An unknown screen is the overview.
+    /// Parses a path and a query, with or without its `?`. Unknown paths map to the Overview.
     #[must_use]
     pub fn parse(path: &str, query: &str) -> Self {
         let name = path.strip_prefix(BASE).unwrap_or_default();
@@ -98,7 +98,7 @@ impl Address {
         }
     }
 
-    /// Returns the first value under a name.
+    /// Returns the first value of a query parameter.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         let mut values = self.query.iter().filter(|(n, _)| n == name);

@@ -1,5 +1,4 @@
-//! The frame round every screen: brand, rail, palette, keys, theme, and where the focus goes when the
-//! screen changes.
+//! The frame around every screen: brand, navigation, palette, shortcuts, theme and focus handling.
 
 mod commands;
 mod keyboard;

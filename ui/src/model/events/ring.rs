@@ -75,7 +75,7 @@ impl RowRing {
         self.shrink();
     }
 
-    /// Returns the rows of a filter that are newer than `after` and not newer than `until`.
+    /// Returns the matching rows newer than `after`, up to and including `until`.
     #[must_use]
     pub fn select(&self, filter: &RowFilter, after: u64, until: u64) -> Vec<Rc<EventRow>> {
         let rows = self.rows.iter();
@@ -83,7 +83,7 @@ impl RowRing {
         matching.cloned().collect()
     }
 
-    /// Returns how many rows of a filter are newer than `after`.
+    /// Counts the matching rows newer than `after`.
     #[must_use]
     pub fn count(&self, filter: &RowFilter, after: u64) -> usize {
         let rows = self.rows.iter();

@@ -67,7 +67,7 @@ impl EventRow {
         }
     }
 
-    /// Writes it as one line of JSON with the names that the event stream has.
+    /// Formats the row as one line of JSON, with the event stream's field names.
     #[must_use]
     pub fn json(&self) -> String {
         let line = JsonLine::new(self.kind());

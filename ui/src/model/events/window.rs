@@ -2,7 +2,7 @@
 
 /// Extra rows rendered above and below the viewport.
 const AROUND: usize = 10;
-/// Most rows in the document.
+/// Maximum number of rendered rows.
 pub const MOST: usize = 80;
 
 /// A list of equal-height rows, one of which may be expanded.

@@ -29,7 +29,7 @@ pub enum EntryKind {
     },
     Folder {
         count: u64,
-        /// There are more than `count`.
+        /// True if the folder has more than `count` keys.
         is_capped: bool,
         /// Revision up to which the count is right.
         at: u64,
@@ -382,7 +382,7 @@ impl Level {
     }
 }
 
-/// What changes did to a level.
+/// The effects of applying changes to a level.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LevelChanges {
     /// Names of entries that changed, are new or are gone.

@@ -1,4 +1,4 @@
-//! The folders that are open, and the rows that they make.
+//! The tree of open folders, flattened into rows.
 //!
 //! A row is looked up by index without building the others, so the cost does not grow with the size of a level. Only
 //! user actions open or close folders.
@@ -233,7 +233,7 @@ impl Tree {
         self.len() == 0
     }
 
-    /// Rows that the list has when all of it is loaded, as far as that is known.
+    /// Returns the expected row count of the fully loaded list.
     #[must_use]
     pub fn size(&self) -> usize {
         let rest = |level: &Level| match level.size() {

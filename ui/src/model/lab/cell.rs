@@ -45,7 +45,7 @@ pub struct LabRead {
     pub version: Option<u64>,
     /// Revision of the state that was read.
     pub state: u64,
-    /// Name of the node that read it.
+    /// Name of the node that served the read.
     pub served_by: String,
     pub leader: Option<String>,
     pub forwarded: bool,

@@ -15,11 +15,11 @@ pub const REACH_LIMIT_MS: u32 = 2_000;
 /// Response timeout for a reachable member, milliseconds. A node without a leader returns an error
 /// sooner.
 pub const ANSWER_LIMIT_MS: u32 = 6_000;
-/// Writes of one run.
+/// Number of writes per run.
 pub const RUN: usize = 50;
 
-/// Returns the counter after the one that a key holds; `None` when it holds something else, which
-/// the lab must not overwrite.
+/// Returns the key's counter plus one; `None` if the value is not a counter, so the lab must not
+/// overwrite it.
 #[must_use]
 pub fn next_counter(value: Option<&str>) -> Option<u64> {
     match value {

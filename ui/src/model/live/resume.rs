@@ -18,7 +18,7 @@ use crate::model::{
 
 /// Delays between attempts, milliseconds; the last one repeats.
 const BACKOFF_MS: [f64; 6] = [500.0, 1_000.0, 2_000.0, 4_000.0, 8_000.0, 15_000.0];
-/// Age of a connection above which its end does not count as a failed attempt, milliseconds.
+/// A connection that lasted longer than this does not count as a failed attempt, milliseconds.
 const STEADY_MS: f64 = 2_000.0;
 /// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every second.
 pub const SILENT_MS: f64 = 5_000.0;
@@ -56,7 +56,7 @@ pub enum Hangup {
     Gone(Option<u64>),
 }
 
-/// What to do with the network.
+/// A network action for the caller to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Closes the current connection and opens a new one.
@@ -147,7 +147,7 @@ impl Resume {
         self.last_contact_ms
     }
 
-    /// Status of the node's last refusal to open a stream; none since one was opened.
+    /// HTTP status of the last refused connection; cleared when a stream opens.
     #[must_use]
     pub const fn refused(&self) -> Option<u16> {
         self.refused

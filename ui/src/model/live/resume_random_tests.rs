@@ -111,7 +111,7 @@ impl Tab {
         }
     }
 
-    /// A piece of the stream arrives.
+    /// Delivers the next `count` messages.
     fn receive(&mut self, now: f64, count: usize) {
         if let Some((number, rest)) = &mut self.connection {
             let piece: Vec<SseMessage> = rest.drain(..count.min(rest.len())).collect();

@@ -6,7 +6,7 @@ pub const LINE_LIMIT: usize = 4 << 20;
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SseMessage {
-    /// Its name; `message` when it has none.
+    /// The event name; defaults to `message`.
     pub event: String,
     pub data: String,
     /// This message's own `id` field; not inherited from earlier messages.

@@ -25,7 +25,7 @@ pub enum WritePhase {
     Retrying,
 }
 
-/// What is to be done next.
+/// The next step of a write.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WriteStep {
     /// Send the same request under the same id, after a pause.
@@ -63,7 +63,7 @@ impl WriteTracker {
         }
     }
 
-    /// Decides after an attempt that failed.
+    /// Returns the next step after a failed attempt.
     pub fn failed(&mut self, now_ms: f64, failure: &ApiError) -> WriteStep {
         let since = now_ms - *self.first_failure_ms.get_or_insert(now_ms);
         let is_late = since >= RETRY_FOR_MS;

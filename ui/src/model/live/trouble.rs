@@ -17,7 +17,7 @@ pub const ELECTION_MS: u64 = 1_000;
 /// Shortest outage whose recovery is announced, milliseconds.
 pub const NEWS_FROM_MS: f64 = 1_000.0;
 
-/// What is wrong.
+/// A page-wide problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trouble {
     /// The browser has no network.
@@ -60,7 +60,7 @@ pub struct StatusProbe {
     pub node: String,
     /// Its HTTP address.
     pub http: String,
-    /// None: no answer came to this browser.
+    /// `None` if the probe got no response.
     pub status: Option<Arc<NodeStatus>>,
 }
 

@@ -52,12 +52,12 @@ pub enum HoldState {
         token: u64,
         /// The earliest time at which the lock can expire.
         until: f64,
-        /// When it was granted, as far as this tab knows.
+        /// When this tab observed the grant.
         since: f64,
         /// The last renewal got no answer.
         is_unsure: bool,
     },
-    /// Gone without being released.
+    /// The claim ended without this tab releasing it.
     Lost(LostClaim),
     /// Released or abandoned; holds the message for the user.
     Over(String),

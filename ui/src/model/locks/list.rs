@@ -11,7 +11,7 @@ pub struct LockTable {
     pub all: Vec<LockInfo>,
     /// True if the list was truncated.
     pub is_cut: bool,
-    /// When it was read, by the tab's clock, milliseconds.
+    /// When the list was read, on the tab's clock, milliseconds.
     pub read_at: f64,
     /// The longest TTL seen for each holder, used as the full length of its bar.
     longest: BTreeMap<String, u64>,

@@ -3,7 +3,7 @@
 use super::chart;
 use crate::model::text::{grouped, size};
 
-/// Most ticks above zero on an axis.
+/// Maximum number of axis ticks above zero.
 const TICKS: u32 = 3;
 
 /// What a value counts.

@@ -8,7 +8,7 @@ use conclave_shared::{
 use super::NodeRow;
 use crate::model::seats::NodeRole;
 
-/// What can be done with the membership.
+/// A membership action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberCommand {
     Remove,

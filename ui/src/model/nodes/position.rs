@@ -12,7 +12,7 @@ pub enum LogPart {
     Applied,
     /// Committed and on the node's disk, but not yet applied.
     Committed,
-    /// On its disk, not known to be committed.
+    /// On the node's disk, but not known to be committed.
     Stored,
     /// Committed elsewhere; this node does not have it.
     Missing,

@@ -21,14 +21,14 @@ const OLD_MS: u64 = 4_000;
 /// Placeholder for an unknown value.
 pub const NOTHING: &str = "–";
 
-/// What the rows are made of.
+/// The data that the rows are built from.
 #[derive(Debug, Clone, Copy)]
 pub struct Sources<'a> {
     /// The serving node's latest status.
     pub status: &'a NodeStatus,
     /// The serving node's latest view of the other members.
     pub cluster: Option<&'a ClusterStatus>,
-    /// What each member answered this browser.
+    /// The latest probe of each member.
     pub probes: &'a BTreeMap<String, Probe>,
     pub story: &'a ClusterHistory,
     /// The page's time, milliseconds since 1970.

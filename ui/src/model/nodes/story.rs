@@ -7,7 +7,7 @@ use std::{
 
 use conclave_shared::{ClusterStatus, NodeStatus, api::cluster::Role, api::events::MemberChange};
 
-/// Changes kept of each member.
+/// Maximum history entries per member.
 pub const CHANGES: usize = 20;
 /// Number of commit index samples kept.
 const COMMITS: usize = 240;

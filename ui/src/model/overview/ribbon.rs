@@ -13,7 +13,7 @@ pub const TICK: u64 = 64;
 pub struct Extent {
     /// Columns that are committed and applied.
     pub applied: u64,
-    /// Columns up to the end of its log.
+    /// Columns up to the end of the member's log.
     pub stored: u64,
     /// Column of the snapshot's last index, if visible.
     pub post: Option<u64>,

@@ -56,7 +56,7 @@ pub struct SeatLayout {
 }
 
 impl SeatLayout {
-    /// Returns how far down a label's first line begins when it has only two of its three lines.
+    /// Returns the vertical offset of a label that has two lines instead of three.
     #[must_use]
     pub fn short_by(&self) -> f64 {
         match self.anchor {

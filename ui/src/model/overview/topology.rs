@@ -24,7 +24,7 @@ const SAME_ACK_MS: u64 = 30;
 /// Number of term boundaries kept.
 const TERMS: usize = 4;
 
-/// How far a member's log goes.
+/// A member's log positions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogSpan {
     pub last: u64,

@@ -55,7 +55,7 @@ pub fn lag(node_view: &NodeView) -> String {
     }
 }
 
-/// Returns the share of the lag's arc that is filled, 0 to 100: a third for 10 entries, all from 1,000 on.
+/// Returns how much of the lag arc is filled, in percent: a third at 10 entries, all at 1,000 or more.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a logarithm of it")]
 pub fn arc(node_view: &NodeView) -> f64 {

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::model::news::KeyEvent;
 
-/// What is known of the key.
+/// The key's load state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyState {
     Loading,
@@ -111,7 +111,7 @@ impl Default for EditState {
 }
 
 impl EditState {
-    /// Returns what was opened.
+    /// Returns the record that edits are based on.
     #[must_use]
     pub const fn opened(&self) -> Option<&Arc<KeyRecord>> {
         match &self.found {
@@ -140,7 +140,7 @@ impl EditState {
         )
     }
 
-    /// Returns whether something would be lost if this were forgotten now.
+    /// Returns whether the state must be kept to avoid losing work.
     #[must_use]
     pub const fn is_needed(&self) -> bool {
         let has_text = self.draft.is_some() || self.dropped.is_some();

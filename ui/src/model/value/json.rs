@@ -6,7 +6,7 @@
 /// Deepest nesting that is re-indented; deeper, indentation alone would outgrow the value.
 const DEEPEST: usize = 200;
 
-/// Where a text stops being JSON (RFC 8259). Lines and columns count from 1, columns in characters.
+/// A JSON syntax error (RFC 8259). Lines and columns count from 1, columns in characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JsonError {
     pub line: usize,
@@ -27,7 +27,7 @@ pub fn check(text: &str) -> Result<(), JsonError> {
 ///
 /// # Errors
 ///
-/// The first fault; nesting of more than 200 levels counts as one.
+/// The first syntax error, or nesting deeper than 200 levels.
 pub fn format(text: &str) -> Result<String, JsonError> {
     check(text)?;
     let mut out = String::with_capacity(text.len() * 2);
@@ -71,7 +71,7 @@ fn new_line(out: &mut String, depth: usize) {
     (0..depth).for_each(|_| out.push_str("  "));
 }
 
-/// Returns whether a text is an object or an array, from begin to end.
+/// Returns whether the whole text is a JSON object or array.
 #[must_use]
 pub fn is_document(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && check(text).is_ok()
@@ -81,10 +81,10 @@ pub fn is_document(text: &str) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonState {
     Value,
-    /// A value, or the end of an array that has none.
+    /// A value, or the end of an empty array.
     ValueOrEnd,
     Name,
-    /// A name, or the end of an object that has none.
+    /// A name, or the end of an empty object.
     NameOrEnd,
     Colon,
     CommaOrEnd,

@@ -34,7 +34,7 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Returns the chunk as a side has it.
+    /// Returns one side's text of the chunk.
     #[must_use]
     pub fn of(&self, side: Side) -> &str {
         match side {

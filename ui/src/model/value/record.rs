@@ -1,4 +1,4 @@
-//! One value as it was read, and what it seems to be.
+//! A fetched value and its detected format.
 
 use super::json;
 
@@ -45,9 +45,9 @@ pub struct KeyRecord {
     pub create_revision: u64,
     /// Writes since the key was created.
     pub version: u64,
-    /// Time until the key expired, milliseconds, when it was read.
+    /// Remaining TTL at the time of the read, milliseconds.
     pub ttl_ms: Option<u64>,
-    /// When it was read, by the page's monotonic clock, milliseconds.
+    /// Time of the read on the page's monotonic clock, milliseconds.
     pub read_at_ms: u64,
     /// The staleness bound, if the value is a local copy that no leader confirmed.
     pub copy_age: Option<CopyAge>,

@@ -34,7 +34,7 @@ struct EventLog {
     shown: RwSignal<Vec<u64>>,
     /// The newest row when auto-scrolling stopped; `None` while auto-scrolling.
     left_at: RwSignal<Option<u64>>,
-    /// Rows that came since the log stopped following.
+    /// Number of rows received since auto-scrolling stopped.
     below: RwSignal<usize>,
     rows: RwSignal<usize>,
     /// Incremented when the viewport is scrolled or resized.
@@ -205,7 +205,7 @@ impl EventLog {
         self.moved.update(|moved| *moved += 1);
     }
 
-    /// Puts the rows that can be seen into the document. Tracks what they depend on.
+    /// Renders the visible rows, tracking the signals that they depend on.
     fn draw(&self, frame: &LogElements) {
         self.feed.version.get();
         self.moved.get();

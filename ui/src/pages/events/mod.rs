@@ -18,7 +18,7 @@ use crate::{
     route::Route,
 };
 
-/// Over which time the rate of matching rows is taken, milliseconds.
+/// Averaging window for the rate of matching rows, milliseconds.
 const RATE_MS: f64 = 3_000.0;
 
 /// What the user has chosen on this screen.

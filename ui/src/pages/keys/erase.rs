@@ -59,10 +59,10 @@ pub(super) fn dialog(keys: Keys) -> View {
     })
 }
 
-/// What would be deleted, as far as it is known yet.
+/// The preview of a deletion.
 #[derive(Clone, Copy)]
 struct DeletePlan {
-    /// None before the node has counted.
+    /// Number of keys to delete; `None` until the node responds.
     count: RwSignal<Option<u64>>,
     named: RwSignal<Vec<String>>,
     locks: RwSignal<Vec<String>>,

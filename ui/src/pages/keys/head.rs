@@ -77,7 +77,7 @@ pub(super) fn search(keys: Keys) -> View {
     let text = RwSignal::new(prefix.get_untracked().unwrap_or_default());
     effect(move || {
         let prefix = prefix.get().unwrap_or_default();
-        // While the user types, the address follows the field.
+        // While the user types, the field updates the URL, not the reverse.
         if !is_focused("key-search") {
             text.set(prefix);
         }

@@ -56,7 +56,7 @@ struct KeysInner {
     active: (String, usize),
     flashes: Vec<Flash>,
     flashed: u64,
-    /// The row at the upper edge, and how much of it lies above, pixels.
+    /// The top visible row, and how many of its pixels are scrolled out of view.
     anchor: (String, f64),
     viewport: Viewport,
     list: Option<HtmlElement>,

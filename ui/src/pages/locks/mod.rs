@@ -40,7 +40,7 @@ struct LocksScreen {
     prefix: Memo<Option<String>>,
     /// The lock to force-release.
     force: RwSignal<Option<String>>,
-    /// The selected lock, where the list does not have it.
+    /// The selected lock, if the list omits it.
     beside: RwSignal<Option<LockInfo>>,
 }
 

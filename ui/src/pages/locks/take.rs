@@ -10,7 +10,7 @@ use crate::{
     parts::writing_button,
 };
 
-/// Where the user's name is kept in this browser.
+/// Local storage key of the user's name.
 const NAME: &str = "conclave-claimant";
 /// TTLs to choose from, milliseconds and words. A hidden tab's clock ticks once a minute at worst.
 const TTLS: [(u64, &str); 5] = [

@@ -34,7 +34,7 @@ struct Nodes {
     ask: RwSignal<Option<MemberDialog>>,
 }
 
-/// What is to be done with which member.
+/// A membership action and its target member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct MemberDialog {
     action: MemberCommand,

@@ -54,7 +54,7 @@ impl ValueMode {
         }
     }
 
-    /// The user's choice where the value allows it, else what fits the value.
+    /// Returns the chosen mode if the value supports it, otherwise the value's default mode.
     fn of(state: &EditState, chosen: Option<&str>) -> Self {
         let chosen = Self::ALL
             .into_iter()
@@ -69,7 +69,7 @@ impl ValueMode {
     }
 }
 
-/// Shows the value and what can be done with it.
+/// Shows the value and its actions.
 pub(super) fn editor(pane: Pane) -> View {
     let work = pane.work;
     let chosen = Route::from_context().query("view");
