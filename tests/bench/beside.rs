@@ -19,7 +19,7 @@ use crate::rows::{BenchRow, ClientRouting, LOAD};
 use crate::table::RowResult;
 use crate::target::Target;
 
-/// A build is slower when its true ratio is certainly below this.
+/// A build counts as slower when the whole confidence interval is below this ratio.
 const SLOWER_BELOW: f64 = 0.98;
 /// Nodes are idle when they use at most this much CPU time per sample. The kernel counts in steps of 10 ms.
 const REST: Duration = Duration::from_millis(10);
@@ -48,7 +48,7 @@ fn rows() -> [BenchRow; 5] {
     ]
 }
 
-/// Measures three nodes of the binary under test beside three of `other`, and prints the ratios.
+/// Compares three-node clusters of the binary under test and of `other`, and prints the ratios.
 ///
 /// # Errors
 ///
@@ -95,7 +95,7 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
     Ok(())
 }
 
-/// Measures pairs of both systems, each of which goes first as often as the other.
+/// Measures both systems in pairs, alternating which runs first.
 fn in_turns(
     runtime: &Runtime,
     options: &Options,
@@ -141,7 +141,7 @@ fn wait_at_rest(target: &Target) -> Result<()> {
     }
 }
 
-/// A row of both builds.
+/// The comparison of two builds for one row.
 #[derive(Debug)]
 struct BuildComparison {
     estimate: Estimate,
@@ -153,7 +153,7 @@ struct BuildComparison {
 impl BuildComparison {
     /// # Errors
     ///
-    /// A measurement has no operation that succeeded, or there are too few.
+    /// A measurement has no successful operation, or there are too few pairs.
     fn of(pairs: &[[RowResult; 2]]) -> Result<Self> {
         let mut ratios = Vec::new();
         let mut rates = [Vec::new(), Vec::new()];
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
     use crate::table::tests::measured;
 
-    /// Operations per second of both builds in recorded pairs.
+    /// Builds a comparison from pairs of rates, in operations per second.
     fn compared(pairs: &[(u64, u64)]) -> BuildComparison {
         let pairs = pairs
             .iter()
@@ -231,7 +231,7 @@ mod tests {
             "940 | 1000 | 0.950 | 0.940 to 0.960 | 0, 0 | **slower**"
         );
         for unsure in [
-            // One of seven is not slower: that may be chance.
+            // One of the seven pairs is not slower, so the slowdown may be chance.
             [950, 940, 960, 941, 955, 950, 990],
             [980; 7],
             [1_000; 7],

@@ -49,7 +49,7 @@ pub(crate) async fn leads(address: &str) -> io::Result<bool> {
     Ok(leader != 0 && leader == own)
 }
 
-/// Checks, once before anything is measured, that what is put comes back from every member.
+/// Checks before measuring that a written value can be read from every member.
 ///
 /// # Errors
 ///

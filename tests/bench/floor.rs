@@ -12,10 +12,10 @@ use axum::serve::ListenerExt as _;
 use conclave_tests::Ports;
 use tokio::net::TcpListener;
 
-/// As many as there are nodes.
+/// One handler process per node.
 const PROCESSES: usize = 3;
 
-/// The flag by which this program starts itself as one of them.
+/// The flag that makes this program run as a handler process.
 pub(crate) const SERVE: &str = "--serve-floor";
 
 /// Running handlers, killed when they are dropped.
@@ -29,11 +29,11 @@ struct Handler {
 }
 
 impl Handlers {
-    /// Starts them and does not wait for them.
+    /// Spawns the handlers without waiting for them to be ready.
     ///
     /// # Errors
     ///
-    /// This program cannot be started once more.
+    /// A handler process cannot be spawned.
     pub(crate) fn start(value_bytes: usize) -> Result<Self> {
         let mut handlers = Self(Vec::new());
         for _ in 0..PROCESSES {
@@ -49,13 +49,13 @@ impl Handlers {
         Ok(handlers)
     }
 
-    /// Returns `host:port` of each.
+    /// Returns each handler's `host:port`.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let ports = self.0.iter().map(|handler| handler.port);
         ports.map(|port| format!("127.0.0.1:{port}")).collect()
     }
 
-    /// Returns the name and the process of each.
+    /// Returns each handler's name and process id.
     pub(crate) fn processes(&self) -> Vec<(String, u32)> {
         let all = (1..).zip(&self.0);
         all.map(|(number, handler)| (format!("handler{number}"), handler.child.id()))

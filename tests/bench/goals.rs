@@ -1,4 +1,4 @@
-//! The goals, and whether what was measured meets them.
+//! Performance goals, checked against the measurements.
 
 use std::time::Duration;
 
@@ -6,25 +6,25 @@ use crate::load::BenchOp;
 use crate::rows::ClientRouting;
 use crate::table::{Pairs, RowResult, decimal, hundredths, milliseconds};
 
-/// Most resident bytes of a node after 100,000 keys of 256 bytes.
+/// Resident memory limit per node, in bytes, after loading 100,000 keys of 256 bytes.
 const RESIDENT: u64 = 120_000_000;
 /// Key count and value size for the memory goal.
 pub(crate) const LOADED: (usize, usize) = (100_000, 256);
 const NOT_MEASURED: &str = "not measured";
 const OF_ONE: (BenchOp, ClientRouting, usize) = (BenchOp::Put, ClientRouting::Leader, 1);
 
-/// What is compared with the goals.
+/// The measurements that are compared with the goals.
 #[derive(Debug)]
 pub(crate) struct GoalInputs<'a> {
     /// The rows against etcd.
     pub(crate) pairs: &'a [Pairs],
-    /// A stale read beside the floor.
+    /// Stale reads compared with the HTTP baseline.
     pub(crate) floor: Option<&'a Pairs>,
-    /// Median of an append with its sync.
+    /// Median latency of an append and its sync.
     pub(crate) sync: Duration,
-    /// Median of the floor of a put by one client.
+    /// Median baseline latency of a single client's put.
     pub(crate) quorum: Duration,
-    /// Of this machine.
+    /// Number of cores on this machine.
     pub(crate) cores: usize,
     /// Resident bytes of Conclave's nodes before the load.
     pub(crate) empty: &'a [(String, u64)],
@@ -32,7 +32,7 @@ pub(crate) struct GoalInputs<'a> {
     pub(crate) resident: &'a [(String, u64)],
 }
 
-/// A goal: what it asks for, what was measured, and whether that is enough.
+/// A goal with its threshold, measured value and result.
 struct Goal {
     what: &'static str,
     bar: &'static str,

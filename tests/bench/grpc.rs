@@ -10,7 +10,7 @@ const PUT_KEY: u32 = 1;
 const PUT_VALUE: u32 = 2;
 const RANGE_KEY: u32 = 1;
 const RANGE_SERIALIZABLE: u32 = 7;
-/// Of a response: what a range found.
+/// Field number of the key-value pairs in a range response.
 pub(crate) const RANGE_KVS: u64 = 2;
 
 /// One connection.
@@ -86,7 +86,7 @@ impl Grpc {
     ///
     /// # Errors
     ///
-    /// It is not one whole message.
+    /// The response is not exactly one message.
     pub(crate) fn answer(&self) -> io::Result<&[u8]> {
         unframe(self.connection.answer())
     }

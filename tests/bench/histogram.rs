@@ -1,4 +1,4 @@
-//! Latencies in buckets that grow with the value: 64 to each doubling, so about 1.1 % of error.
+//! Logarithmic latency histogram: 64 buckets per power of two, for an error of about 1.1 %.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ const SUB: usize = 1 << SUB_BITS;
 /// From nanoseconds to hours.
 const BUCKETS: usize = SUB * 40;
 
-/// Counts of nanoseconds.
+/// A histogram of durations in nanoseconds.
 #[derive(Debug, Clone)]
 pub(crate) struct NanoHistogram {
     counts: Vec<u64>,

@@ -64,7 +64,7 @@ impl Http {
         }
     }
 
-    /// Reads one answer whole and returns its status.
+    /// Reads one complete response and returns its status.
     async fn read_answer(&mut self) -> io::Result<u16> {
         self.answer.clear();
         loop {
@@ -86,7 +86,7 @@ impl Http {
     }
 }
 
-/// Returns the status and the length of the whole answer, once its head is there.
+/// Returns the status and total response length, once the headers are complete.
 fn parse(answer: &[u8]) -> io::Result<Option<(u16, usize)>> {
     let Some(head) = answer.windows(4).position(|part| part == b"\r\n\r\n") else {
         return Ok(None);

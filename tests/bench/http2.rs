@@ -1,9 +1,9 @@
 //! One HTTP/2 connection with one call in flight at a time (RFC 9113, RFC 7541).
 //!
-//! Written by hand because a whole HTTP/2 library costs about twice as much per call, and the
-//! generator shares its cores with the servers. It does what calls of one small message need, and
-//! anything else is an error: no padding, no continued header blocks, no table of headers (which
-//! the settings forbid to the server).
+//! Hand-written because a full HTTP/2 library uses more CPU per call, and the
+//! load generator shares cores with the servers. Supports only small unary
+//! calls. Padding, continuation frames and the dynamic header table (disabled
+//! in the settings) are errors.
 
 use std::io;
 
@@ -18,7 +18,7 @@ const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
 
-/// In `SETTINGS` and `PING`: it is the answer to one.
+/// Marks a `SETTINGS` or `PING` frame as an acknowledgement.
 const ACK: u8 = 1;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
@@ -27,13 +27,13 @@ const PADDED: u8 = 8;
 const FRAME_HEAD: usize = 9;
 /// Longest frame that either side sends.
 const FRAME: usize = 16_384;
-/// Longest answer taken; those of the bench are far shorter. Also each stream's window.
+/// Maximum response size, far above what the bench needs. Also each stream's window.
 const ANSWER: u32 = 4 << 20;
 /// Initial flow-control window of a connection.
 const FIRST_WINDOW: i64 = 65_535;
 /// Extra window granted to the server at the start, and refilled when half is used.
 const MORE_WINDOW: u32 = 1 << 30;
-/// Stream ids end here; a connection that has used them is unusable.
+/// The highest stream id. A connection that exhausts its ids is unusable.
 const LAST_STREAM: u32 = (1 << 31) - 1;
 
 /// `grpc-status` in HPACK's Huffman code.
@@ -54,7 +54,7 @@ pub(crate) struct Http2 {
     answer: Vec<u8>,
 }
 
-/// A frame without its head.
+/// A parsed frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Http2Frame<'a> {
     kind: u8,
@@ -67,7 +67,7 @@ impl Http2 {
     /// Starts a connection. The server's preface is read with the first response.
     pub(crate) fn new(stream: TcpStream) -> Self {
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-        // No table of headers, no pushes, and streams that never wait for their window.
+        // Disable the dynamic header table and server push, and make stream windows too large to block.
         let settings = [(1_u16, 0_u32), (2, 0), (4, ANSWER)];
         let settings: Vec<_> = settings
             .iter()
@@ -128,7 +128,7 @@ impl Http2 {
         }
     }
 
-    /// Takes the whole frames out of the input; returns the status once the stream has ended.
+    /// Consumes complete frames from the input. Returns the status once the stream has ended.
     fn take_frames(&mut self, stream: u32) -> io::Result<Option<Vec<u8>>> {
         let input = std::mem::take(&mut self.input);
         let mut rest = &input[..];
@@ -194,9 +194,9 @@ impl Http2 {
 ///
 /// # Errors
 ///
-/// The path or the authority is too long for a length of one byte.
+/// The path or authority is too long for a one-byte length prefix.
 pub(crate) fn head(authority: &str, path: &str) -> io::Result<Vec<u8>> {
-    // POST and http are in the static table, as are the names of the three after them.
+    // POST and http are in the static table, as are the next three header names.
     let mut block = vec![0x83, 0x86];
     let fields: [(&[u8], &str); 4] = [
         (&[0x04], path),
@@ -224,7 +224,7 @@ fn put_frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]
     out.extend_from_slice(payload);
 }
 
-/// Returns the first frame and what follows it; `None` when it is not yet whole.
+/// Returns the first frame and the remaining input, or `None` if the frame is incomplete.
 fn split_frame(input: &[u8]) -> io::Result<Option<(Http2Frame<'_>, &[u8])>> {
     let Some((&[a, b, c, kind, flags, s, t, u, v], rest)) = input.split_first_chunk::<FRAME_HEAD>()
     else {
@@ -265,8 +265,8 @@ fn number(payload: &[u8]) -> io::Result<u32> {
     Ok(u32::from_be_bytes(bytes))
 }
 
-/// Returns the value of `grpc-status` in a header block, as it is there: a status has no shorter
-/// form in Huffman's code, so it is plain.
+/// Returns the raw `grpc-status` value from a header block. Huffman coding
+/// cannot shorten a status, so the value is plain text.
 fn find_status(mut block: &[u8]) -> io::Result<Vec<u8>> {
     let mut status = Vec::new();
     while let Some(first) = block.first() {
@@ -304,7 +304,7 @@ fn take_integer(block: &mut &[u8], prefix_bits: u32) -> io::Result<usize> {
     if integer < most {
         return Ok(integer);
     }
-    // No header of the bench is longer than what three bytes can say.
+    // Three bytes are enough for any header length in the bench.
     for shift in [0, 7, 14] {
         let byte = take_byte(block)?;
         integer += usize::from(byte & 0x7f) << shift;

@@ -34,7 +34,7 @@ pub(crate) enum BenchOp {
 pub(crate) enum Protocol {
     /// Conclave's API.
     Http,
-    /// etcd's.
+    /// etcd's API.
     Grpc,
 }
 
@@ -63,7 +63,7 @@ pub(crate) trait BenchSession: Sized {
     /// The connection fails.
     async fn open(address: &str) -> io::Result<Self>;
 
-    /// Sends a request and reads its answer whole.
+    /// Sends a request and reads the complete response.
     ///
     /// # Errors
     ///
@@ -81,7 +81,7 @@ pub(crate) struct BenchLoad {
     pub(crate) addresses: Vec<String>,
     pub(crate) keys: usize,
     pub(crate) value_bytes: usize,
-    /// Longest time; a `Load` ends with its last key.
+    /// Maximum duration; a `Load` ends after its last key.
     pub(crate) duration: Duration,
 }
 
@@ -161,7 +161,7 @@ impl BenchClient {
                 Err(error) => error,
             };
             self.fail(failure.to_string());
-            // A server that is down is asked again soon, and not in a busy loop.
+            // Back off briefly to avoid a busy loop while the server is down.
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.outcome
@@ -227,7 +227,7 @@ impl BenchClient {
     }
 }
 
-/// Connects as both protocols do.
+/// Opens a TCP connection for either protocol.
 ///
 /// # Errors
 ///

@@ -57,7 +57,7 @@ fn main() -> Result<()> {
         println!("{USAGE}");
         return Ok(());
     };
-    // The nodes' own part and the load take turns on this thread.
+    // Node management and load generation alternate on this thread.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -106,8 +106,8 @@ fn main() -> Result<()> {
     }
 }
 
-/// The harness finds its binary by the environment, which a process must not change while it runs:
-/// so the bench starts itself once more.
+/// Re-executes the bench. The harness reads the binary's path from the
+/// environment, which a running process must not modify.
 fn use_binary(binary: &Path) -> Result<()> {
     use std::os::unix::process::CommandExt as _;
     let binary = binary
@@ -138,7 +138,7 @@ fn alone(runtime: &Runtime, options: &Options, mut target: Target) -> Result<()>
     Ok(())
 }
 
-/// `sync` is the device's own time for a write, for the goals.
+/// `sync` is the disk's raw write latency, which the goals depend on.
 fn beside_etcd(
     runtime: &Runtime,
     options: &Options,
@@ -201,7 +201,7 @@ fn beside_etcd(
     Ok(())
 }
 
-/// Measures stale reads beside the floor, while nobody asks anything of etcd.
+/// Compares stale reads with the HTTP baseline while etcd is idle.
 fn beside_floor(runtime: &Runtime, options: &Options, conclave: Target) -> Result<Pairs> {
     let floor = runtime.block_on(Target::open_floor(options.value_bytes))?;
     let row = BenchRow {

@@ -7,11 +7,11 @@
 
 use std::fmt;
 
-/// Part of all cases in which the interval may miss the true median.
+/// Allowed probability that the interval misses the true median.
 const MISSED: f64 = 0.05;
-/// With fewer ratios even the smallest and the largest miss it more often.
+/// Minimum number of ratios: with fewer, even their full range gives less than 95 % confidence.
 pub(crate) const LEAST: u64 = 6;
-/// Above it the probabilities are too small for the arithmetic.
+/// Maximum number of ratios, to keep the probabilities from underflowing.
 pub(crate) const MOST: u64 = 1_000;
 
 /// A median and its confidence interval.
@@ -43,7 +43,7 @@ impl fmt::Display for Estimate {
     }
 }
 
-/// Returns `k` for so many ratios; `None` where there is none.
+/// Returns `k` for `count` ratios, or `None` if no valid `k` exists.
 fn rank(count: usize) -> Option<usize> {
     let count = u32::try_from(count).ok()?;
     // Probability of exactly `at` heads, and of at most `at` heads.
@@ -95,7 +95,7 @@ mod tests {
         assert_eq!(odd.to_string(), "4.000 | 1.000 to 9.000");
     }
 
-    /// Of a distribution that is anything but normal: most ratios lie close together, some far above.
+    /// Uses a heavily skewed distribution: most ratios are close together, a few are far higher.
     #[test]
     fn the_interval_has_the_true_median_in_95_of_100_cases() {
         const CASES: u32 = 4_000;
@@ -104,7 +104,7 @@ mod tests {
         for _ in 0..CASES {
             let ratios = (0..30).map(|_| {
                 let place = f64::from(u32::try_from(random.below(1_000_001)).unwrap()) / 1e6;
-                // Rises with `place`, so that its median is the value at one half.
+                // Monotonic in `place`, so the median is the value at 0.5.
                 0.9 + place.powi(6) * 50.0
             });
             let estimate = Estimate::of(ratios.collect()).unwrap();
@@ -112,7 +112,7 @@ mod tests {
             hits += u32::from(estimate.low <= median && median <= estimate.high);
         }
         let part = f64::from(hits) / f64::from(CASES);
-        // Of 30 ratios the interval is right in 95.7 % of all cases.
+        // With 30 ratios, the interval contains the median 95.7 % of the time.
         assert!((0.945..0.97).contains(&part), "{part}");
     }
 }

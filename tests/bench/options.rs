@@ -36,12 +36,12 @@ machine and prints one table.
                  whole interval is below 0.98, BINARY is slower, and the exit code is 1. With --repeat
                  pairs (60) of --seconds each (1) it takes about 13 minutes on two cores";
 
-/// Pairs of each row beside another build, and seconds of each measurement: many short ones say more than
-/// few long ones.
+/// Pairs per row and seconds per measurement when comparing builds. Many short
+/// measurements are more informative than a few long ones.
 const PAIRS_BESIDE: u64 = 60;
 const SECONDS_BESIDE: u64 = 1;
 
-/// Longest value against etcd: its request is one frame.
+/// Maximum value size against etcd: a request must fit in one HTTP/2 frame.
 const BESIDE_ETCD: usize = 16_000;
 
 /// What to measure.
@@ -77,7 +77,7 @@ impl Options {
     ///
     /// # Errors
     ///
-    /// A flag is unknown or has no good value.
+    /// A flag is unknown, or its value is missing or invalid.
     pub(crate) fn parse(mut args: impl Iterator<Item = String>) -> Result<Option<Self>> {
         let mut options = Self {
             binary: None,

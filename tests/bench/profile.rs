@@ -15,11 +15,11 @@ use crate::target::Target;
 /// Threads that together use less CPU time per put than this are omitted.
 const LEAST: Duration = Duration::from_nanos(500);
 
-/// Loads Conclave once more with so many clients, and prints it.
+/// Runs another load against Conclave and prints the CPU profile.
 ///
 /// # Errors
 ///
-/// As for any row.
+/// The row cannot be measured.
 pub(crate) fn print(
     runtime: &Runtime,
     options: &Options,
@@ -103,7 +103,7 @@ fn sum(threads: impl IntoIterator<Item = (String, Times)>) -> BTreeMap<String, T
     all
 }
 
-/// Returns what was used meanwhile. Threads that have ended meanwhile are missing.
+/// Returns the CPU time used since `before`. Threads that have exited are omitted.
 fn since(
     before: &BTreeMap<String, Times>,
     after: &BTreeMap<String, Times>,

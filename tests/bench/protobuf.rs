@@ -1,5 +1,5 @@
-//! As much of protobuf and of gRPC's framing as the requests to etcd need, written by hand: a
-//! generated client would cost more than the servers under load.
+//! Minimal hand-written protobuf and gRPC framing for etcd. A generated client
+//! would use more CPU than the servers under test.
 
 use std::io;
 
@@ -13,7 +13,7 @@ const VARINT: usize = 10;
 pub(crate) enum ProtoValue<'a> {
     Number(u64),
     Bytes(&'a [u8]),
-    /// Four or eight bytes, which nothing here looks at.
+    /// A four- or eight-byte field, whose value is ignored.
     Fixed,
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn frame(buffer: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
 ///
 /// # Errors
 ///
-/// It is compressed, or not one whole message.
+/// The response is compressed or is not exactly one message.
 pub(crate) fn unframe(answer: &[u8]) -> io::Result<&[u8]> {
     let Some(([0, length @ ..], message)) = answer.split_first_chunk::<PREFIX>() else {
         return Err(bad("no plain gRPC message"));
@@ -62,7 +62,7 @@ fn put_varint(buffer: &mut Vec<u8>, mut number: u64) {
     buffer.push(number.to_le_bytes()[0]);
 }
 
-/// Returns the last value of a field, which is the one that counts.
+/// Returns a field's last value, which takes precedence in protobuf.
 ///
 /// # Errors
 ///
@@ -88,7 +88,7 @@ pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<ProtoVa
     Ok(found)
 }
 
-/// Returns a field of bytes; none when it is not there.
+/// Returns a bytes field, or an empty slice if it is absent.
 ///
 /// # Errors
 ///
@@ -100,7 +100,7 @@ pub(crate) fn find_bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
     }
 }
 
-/// Returns a field that is a number; 0 when it is not there.
+/// Returns a numeric field, or 0 if it is absent.
 ///
 /// # Errors
 ///

@@ -8,8 +8,8 @@
 //!                      └─◄── of both answers the first one ────────────┘
 //! ```
 //!
-//! There is no HTTP, no Raft and no state machine in it, and a message is one datagram on the loopback.
-//! Any latency above it is the overhead of Conclave or etcd.
+//! The baseline has no HTTP, Raft or state machine, and each message is one
+//! loopback datagram. Any extra latency is the overhead of Conclave or etcd.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -23,18 +23,18 @@ use crate::histogram::NanoHistogram;
 
 /// Puts that are measured.
 const PUTS: u64 = 2_000;
-/// Bytes of a message before the value: the put's number.
+/// Size of the message header, which holds the put's sequence number.
 const HEAD: usize = 8;
 /// Largest message.
 const MOST: usize = 65_000;
 /// Timeout for a message: on the loopback none is lost unless something is wrong.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Measures puts of values of so many bytes, one after the other.
+/// Measures sequential puts of `value_bytes` bytes each.
 ///
 /// # Errors
 ///
-/// The device or the loopback do not take them, or a value does not fit into a datagram.
+/// Disk or socket I/O fails, or a value does not fit into a datagram.
 pub(crate) fn measure(value_bytes: usize) -> Result<NanoHistogram> {
     anyhow::ensure!(value_bytes + HEAD <= MOST, "a value of {value_bytes} bytes");
     let [client, leader, one, other] = [socket()?, socket()?, socket()?, socket()?];
@@ -77,7 +77,7 @@ fn put_all(client: &UdpSocket, leader: SocketAddr, value_bytes: usize) -> Result
     Ok(latencies)
 }
 
-/// Keeps every message and answers with its number.
+/// Persists each message and replies with its sequence number.
 fn follow(socket: &UdpSocket) -> Result<()> {
     let mut file = tempfile::tempfile().context("a temporary file")?;
     let mut message = vec![0; MOST];

@@ -19,7 +19,7 @@ impl ClientRouting {
         }
     }
 
-    /// Returns the addresses out of those with the leader first.
+    /// Selects addresses from `all`, which lists the leader first.
     pub(crate) fn addresses(self, all: &[String]) -> Vec<String> {
         match self {
             Self::Followers if all.len() > 1 => all[1..].to_vec(),
@@ -37,7 +37,7 @@ pub(crate) struct BenchRow {
     pub(crate) clients: usize,
 }
 
-/// Fills the systems, and is measured like any other.
+/// The initial data load, which is measured like any other row.
 pub(crate) const LOAD: BenchRow = BenchRow {
     operation: BenchOp::Load,
     through: ClientRouting::Leader,
@@ -63,7 +63,7 @@ impl BenchRow {
         self.name() + note
     }
 
-    /// Returns what the table calls it.
+    /// Returns the row's name in the table.
     pub(crate) fn name(self) -> String {
         let what = match self.operation {
             BenchOp::Put => "put",

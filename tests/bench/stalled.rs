@@ -24,19 +24,19 @@ const HEALTHY: usize = 20;
 const CLIENTS: usize = 64;
 /// Keys that the writes are spread over: few, so that the state does not grow meanwhile.
 const KEYS: usize = 10_000;
-/// Writes of the whole run at most.
+/// Maximum number of writes per run.
 const MOST: usize = 8_000_000;
 /// Initial backlog of a stalled watcher, in changes: more than the socket buffers hold.
 const BEHIND: u64 = 8_000;
-/// Time without load before memory is looked at.
+/// Idle time before memory is sampled.
 const SETTLE: Duration = Duration::from_secs(3);
-/// Of the first load nothing is printed: it fills the keys, the ring and the allocator.
+/// Duration of the unreported warm-up, which fills the keys, the ring buffer and the allocator.
 const WARM_UP: Duration = Duration::from_secs(10);
 /// Sampling interval for memory and connections.
 const LOOK: Duration = Duration::from_millis(250);
 /// Number of final samples that count as memory use under load.
 const LAST: usize = 40;
-/// Stalled watchers whose end is looked at.
+/// Number of stalled watchers inspected to see how their stream ended.
 const LOOKED_AT: usize = 10;
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -48,14 +48,14 @@ struct StallRun<'a> {
     watchers: Watchers,
 }
 
-/// One load.
+/// The results of one load phase.
 struct LoadPhase {
     seen: DeliveryStats,
     written: u64,
     took: Duration,
     /// Resident bytes of the serving node.
     resident: VecDeque<u64>,
-    /// How long those that were closed had been open.
+    /// Connection lifetimes of the watchers that the node closed.
     closed: Vec<Duration>,
     ends: Vec<String>,
 }
@@ -177,7 +177,7 @@ impl StallRun<'_> {
         Ok(phase)
     }
 
-    /// Replaces those that the node has closed.
+    /// Replaces the stalled watchers that the node has closed.
     async fn replace(&self, crowd: &mut [StalledClient], phase: &mut LoadPhase) -> Result<()> {
         let open = usage::open_connections(crowd.first().map_or(0, StalledClient::server));
         for stalled in crowd {

@@ -12,20 +12,20 @@ use crate::http::Http;
 use crate::load::{BenchReply, BenchRequest, BenchSession as _};
 use crate::stamps::WriteTimes;
 
-/// What all keys begin with.
+/// The prefix of all written keys.
 pub(crate) const PREFIX: &str = "watched/";
 
-/// What is written.
+/// Parameters of a write load.
 #[derive(Debug, Clone)]
 pub(crate) struct WriteLoad {
     /// Client n uses the n-th address, round-robin.
     pub(crate) addresses: Vec<String>,
     pub(crate) clients: usize,
-    /// Writes per second of all clients together; `None`: each sends when it was answered.
+    /// Total writes per second. With `None`, each client sends as soon as it has its previous response.
     pub(crate) rate: Option<u64>,
     pub(crate) keys: usize,
     pub(crate) value_bytes: usize,
-    /// Longest time; ends earlier when it is stopped.
+    /// Maximum duration, unless stopped earlier.
     pub(crate) duration: Duration,
 }
 
@@ -51,8 +51,8 @@ impl TimedWriters {
         self.thread.is_finished()
     }
 
-    /// Stops the writers after their current writes, and returns what went wrong: no answer, or
-    /// another one than an acknowledgement.
+    /// Stops the writers after their current writes. Returns the failures:
+    /// missing responses and error responses.
     ///
     /// # Errors
     ///
@@ -147,8 +147,8 @@ impl TimedClient {
         }
     }
 
-    /// Waits until this client's next write is due: those of all clients are spread evenly. One that is
-    /// late sends at once.
+    /// Waits until this client's next write is due. Writes are spaced evenly
+    /// across clients; an overdue write is sent immediately.
     async fn wait_for_turn(&self, sent: u64) {
         let Some(rate) = self.writing.rate else {
             return;

@@ -1,4 +1,4 @@
-//! When each write was sent and acknowledged: what the latency of a change stream is counted from.
+//! Send and acknowledgement times of each write, used to measure change stream latency.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -9,18 +9,18 @@ use memchr::memmem::Finder;
 /// Digits of a write's number in its value.
 const DIGITS: usize = 12;
 
-/// The moments of all writes of a run by their numbers. Shared by threads.
+/// Timestamps of all writes in a run, indexed by write number. Shared between threads.
 #[derive(Debug)]
 pub(crate) struct WriteTimes {
     start: Instant,
     next: AtomicUsize,
     acknowledged: AtomicU64,
-    /// Nanoseconds after `start`; 0: not yet.
+    /// Send and acknowledgement time in nanoseconds after `start`; 0 means not yet recorded.
     moments: Vec<[AtomicU64; 2]>,
 }
 
 impl WriteTimes {
-    /// Makes room for so many writes.
+    /// Allocates space for `most` writes.
     pub(crate) fn new(most: usize) -> Self {
         let mut moments = Vec::new();
         moments.resize_with(most, Default::default);
@@ -32,8 +32,8 @@ impl WriteTimes {
         }
     }
 
-    /// Notes that a write is sent now, puts its number into the value and returns it; `None` when
-    /// there is no more room.
+    /// Records a write's send time and embeds its number in `value`. Returns
+    /// the number, or `None` when the table is full.
     pub(crate) fn send(&self, value: &mut [u8]) -> Option<usize> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut rest = number;
@@ -45,7 +45,7 @@ impl WriteTimes {
         Some(number)
     }
 
-    /// Notes that a write is acknowledged now.
+    /// Records a write's acknowledgement time.
     pub(crate) fn acknowledge(&self, number: usize) {
         self.moments[number][1].store(self.now(), Ordering::Relaxed);
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
@@ -55,8 +55,8 @@ impl WriteTimes {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Returns the time since a write was sent, and the time since its acknowledgement arrived, at a
-    /// moment: zero when it had not.
+    /// Returns the time elapsed at `now` since a write was sent and since it
+    /// was acknowledged. The latter is zero for a write not yet acknowledged.
     pub(crate) fn since(&self, number: usize, now: Instant) -> Option<[Duration; 2]> {
         let now = self.nanoseconds(now);
         let [sent, acknowledged] = self.moments.get(number)?;

@@ -1,4 +1,4 @@
-//! What is printed of the measurements.
+//! Prints the measurements as tables.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::rows::BenchRow;
 #[derive(Debug, Clone)]
 pub(crate) struct RowResult {
     pub(crate) outcome: LoadResult,
-    /// Processor time of all its nodes; not known of nodes elsewhere.
+    /// Total CPU time of the system's nodes; `None` for an external cluster.
     pub(crate) servers_cpu: Option<Duration>,
 }
 
@@ -45,7 +45,7 @@ impl RowResult {
         )
     }
 
-    /// Returns microseconds.
+    /// Formats the time per operation in microseconds.
     fn per_operation(&self, time: Duration) -> String {
         let operations = u128::from(self.outcome.latencies.total().max(1));
         let tenths = time.as_nanos() / 100 / operations;
@@ -59,7 +59,7 @@ impl RowResult {
     }
 }
 
-/// The same row of both systems, each as often as was asked for: Conclave and etcd by turns.
+/// Repeated measurements of one row, alternating between the two systems.
 #[derive(Debug)]
 pub(crate) struct Pairs {
     pub(crate) row: BenchRow,
@@ -135,7 +135,7 @@ pub(crate) fn row_beside_etcd(pairs: &Pairs) {
     }
 }
 
-/// Prints a row beside the floor.
+/// Prints a row compared with the baseline.
 pub(crate) fn row_beside_floor(pairs: &Pairs) {
     let (Some(ours), Some(floor)) = (pairs.median(0), pairs.median(1)) else {
         return;
@@ -219,7 +219,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::rows::LOAD;
 
-    /// One second with so many operations of a millisecond each.
+    /// Returns a one-second result with `operations` operations of 1 ms each.
     pub(crate) fn measured(operations: u64) -> RowResult {
         let mut outcome = LoadResult {
             took: Duration::from_secs(1),
@@ -252,7 +252,7 @@ pub(crate) mod tests {
     fn what_cores_can_do_is_counted_from_what_nodes_and_generator_took() {
         let mut measured = measured(100);
         assert_eq!(measured.most_per_second(2), None);
-        // Of 2 s there are 0.1 s for the generator and 0.3 s for the nodes.
+        // Out of 2 s of CPU time, the generator uses 0.1 s and the nodes 0.3 s.
         measured.servers_cpu = Some(Duration::from_millis(300));
         assert_eq!(measured.most_per_second(2), Some(500));
     }

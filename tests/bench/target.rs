@@ -17,12 +17,12 @@ use crate::histogram::NanoHistogram;
 use crate::load::Protocol;
 use crate::options::Options;
 
-/// Writes measured for the device's own speed.
+/// Number of writes used to measure raw disk latency.
 const SYNCS: u32 = 500;
-/// Timeout for a node that is asked whether it leads.
+/// Timeout for querying whether a node is the leader.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// Longest time until somebody leads.
+/// Timeout for a leader election.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
 
 /// The nodes of one system, with the leader first.
@@ -34,13 +34,13 @@ pub(crate) struct Target {
     own: OwnedProcesses,
 }
 
-/// Processes that are dropped, and so killed, at the end.
+/// Processes started by the bench, killed on drop.
 #[derive(Debug)]
 enum OwnedProcesses {
     Conclave(Cluster),
     Etcd(Members),
     Floor(Handlers),
-    /// The nodes run elsewhere and go on.
+    /// An external cluster, which keeps running.
     Nothing,
 }
 
@@ -49,7 +49,7 @@ impl Target {
     ///
     /// # Errors
     ///
-    /// No given node leads.
+    /// None of the given nodes is the leader.
     pub(crate) async fn open(options: &Options) -> Result<Self> {
         if options.urls.is_empty() {
             return Self::open_binary(options, None).await;
@@ -64,7 +64,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Starts three nodes of a binary of Conclave, or of the one under test.
+    /// Starts three Conclave nodes from `binary`, or by default from the binary under test.
     ///
     /// # Errors
     ///
@@ -83,7 +83,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Starts three members of etcd and checks that they keep what is put.
+    /// Starts three etcd members and checks that a write can be read back.
     ///
     /// # Errors
     ///
@@ -101,11 +101,11 @@ impl Target {
         Ok(target)
     }
 
-    /// Starts the handlers that are the floor of all reads.
+    /// Starts the baseline HTTP handlers for reads.
     ///
     /// # Errors
     ///
-    /// They do not start.
+    /// The handlers do not start.
     pub(crate) async fn open_floor(value_bytes: usize) -> Result<Self> {
         let handlers = Handlers::start(value_bytes)?;
         let target = Self {
@@ -155,7 +155,7 @@ impl Target {
         }
     }
 
-    /// Returns the name and the process of each own node; nothing for nodes elsewhere.
+    /// Returns each node's name and process id; empty for an external cluster.
     fn processes(&self) -> Vec<(String, u32)> {
         match &self.own {
             OwnedProcesses::Conclave(cluster) => {
@@ -168,7 +168,7 @@ impl Target {
         }
     }
 
-    /// Returns the processes of the own node that leads and of the others.
+    /// Returns the process ids of the leader and of the followers, if the bench started them.
     pub(crate) fn leader_and_followers(&self) -> (Vec<u32>, Vec<u32>) {
         let leader = self.process_at(&self.addresses[0]);
         let processes = self.processes().into_iter();
@@ -177,7 +177,7 @@ impl Target {
             .partition(|process| Some(*process) == leader)
     }
 
-    /// Returns the process of the own node at an address.
+    /// Returns the process id of the node at `address`, if the bench started it.
     pub(crate) fn process_at(&self, address: &str) -> Option<u32> {
         let OwnedProcesses::Conclave(cluster) = &self.own else {
             return None;
@@ -187,7 +187,7 @@ impl Target {
         Some(node.process_id())
     }
 
-    /// Returns the resident bytes of each own node by name.
+    /// Returns the name and resident bytes of each node that the bench started.
     pub(crate) fn resident_bytes(&self) -> Vec<(String, u64)> {
         let processes = self.processes().into_iter();
         processes
@@ -195,7 +195,7 @@ impl Target {
             .collect()
     }
 
-    /// Returns the processor time of all own nodes together; `None` for nodes elsewhere.
+    /// Returns the nodes' total CPU time, or `None` for an external cluster.
     pub(crate) fn cpu_time(&self) -> Option<Duration> {
         let processes = self.processes();
         let times = processes
@@ -223,7 +223,7 @@ async fn role(address: &str) -> Option<String> {
     status["role"].as_str().map(str::to_owned)
 }
 
-/// Measures appends of one value, each made durable, where the nodes keep their data.
+/// Measures append-and-sync latency on the disk that holds the nodes' data.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Watchers that read, many on one thread: each counts what it gets and how late it is.
+//! Many watchers on one thread, each counting its events and measuring their latency.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -22,11 +22,11 @@ pub(crate) struct DeliveryStats {
     pub(crate) deliveries: u64,
     /// The newest revision.
     pub(crate) revision: u64,
-    /// From the moment that the write was sent to its arrival.
+    /// Latency from sending a write to receiving its event.
     pub(crate) since_sent: NanoHistogram,
-    /// From the moment that its acknowledgement came; zero where the change came before.
+    /// Latency from a write's acknowledgement to its event; zero if the event arrived first.
     pub(crate) since_acknowledged: NanoHistogram,
-    /// Revisions that came twice or in the wrong order, ends of streams, and anything else that must not be.
+    /// Number of errors, such as duplicate or reordered revisions and closed streams.
     pub(crate) wrong: u64,
     pub(crate) example: Option<String>,
 }
@@ -38,7 +38,7 @@ impl DeliveryStats {
     }
 }
 
-/// Watchers of the bench's keys, all at one address. They end when this is dropped.
+/// Watchers of the bench's keys, all connected to one address. Stopped on drop.
 #[derive(Debug)]
 pub(crate) struct Watchers {
     seen: Rc<RefCell<DeliveryStats>>,
@@ -55,11 +55,11 @@ impl Drop for Watchers {
 }
 
 impl Watchers {
-    /// Opens so many streams, and returns when each has begun. Within a [`LocalSet`].
+    /// Opens the streams and waits for each to start. Must run within a [`LocalSet`].
     ///
     /// # Errors
     ///
-    /// One does not begin.
+    /// A stream does not start.
     pub(crate) async fn open(
         address: &str,
         watchers: usize,
@@ -85,13 +85,13 @@ impl Watchers {
         Ok(all)
     }
 
-    /// Returns what came since the last call.
+    /// Returns the statistics since the last call and resets them.
     pub(crate) fn take(&self) -> DeliveryStats {
         self.seen.take()
     }
 
-    /// Waits until every watcher has `wanted` changes or `patience` is over, and returns how many are
-    /// missing, all watchers together.
+    /// Waits up to `patience` for every watcher to receive `wanted` changes.
+    /// Returns the total number of missing changes.
     pub(crate) async fn complete(&self, wanted: u64, patience: Duration) -> u64 {
         let until = Instant::now() + patience;
         loop {
@@ -108,7 +108,7 @@ impl Watchers {
     }
 }
 
-/// Returns the target of a stream of the bench's keys.
+/// Returns the request path for watching the bench's keys.
 pub(crate) fn target() -> String {
     format!("/api/events?prefix={PREFIX}&types=put")
 }
@@ -174,7 +174,7 @@ impl BenchWatcher {
     }
 }
 
-/// Runs what needs a [`LocalSet`] on the calling thread.
+/// Runs a future in a [`LocalSet`] on the calling thread.
 pub(crate) fn locally<T>(runtime: &tokio::runtime::Runtime, work: impl Future<Output = T>) -> T {
     runtime.block_on(LocalSet::new().run_until(work))
 }

@@ -15,13 +15,13 @@ use crate::table::milliseconds;
 use crate::target::Target;
 use crate::watch::{Watchers, locally};
 
-/// How long watchers may take after the last write until they have everything.
+/// Timeout for watchers to catch up after the last write.
 const PATIENCE: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 256;
-/// Writes of the whole run at most.
+/// Maximum number of writes per run.
 const MOST: usize = 4_000_000;
 
-/// Prints a row for each number of watchers. All are at the leader, whose writes they watch.
+/// Prints a row for each watcher count. All watchers connect to the leader.
 ///
 /// # Errors
 ///

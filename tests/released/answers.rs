@@ -11,11 +11,11 @@ use serde_json::{Map, Value, json};
 use crate::recording::RecordedFacts;
 use crate::shape::Shape;
 
-/// Headers of one connection, or that every answer has in some form.
+/// Connection-level headers, and headers present in every response.
 const OF_TRANSPORT: [&str; 4] = ["connection", "content-length", "date", "transfer-encoding"];
-/// Longest wait for an event that has happened already.
+/// Timeout for receiving an event that has already occurred.
 const TOLD_WITHIN: Duration = Duration::from_secs(20);
-/// Longest time until a cluster that changes has settled.
+/// Timeout for a cluster to stabilise after a change.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Status fragments which show that some members have had no contact yet.
@@ -27,19 +27,19 @@ const UNSETTLED: [&str; 5] = [
     r#""disk":null"#,
 ];
 
-/// A request: method and target, headers, body. `{name}` stands for what an earlier answer gave.
+/// A request as (method and target, headers, body). `{name}` is a placeholder for an earlier response's value.
 pub(crate) type RequestSpec = (&'static str, &'static str, &'static str);
 
 /// Response shapes, keyed by request.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
     facts: RecordedFacts,
-    /// What stands for `{name}` in requests, and is replaced by it in answers.
+    /// Placeholder values: expanded in requests, and turned back into `{name}` in responses.
     names: BTreeMap<String, String>,
 }
 
 impl Answers {
-    /// Has `{name}` stand for a value.
+    /// Binds the placeholder `{name}` to a value.
     pub(crate) fn keep(&mut self, name: &str, value: &Value) {
         let text = value
             .as_str()
@@ -47,7 +47,7 @@ impl Answers {
         self.names.insert(format!("{{{name}}}"), text);
     }
 
-    /// Has `{node0}` stand for the HTTP address of that node, and `{node0-raft}` for its Raft address.
+    /// Binds placeholders such as `{node0}` and `{node0-raft}` to a node's HTTP and Raft addresses.
     pub(crate) fn know(&mut self, node: &TestNode) {
         let name = node.name().to_owned();
         self.keep(&name, &node.http_address().into());
@@ -71,7 +71,7 @@ impl Answers {
         request
     }
 
-    /// Keeps facts under a request.
+    /// Records facts, keyed by request.
     fn add(&mut self, (line, headers, body): RequestSpec, facts: RecordedFacts) {
         let parts = [line, headers, body].into_iter();
         let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
@@ -83,7 +83,7 @@ impl Answers {
         );
     }
 
-    /// Sends a request and keeps what its answer looks like.
+    /// Sends a request and records the response's shape.
     pub(crate) async fn ask(&mut self, node: &TestNode, ask: RequestSpec) -> Response {
         let response = node.send(&self.request(ask)).await;
         let mut facts = self.head(&response);
@@ -92,8 +92,8 @@ impl Answers {
         response
     }
 
-    /// Repeats a request until its answer is one of a settled cluster, and keeps what that one looks like.
-    /// When there is none in time the last one is kept, so that the comparison names it.
+    /// Retries a request until the response shows a stable cluster, and records its shape. On
+    /// timeout, records the last response so that the comparison reports it.
     ///
     /// # Panics
     ///
@@ -126,7 +126,7 @@ impl Answers {
         }
     }
 
-    /// Keeps the one shape of what several nodes answer, once they all reach each other.
+    /// Records the merged shape of several nodes' responses, once all nodes reach each other.
     pub(crate) async fn ask_each(&mut self, nodes: &[TestNode], target: &str) {
         let what = format!("{target} of a settled cluster");
         let bodies = wait_for(&what, SETTLED_WITHIN, async || {
@@ -148,7 +148,7 @@ impl Answers {
         );
     }
 
-    /// Sends a request whose answer is a value, and keeps that as well.
+    /// Sends a read request and records the returned value as well as the shape.
     pub(crate) async fn read(&mut self, node: &TestNode, ask: RequestSpec) {
         let response = node.send(&self.request(ask)).await;
         let mut facts = self.head(&response);
@@ -156,7 +156,7 @@ impl Answers {
         self.add(ask, facts);
     }
 
-    /// Opens a stream of events and keeps what they look like, until there was one of each wanted name.
+    /// Opens an event stream and records event shapes until every expected event name has appeared.
     pub(crate) async fn listen(
         &mut self,
         node: &TestNode,
@@ -208,12 +208,12 @@ impl Answers {
         facts
     }
 
-    /// Keeps other facts under a name.
+    /// Records additional facts under a name.
     pub(crate) fn note(&mut self, at: &str, facts: Value) {
         self.facts.insert(at.to_owned(), facts);
     }
 
-    /// Returns everything that was kept.
+    /// Returns all recorded facts.
     pub(crate) fn into_facts(self) -> RecordedFacts {
         self.facts
     }
@@ -232,7 +232,7 @@ fn without_digits(tag: &str) -> String {
     form
 }
 
-/// Returns what a program reads of a body.
+/// Returns the machine-readable facts of a response body.
 fn body(response: &Response) -> RecordedFacts {
     let mut facts = Map::new();
     let kind = response.header("content-type").unwrap_or_default();
@@ -257,7 +257,7 @@ fn body(response: &Response) -> RecordedFacts {
     facts
 }
 
-/// Returns what the events of each name look like.
+/// Returns the event shapes, keyed by event name.
 pub(crate) fn shapes(events: &[Event]) -> Value {
     let mut named: BTreeMap<&str, (bool, Vec<Value>)> = BTreeMap::new();
     for event in events {

@@ -17,8 +17,8 @@ use crate::shape::Shape;
 /// Longest run of a command, on a busy machine.
 pub(crate) const DONE_WITHIN: Duration = Duration::from_secs(60);
 
-/// Words of command lines, as they are recorded. `{http}`, `{raft}` and `{data}` are a node's, `{free}` and
-/// `{other}` are free ports.
+/// Command lines as recorded. `{http}`, `{raft}` and `{data}` are a node's
+/// addresses and directory; `{free}` and `{other}` are free ports.
 const ANYWHERE: &[&str] = &[
     "help",
     "-h",
@@ -83,7 +83,7 @@ const ALONE: &[&str] = &[
     "doctor -id n -haddr localhost:{free} -raddr localhost:{other} foreign",
 ];
 
-/// Command lines, their folder, and what stands for the names in them.
+/// Runs command lines in a folder, substituting their placeholders.
 struct Shell<'a> {
     folder: &'a Path,
     names: Vec<(&'static str, String)>,
@@ -107,7 +107,7 @@ impl Shell<'_> {
         }
     }
 
-    /// Leaves out what cannot be run here: it counts as it was recorded.
+    /// Skips commands that cannot run on this machine and reuses their recorded results.
     fn skip(&mut self, lines: &[&str], missing: &str) {
         assert!(recording::target().is_none(), "{lines:?}: {missing}");
         said::skipped(&format!("exit codes of {lines:?}: {missing}"));
@@ -174,17 +174,17 @@ fn names(node: &TestNode) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// A network with nothing but this machine's own interface. It is removed when it is dropped.
+/// A network namespace with only a loopback interface, removed on drop.
 struct LoopbackNetwork {
     name: String,
 }
 
 impl LoopbackNetwork {
-    /// Makes one.
+    /// Creates the namespace.
     ///
     /// # Errors
     ///
-    /// It takes root and `ip`.
+    /// Fails without root or `ip`.
     fn create() -> Result<Self, String> {
         let name = format!("alone-{}", id());
         ip(&["netns", "add", &name])?;
@@ -195,7 +195,7 @@ impl LoopbackNetwork {
 
     fn run(&self, shell: &mut Shell<'_>) {
         let network = Path::new("/var/run/netns").join(&self.name);
-        // A process is in the network of the thread that starts it.
+        // A process inherits the network namespace of the thread that spawns it.
         let inside = || {
             let network = File::open(network).expect("the name of the network");
             move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))

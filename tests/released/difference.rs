@@ -1,7 +1,7 @@
 //! Finds differences from a recording and checks which of them are allowed.
 //!
-//! Facts are a tree. What was recorded must still be there: each field of an object, each element of an
-//! array, whose order does not matter, and each other value as it was. What is new is no difference.
+//! Facts form a tree. Every recorded object field, array element (in any order)
+//! and scalar must still be present. Additions do not count as differences.
 
 use std::fmt;
 
@@ -13,12 +13,12 @@ use crate::shape::Shape;
 /// Facts whose value is a shape.
 const SHAPES: [&str; 2] = ["json", "data"];
 
-/// One thing that is not as it was released.
+/// One difference from the released behaviour.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Difference {
     /// The request, the command or the name.
     pub(crate) at: String,
-    /// What was released, and what came instead.
+    /// The released value and the current value.
     pub(crate) change: String,
 }
 
@@ -34,7 +34,7 @@ impl AllowedChange {
     ///
     /// # Errors
     ///
-    /// The text names the entry that cannot be used.
+    /// An entry is invalid; the error names it.
     pub(crate) fn read(text: &str, recording: &str, known: &[&str]) -> Result<Vec<Self>, String> {
         let file = DeTable::parse(text).map_err(|error| error.to_string())?;
         let mut found = Vec::new();
@@ -55,7 +55,7 @@ impl AllowedChange {
         Ok(found)
     }
 
-    /// Reads one entry, or says what it lacks.
+    /// Parses one entry. The error names what is missing.
     fn of(entry: &DeValue<'_>) -> Result<Self, &'static str> {
         let field = |name: &'static str| {
             let text = entry.get(name).and_then(|text| text.get_ref().as_str());
@@ -82,7 +82,7 @@ impl AllowedChange {
     }
 }
 
-/// Compares what was recorded under each name with what is there now.
+/// Compares recorded facts with current facts, name by name.
 pub(crate) fn compare(released: &Map<String, Value>, now: &Map<String, Value>) -> Vec<Difference> {
     let mut found = Vec::new();
     for (at, released) in released {
@@ -97,7 +97,7 @@ pub(crate) fn compare(released: &Map<String, Value>, now: &Map<String, Value>) -
             None => report("all", "recorded", "not asked for"),
         }
     }
-    // It would be compared with nothing.
+    // Report unrecorded names, which would otherwise go unchecked.
     let unrecorded = now.keys().filter(|at| !released.contains_key(*at));
     found.extend(unrecorded.map(|at| Difference {
         at: at.clone(),
@@ -139,7 +139,7 @@ fn compare_facts(
     }
 }
 
-/// Returns a fact in few words.
+/// Returns a short description of a fact.
 fn short(fact: &Value) -> String {
     match fact {
         Value::String(text) => text.clone(),
@@ -148,7 +148,7 @@ fn short(fact: &Value) -> String {
     }
 }
 
-/// Says what is not as released and not wanted, and which entries of `changes.toml` match nothing.
+/// Checks the differences against those allowed by `changes.toml`.
 ///
 /// # Errors
 ///
@@ -242,7 +242,7 @@ mod tests {
         }))
     }
 
-    /// Returns the differences after one part of what is there was replaced by another.
+    /// Returns the differences after changing the value at a JSON pointer.
     fn after(pointer: &str, value: Option<Value>) -> Vec<String> {
         let mut now = Value::Object(released());
         let (parent, name) = pointer.rsplit_once('/').expect("a pointer");

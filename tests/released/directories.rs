@@ -1,9 +1,9 @@
-//! The directories of a cluster of three, and a backup of it, as a released server has left them. The server
-//! under test must open them whole.
+//! Data directories and a backup of a three-node cluster, written by a released
+//! server. The server under test must read them without loss.
 //!
-//! Members know each other by their Raft addresses, which stand in the directories: all nodes could not move
-//! at once. So each has an address of its own within 127.0.0.0/8, where nobody else looks for a port, and one
-//! cluster at a time has them. HTTP addresses are others at each start.
+//! The directories store the members' Raft addresses, which cannot all change at once. So each node
+//! has a fixed, otherwise unused address in 127.0.0.0/8, and only one such cluster runs at a time.
+//! HTTP addresses change on every start.
 
 use std::fs;
 use std::io;
@@ -23,11 +23,11 @@ const NODES: usize = 3;
 const TURN: &str = "127.83.17.254:18317";
 /// Longest wait for another run of this test on the same machine.
 const TURN_WITHIN: Duration = Duration::from_secs(180);
-/// Longest time until something small has happened on a busy machine.
+/// Timeout for a quick operation on a busy machine.
 const SOON: Duration = Duration::from_secs(30);
 const DIRECTORIES: &str = "cluster";
 const BACKUP: &str = "backup.snap";
-/// Fields that say how much time is left or has passed, or where a node is now.
+/// Fields that vary between runs: durations and HTTP addresses.
 const OF_THE_MOMENT: [&str; 4] = ["ttl_ms", "held_ms", "waiting_ms", "http"];
 
 /// Opens the recorded directories and the backup, and returns everything that is in them.
@@ -68,7 +68,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     facts
 }
 
-/// Prepares three nodes at their own Raft addresses, which keep history however old it is.
+/// Prepares three nodes with fixed Raft addresses and no age limit on history.
 async fn prepare() -> Cluster {
     let mut cluster = Cluster::builder().nodes(NODES).prepare().await;
     for (index, node) in cluster.nodes_mut().iter_mut().enumerate() {
@@ -81,7 +81,7 @@ async fn prepare() -> Cluster {
     cluster
 }
 
-/// Reads the directory of each stopped node with the tools, and returns how these end.
+/// Runs the tools on each stopped node's directory and returns their exit codes.
 async fn tools(cluster: &Cluster) -> Value {
     let mut codes = Map::new();
     for node in cluster.nodes() {
@@ -101,7 +101,7 @@ fn path(path: &Path) -> String {
     path.to_str().expect("plain characters").to_owned()
 }
 
-/// Waits until a key is gone that had a few seconds left when the directories were saved.
+/// Waits for the expiry of a key that had a few seconds of TTL left when the directories were saved.
 async fn wait_expired(node: &TestNode) {
     wait_for("the deadline of a key", SOON, async || {
         let read = node.get("/api/keys/short-lived").await;
@@ -113,7 +113,7 @@ async fn wait_expired(node: &TestNode) {
     .await;
 }
 
-/// Returns all that a node has, without what changes with time.
+/// Returns a node's full contents, without time-dependent values.
 async fn contents(node: &TestNode) -> Value {
     let get = async |target: &str| node.get(target).await.expect_status(200).json();
     let listing = get("/api/keys?limit=1000&level=stale").await;
@@ -154,7 +154,7 @@ fn named(items: &Value, field: &str) -> Value {
     Value::Object(items.collect())
 }
 
-/// Returns a value with `true` in the place of what changes with time.
+/// Returns a copy with time-dependent fields replaced by `true`.
 fn lasting(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
@@ -178,7 +178,7 @@ fn lasting(value: &Value) -> Value {
     }
 }
 
-/// Makes a new cluster of the backup and returns its keys and locks.
+/// Restores the backup into a new cluster and returns its keys and locks.
 async fn restored(backup: &Path) -> Value {
     let mut cluster = Cluster::builder().nodes(1).prepare().await;
     let node = &mut cluster[0];
@@ -196,8 +196,8 @@ async fn restored(backup: &Path) -> Value {
     })
 }
 
-/// Fills a new cluster and saves its directories: two of nodes that stopped, one of a node that was killed
-/// before the last write.
+/// Fills a new cluster and saves its data directories. Two nodes stop cleanly;
+/// the third is killed before the last write.
 async fn record(folder: &Path) {
     let mut cluster = prepare().await;
     cluster.form().await;

@@ -1,13 +1,13 @@
-//! What is released stays as it is: answers of every route, exit codes of every command, names of flags,
-//! variables, settings, metrics and error codes, and the directories and backups of earlier servers.
+//! Backward compatibility with releases: responses, exit codes, data directories, backups, and the
+//! names of flags, variables, settings, metrics and error codes.
 //!
-//! The files beside this one were recorded with the server of the commit that they name. The server under
-//! test is asked for the same things, and everything that was recorded must still be there: statuses, exit
-//! codes, error codes, names and types of JSON fields, and the headers that clients decide on. New fields,
-//! headers, flags, metrics and codes are fine, and texts for people are not compared. `changes.toml` names
-//! each difference that is wanted.
+//! Each recording in this folder names the commit of the server that produced
+//! it. The server under test gets the same requests and must preserve statuses,
+//! exit codes, error codes, JSON field names and types, and significant
+//! headers. Additions are allowed, and human-readable text is not compared.
+//! `changes.toml` lists the intended differences.
 //!
-//! After a release, or for a new request in these files, a released server records them again:
+//! After a release, or after adding a request, record again with a released server:
 //!
 //! ```text
 //! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=f80cfe8 \

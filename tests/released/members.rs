@@ -45,7 +45,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     for node in cluster.nodes() {
         answers.know(node);
     }
-    // The fourth one is a cluster of its own.
+    // The fourth node starts as a separate cluster.
     for index in [0, 3] {
         cluster[index].start().await;
     }
@@ -67,7 +67,7 @@ fn is(class: u16) -> impl Fn(&Response) -> bool {
 }
 
 async fn grow(cluster: &mut Cluster, answers: &mut Answers) {
-    // Before it is a member, a node says that it starts.
+    // Until it is a member, a node reports that it is starting.
     let starts = ("GET /api/status", "", "");
     answers.ask_until(&cluster[1], starts, is(5)).await;
     answers.ask_all(&cluster[1], WHILE_IT_STARTS).await;
@@ -117,7 +117,7 @@ const NOT_ADDED: &[RequestSpec] = &[
     ),
 ];
 
-/// What all nodes say together, whoever leads.
+/// Merges all nodes' responses, so that the result does not depend on which node leads.
 async fn settled(cluster: &Cluster, answers: &mut Answers) {
     for target in ["/api/status", "/api/cluster", "/api/info"] {
         answers.ask_each(cluster.nodes(), target).await;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_tests::TestNode;
 use serde_json::{Value, json};
 
-/// What is known of a metric: its type, and the labels of its samples.
+/// A metric's type and label names.
 type MetricShape = (String, BTreeSet<String>);
 
-/// Returns what the nodes show together: some metrics are the leader's alone.
+/// Returns the union of the nodes' metrics, because only the leader exports some of them.
 pub(crate) async fn of(nodes: &[&TestNode]) -> Value {
     let mut metrics: BTreeMap<String, MetricShape> = BTreeMap::new();
     for node in nodes {
@@ -40,7 +40,7 @@ fn read(page: &str, metrics: &mut BTreeMap<String, MetricShape>) {
 
 /// Returns the names in `a="1",b="x,y"} 7`.
 fn label_names(text: &str) -> Vec<String> {
-    // What stands between quotes is a value, and every second part.
+    // Splitting at quotes makes every second part a label value; skip those.
     let outside = text.split('"').step_by(2);
     let names = outside.filter_map(|part| part.strip_suffix('='));
     names

@@ -15,7 +15,7 @@ const COMMANDS: [&str; 6] = ["", "config", "doctor", "backup", "restore", "recov
 /// The table of error codes, from the root of the repository.
 const ERRORS: &str = "shared/src/api/error.rs";
 
-/// Each setting with a value that is not its default, as it stands in a configuration file.
+/// Each setting with a non-default value, in configuration file syntax.
 const SETTINGS: [(&str, &str); 24] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
@@ -52,7 +52,7 @@ const OF_CONSENS: [&[(&str, &str)]; 5] = [
     &[("JOIN", "true"), ("CLUSTER", "http://a:1,http://b:2")],
 ];
 
-/// Asks the program for all of them.
+/// Collects all flags, variables, settings and error codes.
 pub(crate) async fn facts() -> RecordedFacts {
     let folder = TempDir::new().expect("a temporary folder");
     let folder = folder.path();
@@ -85,9 +85,9 @@ pub(crate) async fn facts() -> RecordedFacts {
     facts
 }
 
-/// Returns the flags that a help text lists, and what each takes.
+/// Returns the flags in a help text, with their arguments.
 fn flags(help: &str) -> Map<String, Value> {
-    // Deeper lines are descriptions.
+    // Lines with more indentation are descriptions.
     let is_flag = |line: &&str| line.starts_with("  -") || line.starts_with("      --");
     let mut flags = Map::new();
     for line in help.lines().filter(is_flag) {
@@ -110,7 +110,7 @@ fn variables_in(help: &str) -> impl Iterator<Item = (String, Value)> {
     names.map(|name| (name.to_owned(), Value::Null))
 }
 
-/// Gives each setting in a file, a variable and a flag, and returns what `conclave config` makes of it.
+/// Passes each setting by file, variable and flag, and returns the values that `conclave config` reports.
 async fn settings(folder: &Path) -> Value {
     let mut facts = Map::new();
     for (key, value) in SETTINGS {
@@ -151,7 +151,7 @@ fn assert_complete(printed: &str) {
     assert!(missing.is_empty(), "no value for {missing:?} in names.rs");
 }
 
-/// Returns the value that counts, as the program prints it, or why it refuses.
+/// Returns the effective value that the program prints, or its error.
 fn effect(exit: &Exit, key: &str) -> Value {
     let start = format!("{key} = ");
     let values = exit

@@ -8,17 +8,17 @@ use serde_json::{Map, Value, json};
 
 use crate::difference::{AllowedChange, compare, judge};
 
-/// The folder to write to, when something is to be recorded.
+/// Environment variable that enables recording and names the output folder.
 const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
 /// The commit of the server that is recorded.
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
-/// All recordings: a file each, and a list in `changes.toml`.
+/// The recording names. Each has a file, and a list in `changes.toml`.
 const RECORDINGS: [&str; 5] = ["routes", "members", "commands", "names", "directories"];
 const CHANGES: &str = include_str!("changes.toml");
-/// Longest line of a recorded file, where that is possible.
+/// Preferred maximum line length in a recording.
 const WIDTH: usize = 150;
 
-/// Facts under the names of what they are about.
+/// Facts, keyed by subject.
 pub(crate) type RecordedFacts = Map<String, Value>;
 
 /// Returns the folder of the recordings.
@@ -26,7 +26,7 @@ pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
 }
 
-/// Returns the folder to record to, and the commit that is recorded; `None` when it is compared.
+/// Returns the output folder and the recorded commit, or `None` in comparison mode.
 ///
 /// # Panics
 ///
@@ -42,7 +42,7 @@ pub(crate) fn target() -> Option<(PathBuf, String)> {
 ///
 /// # Panics
 ///
-/// It is missing or damaged.
+/// The file is missing or damaged.
 pub(crate) fn read(recording: &str) -> Value {
     let path = folder().join(format!("{recording}.json"));
     let text = fs::read_to_string(&path);
@@ -54,7 +54,7 @@ pub(crate) fn read(recording: &str) -> Value {
 ///
 /// # Panics
 ///
-/// There is a difference that is not wanted.
+/// A difference is not allowed by `changes.toml`.
 pub(crate) fn check(recording: &str, facts: &RecordedFacts) {
     if let Some((folder, commit)) = target() {
         let file = json!({"commit": commit, "facts": facts});
@@ -75,7 +75,7 @@ pub(crate) fn check(recording: &str, facts: &RecordedFacts) {
     }
 }
 
-/// Writes JSON with a line for each thing that fits in one, so that changes can be read line by line.
+/// Writes JSON with each value on one line where it fits, for readable diffs.
 fn write(value: &Value, indent: usize, out: &mut String) {
     let line = value.to_string();
     let (open, close, items): (_, _, Vec<_>) = match value {

@@ -1,4 +1,4 @@
-//! Every route that one node answers by itself: an ordinary request and a wrong one, at least.
+//! Every single-node route, each with at least one valid and one invalid request.
 
 use conclave_tests::{Cluster, Response, TestNode};
 
@@ -10,7 +10,7 @@ const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
 const JSON: &str = "Accept: application/json";
 const STREAM: &str = "Accept: text/event-stream";
 
-/// Asks a new node for everything.
+/// Exercises every route on a new node.
 pub(crate) async fn facts() -> RecordedFacts {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
@@ -127,7 +127,7 @@ const READS: &[RequestSpec] = &[
     ("GET /api/keys/absent?children=true", "", ""),
 ];
 
-/// What a key was before.
+/// Exercises the routes for a key's earlier versions.
 async fn versions(node: &TestNode, answers: &mut Answers) {
     answers.ask_all(node, VERSIONS).await;
 }
@@ -326,7 +326,7 @@ const OF_OTHERS: &[RequestSpec] = &[
     ("GET /openapi.json", "", ""),
     ("POST /cluster/join", "", r#"{"Peers":["nowhere"]}"#),
     ("POST /cluster/join", "", r#"{"Peers":[]}"#),
-    // The node holds keys, so that nobody is asked.
+    // The node holds keys, so the join contacts no peer.
     ("POST /cluster/join", "", r#"{"Peers":["{node0}"]}"#),
     ("POST /cluster/leave", "", ""),
     ("POST /cluster/leave?when=now", "", ""),
@@ -376,7 +376,7 @@ const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /mykey", "", ""),
 ];
 
-/// Changes that no node makes for a page of another site.
+/// Writes that every node refuses as cross-site requests.
 const REFUSED_CHANGES: &[RequestSpec] = &[
     ("PUT /api/keys/a", "Sec-Fetch-Site: cross-site", "never"),
     ("POST /key", "Origin: http://elsewhere.example", "{}"),

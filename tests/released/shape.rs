@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 const EITHER: &str = "either of";
 const NULL: &str = "null";
 
-/// What values seen in one place look like.
+/// The merged shape of all values seen at one JSON path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Shape {
     /// `null`, `boolean`, `integer`, `float`, `string`.
@@ -22,7 +22,7 @@ pub(crate) struct Shape {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct FieldShape {
-    /// Every object that was seen had it.
+    /// Whether the field was present in every observed object.
     always: bool,
     shape: Shape,
 }
@@ -48,7 +48,7 @@ impl Shape {
         shape
     }
 
-    /// Returns the one shape that all the values have.
+    /// Returns the union of the values' shapes.
     pub(crate) fn of_all<'a>(values: impl IntoIterator<Item = &'a Value>) -> Self {
         let shapes = values.into_iter().map(Self::of);
         shapes.reduce(Self::or).unwrap_or_default()
@@ -137,8 +137,8 @@ impl Shape {
         }
     }
 
-    /// Tells `report` of everything that a client of `self` cannot rely on any more when values look like
-    /// `now`: the path, what was there, and what is there.
+    /// Calls `report` for each breaking change from `self` to `now`, with the
+    /// path and the old and new types.
     pub(crate) fn compare(
         &self,
         now: &Self,
@@ -227,7 +227,7 @@ mod tests {
     use super::*;
 
     fn differences(released: &[Value], now: &[Value]) -> Vec<String> {
-        // Through its recorded form, as in a real comparison.
+        // Round-trip through the recorded form, as a real comparison does.
         let released = Shape::from_json(&Shape::of_all(released).to_json());
         let mut found = Vec::new();
         released.compare(&Shape::of_all(now), "json", &mut |path, was, is| {

@@ -23,7 +23,7 @@ fn column(page: &str, number: usize) -> BTreeSet<String> {
 
 /// Returns the flags that a help text lists.
 fn flags(help: &str) -> BTreeSet<String> {
-    // Deeper lines are descriptions.
+    // Lines with more indentation are descriptions.
     let is_flag = |line: &&str| line.starts_with("  -") || line.starts_with("      --");
     let lines = help.lines().filter(is_flag);
     let words = lines.flat_map(|line| line.split([' ', ',', '[']));

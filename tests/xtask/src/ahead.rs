@@ -1,17 +1,17 @@
-//! Compiles for later steps while the tests of clusters wait for elections and deadlines, at the lowest priority. The
-//! later steps run the same commands: cargo then has the results, and repeats their warnings and errors.
+//! Precompiles later steps at the lowest priority while the cluster tests wait. Those steps rerun
+//! the same commands, so cargo reuses the results and repeats the diagnostics.
 
 use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};
 
-/// Commands that run one after the other beside the tests.
+/// Commands that run sequentially in the background during the tests.
 #[derive(Debug)]
 pub(crate) struct BackgroundJobs {
     runner: JoinHandle<()>,
 }
 
 impl BackgroundJobs {
-    /// Starts the commands. What they print and how they end is seen when the steps run them again.
+    /// Starts the commands. Their output and failures appear only when the steps rerun them.
     pub(crate) fn start(commands: Vec<Command>) -> Self {
         let runner = thread::spawn(move || {
             for command in commands {
@@ -29,8 +29,8 @@ impl BackgroundJobs {
     }
 }
 
-/// Returns a command that gives way to everything else on the machine. Without `nice` it does not start, and
-/// the steps do the work themselves.
+/// Wraps a command in `nice`. If `nice` is missing, the command does not start
+/// and the later steps compile as usual.
 fn at_lowest_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
     nice.args(["-n", "19"])

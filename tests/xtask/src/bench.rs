@@ -15,7 +15,7 @@ use crate::{
     workspace::Workspace,
 };
 
-/// A measurement of `conclave-bench`: its heading, and its arguments beside those of all.
+/// One `conclave-bench` run: its report heading and extra arguments.
 struct BenchSection {
     heading: &'static str,
     arguments: &'static [&'static str],
@@ -43,7 +43,7 @@ const PARTS: [BenchSection; 3] = [
 /// How long each row is measured, and how often against etcd.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Length {
-    /// Seconds.
+    /// Duration of each measurement.
     pub(crate) seconds: u64,
     pub(crate) repeat: u64,
 }
@@ -61,7 +61,7 @@ impl Default for Length {
 ///
 /// # Errors
 ///
-/// When something cannot be built or had, a measurement fails, or the report cannot be written.
+/// When a build, install or measurement fails, or the report cannot be written.
 pub(crate) fn measure(workspace: &Workspace, length: Length, report: Option<&Path>) -> Result<()> {
     for arguments in [
         ["--package", "conclave-server", "--bin", "conclave"],
@@ -93,7 +93,7 @@ pub(crate) fn measure(workspace: &Workspace, length: Length, report: Option<&Pat
         write!(text, "\n## {}\n\n", part.heading).context("a heading")?;
         run_reading(bench, |line| {
             text.push_str(line);
-            // Lines outside of tables stand for themselves.
+            // Keep Markdown from joining lines outside tables.
             text.push_str(if line.is_empty() || line.starts_with('|') {
                 "\n"
             } else {

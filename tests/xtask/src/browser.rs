@@ -1,5 +1,5 @@
-//! The browser tests: Debian's Chromium driven by playwright-core under `node --test`; and the
-//! pictures of the dashboard, which come from the same clusters and the same browser.
+//! Browser tests and dashboard screenshots. Both drive Debian's Chromium
+//! through playwright-core; the tests run under `node --test`.
 
 use std::{
     env, fs,
@@ -16,13 +16,13 @@ use crate::{
     workspace::Workspace,
 };
 
-/// Test files at a time. Each has a browser and up to three nodes of its own.
+/// Number of test files run concurrently. Each has its own browser and up to three nodes.
 const FILES_AT_ONCE: &str = "--test-concurrency=2";
-/// Longest time of a test, and of a file, milliseconds: nothing may keep the gates waiting.
+/// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
 /// One file at a time.
 const ALONE: &str = "--test-concurrency=1";
-/// Runs all browser tests against the server binary of the dev profile and the pages in it.
+/// Runs all browser tests against the dev server binary and its embedded dashboard.
 ///
 /// # Errors
 ///
@@ -49,11 +49,11 @@ pub(crate) fn test_files_named(workspace: &Workspace, names: &[String]) -> Resul
     Ok(())
 }
 
-/// Builds what the pictures show and takes them; `arguments` are those of `shots.mjs`.
+/// Builds the prerequisites and takes screenshots. `arguments` are passed to `shots.mjs`.
 ///
 /// # Errors
 ///
-/// When something cannot be installed or built, or a picture cannot be taken.
+/// When an install, a build or a screenshot fails.
 pub(crate) fn shots(workspace: &Workspace, arguments: &[String]) -> Result<()> {
     build(workspace)?;
     let mut node = node(workspace)?;
@@ -80,7 +80,7 @@ fn build(workspace: &Workspace) -> Result<()> {
     run(cargo)
 }
 
-/// Returns a node.js that finds the packages, the browser and the server.
+/// Returns a Node.js command configured with the packages, the browser and the server.
 fn node(workspace: &Workspace) -> Result<Command> {
     let chromium = chromium(workspace)?;
     let folder = folder(workspace);
@@ -138,7 +138,7 @@ enum Pages {
     OfTheServer,
     /// From the folder that the environment names, if it names one.
     OfTheEnvironment,
-    /// From the build that is part of the source.
+    /// From the committed build.
     Kept,
 }
 
@@ -154,7 +154,7 @@ impl Pages {
     }
 }
 
-/// What a run of test files found, and in which of them a test failed.
+/// The test counts of a run, and the files with failures.
 struct BrowserRun {
     tally: Tally,
     files: Vec<String>,
@@ -206,7 +206,7 @@ fn chromium(workspace: &Workspace) -> Result<PathBuf> {
     found.context("no chromium on PATH: install one, or name it in CONCLAVE_CHROMIUM")
 }
 
-/// Installs the locked npm packages unless they are there and as new as the lock.
+/// Installs the npm packages unless they are up to date with the lock file.
 fn packages(workspace: &Workspace, folder: &Path) -> Result<()> {
     let time = |file: &str| fs::metadata(folder.join(file)).and_then(|file| file.modified());
     let installed = time("node_modules/.package-lock.json").ok();

@@ -23,15 +23,15 @@ use crate::{
 
 /// Size limit of the main wasm module and of each lazily loaded one, in brotli-compressed bytes.
 const WASM_BUDGET: u64 = 300_000;
-/// Largest first load of everything together, as sent.
+/// Limit on the total bytes transferred for the first page load.
 const TOTAL_BUDGET: u64 = 380_000;
 
 const INDEX: &str = "ui/index.html";
-/// The folder of the newest build, and the folder of the build that is part of the source.
+/// The folders of the latest build and of the committed build.
 pub(crate) const BUILT: &str = "ui/dist";
 const KEPT: &str = "server/dashboard";
-/// Names the folder of another dashboard: for the build of the server, which embeds it, and for browser tests, which
-/// show it.
+/// Environment variable that overrides the dashboard folder embedded by the
+/// server build and used by browser tests.
 pub(crate) const EMBEDDED: &str = "CONCLAVE_UI_DIST";
 /// Digest of the API that the committed build was made for.
 const STAMP: &str = "STAMP";
@@ -49,7 +49,7 @@ const SOURCES: [&str; 7] = [
     "Cargo.lock",
 ];
 
-/// Builds the dashboard unless it is built from this very content.
+/// Builds the dashboard unless it is up to date.
 ///
 /// # Errors
 ///
@@ -73,18 +73,18 @@ pub(crate) fn build(workspace: &Workspace) -> Result<()> {
     } else {
         println!("    without node the dashboard is served uncompressed");
     }
-    // Last, so that a build that was cut short is done again.
+    // Write the stamp last, so that an interrupted build is redone.
     fs::write(dist.join(".stamp"), stamp).context("ui/dist/.stamp")?;
     println!("    built in {:.1} s", begin.elapsed().as_secs_f64());
     Ok(())
 }
 
-/// Returns the folder of the build that is part of the source.
+/// Returns the folder of the committed build.
 pub(crate) fn kept(workspace: &Workspace) -> PathBuf {
     workspace.root().join(KEPT)
 }
 
-/// Replaces the committed build with the current one: the compressed copies, and files that have none.
+/// Replaces the committed build with the current build, using each file's compressed copies where they exist.
 ///
 /// # Errors
 ///
@@ -112,7 +112,7 @@ pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
 ///
 /// # Errors
 ///
-/// When it was not, or is missing.
+/// When the committed build is outdated or missing.
 pub(crate) fn check_kept(workspace: &Workspace) -> Result<()> {
     let stamp = kept(workspace).join(STAMP);
     if fs::read_to_string(stamp).is_ok_and(|stamp| stamp == api(workspace).unwrap_or_default()) {
@@ -133,8 +133,8 @@ fn api(workspace: &Workspace) -> Result<String> {
     Ok(format!("{digest:016x}\n"))
 }
 
-/// Prints the size of each file of the dashboard and checks the budget. A program that the page does
-/// not name is no part of the first load.
+/// Prints each dashboard file's size and checks the budget. Wasm modules that
+/// the page does not reference are excluded from the first load.
 ///
 /// # Errors
 ///
@@ -196,7 +196,7 @@ fn trunk(workspace: &Workspace, tools: &Tools) -> Result<()> {
     built
 }
 
-/// Returns the page without the element that has Trunk build the program.
+/// Returns the page without the element that makes Trunk build the wasm.
 fn without_program(page: &str) -> Result<String> {
     let cut = page.split_once("<link data-trunk rel=\"rust\"");
     let (before, after) = cut.context("the page names no program")?;
@@ -204,7 +204,7 @@ fn without_program(page: &str) -> Result<String> {
     Ok(format!("{before}{after}"))
 }
 
-/// Digests everything that the dashboard is made of. It need only differ when that differs.
+/// Hashes all inputs of the dashboard build. Used only to detect changes.
 fn stamp(workspace: &Workspace, tools: &Tools) -> Result<String> {
     let mut hasher = DefaultHasher::new();
     tools.versions.hash(&mut hasher);
@@ -219,8 +219,8 @@ fn stamp(workspace: &Workspace, tools: &Tools) -> Result<String> {
     Ok(format!("{:016x}\n", hasher.finish()))
 }
 
-/// Returns the files at or below a path by their names relative to `root`, in order. Hidden files,
-/// build products and pictures of the result are no content.
+/// Returns the files at or below a path, keyed by name relative to `root`.
+/// Skips hidden files, build output and screenshots.
 fn files_below(root: &Path, path: &Path) -> Result<BTreeMap<String, PathBuf>> {
     let full = root.join(path);
     let mut files = BTreeMap::new();

@@ -14,7 +14,7 @@ use crate::{
     workspace::Workspace,
 };
 
-/// The scripts of packages ask this program whether they may start a service.
+/// Package install scripts run this program to check whether they may start a service.
 const POLICY: &str = "/usr/sbin/policy-rc.d";
 const NO_SERVICE: &str = "#!/bin/sh\nexit 101\n";
 
@@ -22,7 +22,7 @@ const NO_SERVICE: &str = "#!/bin/sh\nexit 101\n";
 ///
 /// # Errors
 ///
-/// When this is no Debian, the user is not root, or apt-get fails.
+/// When the system is not Debian, the user is not root, or apt-get fails.
 pub(crate) fn install(workspace: &Workspace, package: &str) -> Result<()> {
     check_may_install(workspace, package)?;
     println!("==> installing Debian's {package} (once)");
@@ -46,7 +46,7 @@ fn check_may_install(workspace: &Workspace, package: &str) -> Result<()> {
     Ok(())
 }
 
-/// Installs a package of which only a program is wanted: its services are not started.
+/// Installs a package without starting its services.
 ///
 /// # Errors
 ///
@@ -57,11 +57,11 @@ pub(crate) fn install_without_services(workspace: &Workspace, package: &str) -> 
     install(workspace, package)
 }
 
-/// While it lives, packages start no services.
+/// A guard that stops packages from starting services until it is dropped.
 struct NoServices;
 
 impl NoServices {
-    /// Sets the policy; returns nothing when the machine has one already, which then counts.
+    /// Installs the policy. Returns `None` if the machine already has a policy, which stays in effect.
     fn set() -> Result<Option<Self>> {
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(0o755);
@@ -84,8 +84,8 @@ impl Drop for NoServices {
     }
 }
 
-/// Installs the library that shifts the clock of a process. The tests that need it are skipped, and
-/// say so, where it cannot be installed.
+/// Installs libfaketime, which shifts a process's clock. If that fails, the
+/// tests that need it are reported as skipped.
 pub(crate) fn try_libfaketime(workspace: &Workspace) {
     let machines = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
     let there = |folder: &Path| folder.join("faketime/libfaketime.so.1").is_file();
@@ -97,7 +97,7 @@ pub(crate) fn try_libfaketime(workspace: &Workspace) {
     }
 }
 
-/// Installs the programs that tests of clusters run. Tests of a missing proxy are skipped with a counted line.
+/// Installs the programs that cluster tests need. Tests of a missing proxy are reported as skipped.
 pub(crate) fn try_programs(workspace: &Workspace) {
     for (program, package) in [
         ("nginx", "nginx-light"),

@@ -8,16 +8,16 @@ use crate::{
     workspace::Workspace,
 };
 
-/// The tests of etcd, by the beginning of their names.
+/// Name prefix of the etcd tests.
 const TESTS: &str = "etcd::";
-/// What they print when they have not only been skipped.
+/// Output that shows that the tests ran and were not skipped.
 const RESULT: &str = "measured: etcd";
 
-/// Installs Debian's etcd server when there is none, and runs the tests of it.
+/// Installs Debian's etcd server if needed, and runs the etcd tests.
 ///
 /// # Errors
 ///
-/// When it cannot be installed, or a test fails or does not run.
+/// When etcd cannot be installed, or a test fails or does not run.
 pub(crate) fn judge(workspace: &Workspace) -> Result<()> {
     if which("etcd").is_none() {
         debian::install_without_services(workspace, "etcd-server")?;

@@ -10,15 +10,15 @@ use crate::{
     workspace::Workspace,
 };
 
-/// The programs, each with its folder in `tests/fuzz/seeds`.
+/// The fuzz targets, each with a folder in `tests/fuzz/seeds`.
 const TARGETS: [&str; 4] = ["log_entry", "snapshot", "peer_frame", "http"];
 /// Default run time per target.
 pub(crate) const SECONDS: u64 = 60;
 /// Longest time that one input may take, seconds.
 const INPUT_SECONDS: u64 = 10;
 
-/// Runs the targets named in `wanted`, or all, for so many seconds each. One that fails does not stop
-/// the next one.
+/// Runs the targets in `wanted`, or all, for `seconds` each. A failing target
+/// does not stop the rest.
 ///
 /// # Errors
 ///
@@ -56,7 +56,7 @@ pub(crate) fn run_targets(workspace: &Workspace, wanted: &[String], seconds: u64
 fn fuzz(workspace: &Workspace, tools: &Path, target: &str, seconds: u64) -> Result<()> {
     let project = workspace.root().join("tests/fuzz");
     let folder = workspace.target().join("fuzz");
-    // What the fuzzer finds on its way stays there, for the next run.
+    // The corpus is kept for the next run.
     let corpus = folder.join("corpus").join(target);
     fs::create_dir_all(&corpus).context("a folder for the corpus")?;
     let cores = thread::available_parallelism().map_or(1, usize::from);

@@ -39,7 +39,7 @@ const STEPS: [GateStep; 12] = [
     ("browser", "browser tests", browser::test),
 ];
 
-/// The first step that compiles much, and the one of the tests that start nodes.
+/// Names of the first compile-heavy step and of the cluster test step.
 const DASHBOARD: &str = "dashboard";
 const CLUSTERS: &str = "test";
 
@@ -47,7 +47,7 @@ const CLUSTERS: &str = "test";
 ///
 /// # Errors
 ///
-/// When `only` names an unknown step or the lock cannot be read. A failed step is in the report.
+/// When `only` names an unknown step or `Cargo.lock` is unreadable. Failed steps go in the report instead.
 pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
     let has = |wanted: &String| STEPS.iter().any(|(name, ..)| name == wanted);
     if let Some(unknown) = only.iter().find(|name| !has(name)) {
@@ -127,16 +127,16 @@ fn clippy_ui(workspace: &Workspace) -> Result<Tally> {
     pass(lints_ui(workspace))
 }
 
-/// On the host the dashboard is its logic only: its pages exist for the browser's target, and with
-/// the feature that releases have.
+/// A host build contains only the dashboard's logic. Linting its pages needs
+/// the wasm target and the release feature.
 fn lints_ui(workspace: &Workspace) -> Command {
     let mut cargo = workspace.cargo(&["clippy", "--locked", "--features", "split"]);
     cargo.args(PAGES).args(["--", "-Dwarnings"]);
     cargo
 }
 
-/// The arguments that name the dashboard as browsers run it. Its macros were compiled for the profile of
-/// its program already.
+/// Cargo arguments for the dashboard's wasm build. Using the same profile
+/// reuses the compiled macros.
 const PAGES: [&str; 6] = ["--package", PACKAGE, "--profile", PROFILE, "--target", WASM];
 
 fn build(workspace: &Workspace) -> Result<Tally> {
@@ -146,7 +146,7 @@ fn build(workspace: &Workspace) -> Result<Tally> {
     Ok(Tally::PASS)
 }
 
-/// The arguments that name the tests that start nodes.
+/// Cargo arguments that select the cluster tests.
 const WITH_NODES: [&str; 2] = ["--test", "*"];
 
 /// Test threads beyond one per core: tests mostly wait for elections and deadlines.
@@ -191,7 +191,7 @@ fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
     })
 }
 
-/// Tests of libraries and programs, without any node. No documentation has an example that runs.
+/// Runs the unit tests, which start no nodes. There are no runnable doctests.
 fn unit(workspace: &Workspace) -> Result<Tally> {
     compile_and_count(unit_tests(workspace), unit_tests(workspace))
 }
@@ -202,7 +202,7 @@ fn unit_tests(workspace: &Workspace) -> Command {
     cargo
 }
 
-/// Runs tests and counts lints of their code as well; both commands are the same.
+/// Lints and runs tests. `first` and `run` must be the same command.
 fn compile_and_count(first: Command, run: Command) -> Result<Tally> {
     let lints = compile(only_compiled(first));
     let mut tally = count_tests(run);
@@ -243,7 +243,7 @@ fn simulation(workspace: &Workspace) -> Result<Tally> {
 
 fn simulated_clusters(workspace: &Workspace) -> Command {
     let mut cargo = linting_cargo(workspace, &["test"]);
-    // It shows no dashboard, and is compiled before there is a new one.
+    // The simulation needs no dashboard and compiles before the dashboard is rebuilt.
     cargo.args(SIMULATION).env_remove(dashboard::EMBEDDED);
     cargo
 }
@@ -253,7 +253,7 @@ fn count_tests(cargo: Command) -> Tally {
     count_and_name(cargo, || ()).0
 }
 
-/// Runs tests, counts them, and returns the names of those that failed. `begun` is called before the first.
+/// Runs tests and returns their counts and the failed tests' names. Calls `begun` before the first test.
 fn count_and_name(cargo: Command, begun: impl FnOnce()) -> (Tally, Vec<String>) {
     let mut begun = Some(begun);
     let mut names = Vec::new();
@@ -272,7 +272,7 @@ fn count_and_name(cargo: Command, begun: impl FnOnce()) -> (Tally, Vec<String>) 
         names.extend(failed.map(str::to_owned));
     });
     let mut tally = tally.without_skipped(skipped);
-    // A crate that does not compile has no failed test, and no test at all is no success either.
+    // A compile error or a run without tests reports no failed test, but must count as a failure.
     if tally.failed == 0 && (ended.is_err() || tally.passed == 0) {
         tally.failed = 1;
     }
@@ -303,7 +303,7 @@ fn doc_of(workspace: &Workspace, packages: &[&str]) -> Command {
     cargo
 }
 
-/// Every step above is `--locked`; this says which file is wrong when the lock misses a package.
+/// Checks `Cargo.lock`. The other steps use `--locked`; this step names the file when a package is missing.
 fn lock(workspace: &Workspace) -> Result<Tally> {
     let path = workspace.root().join("Cargo.lock");
     let before = fs::read(&path).context("Cargo.lock")?;

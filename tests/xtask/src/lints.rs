@@ -1,5 +1,5 @@
-//! Compiling with lints: clippy's driver takes the compiler's place for the crates of the workspace, so that
-//! one pass does both.
+//! Compiles and lints in one pass, by using clippy's driver as the compiler for
+//! workspace crates.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,13 +16,13 @@ pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Comman
     let mut cargo = workspace.cargo(arguments);
     let driver = Path::new(cargo.get_program()).with_file_name("clippy-driver");
     cargo.env("RUSTC_WORKSPACE_WRAPPER", driver);
-    // What `cargo clippy` would pass on; without it the driver does not lint.
+    // Normally set by `cargo clippy`; without this variable the driver does not lint.
     cargo.env("CLIPPY_ARGS", "");
     cargo.env(dashboard::EMBEDDED, workspace.root().join(dashboard::BUILT));
     cargo
 }
 
-/// Runs such a command, which must only compile.
+/// Runs a linting cargo command, which must only compile.
 ///
 /// # Errors
 ///

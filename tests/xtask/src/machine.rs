@@ -4,7 +4,7 @@ use std::{env, fs, path::Path, thread};
 
 use crate::{process::output_of, workspace::Workspace};
 
-/// Files that commands write and that are no part of what is measured.
+/// Generated reports, which do not count as changes to the measured source.
 const REPORTS: [&str; 2] = ["docs/reliability.md", "docs/benchmarks.md"];
 
 /// Returns a list of date, commit and machine.
@@ -22,7 +22,7 @@ pub(crate) fn date(workspace: &Workspace) -> String {
     ask(workspace, "date", &["-u", "+%Y-%m-%d %H:%M UTC"])
 }
 
-/// Returns the commit, and whether something but the reports differs from it.
+/// Returns the commit, noting any uncommitted changes outside the reports.
 pub(crate) fn commit(workspace: &Workspace) -> String {
     let commit = ask(workspace, "git", &["rev-parse", "--short=12", "HEAD"]);
     let reports = REPORTS.map(|name| format!(":(exclude){name}"));
@@ -35,7 +35,7 @@ pub(crate) fn commit(workspace: &Workspace) -> String {
     format!("{commit}{changed}")
 }
 
-/// Returns the machine in one line.
+/// Returns a one-line description of the machine.
 pub(crate) fn hardware(workspace: &Workspace) -> String {
     parts(workspace).join("; ")
 }

@@ -1,4 +1,4 @@
-//! Starting programs: shown before they run, checked after.
+//! Runs child processes, printing each command and checking its exit status.
 
 use std::{
     env,
@@ -14,23 +14,23 @@ use std::{
 
 use anyhow::{Context, Error, Result, bail};
 
-/// Time between two looks at a program that is given a limited time.
+/// Polling interval for a program that runs with a timeout.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Runs a program and waits for it.
 ///
 /// # Errors
 ///
-/// When it cannot be started or does not succeed.
+/// When the program cannot be started or fails.
 pub(crate) fn run(command: Command) -> Result<()> {
     run_reading(command, |_| ())
 }
 
-/// Runs a program, passes its lines through and shows each to `reader`.
+/// Runs a program, printing each output line and passing it to `reader`.
 ///
 /// # Errors
 ///
-/// When it cannot be started or does not succeed.
+/// When the program cannot be started or fails.
 pub(crate) fn run_reading(command: Command, mut reader: impl FnMut(&str)) -> Result<()> {
     read_lines(command, |line| {
         println!("{line}");
@@ -38,11 +38,11 @@ pub(crate) fn run_reading(command: Command, mut reader: impl FnMut(&str)) -> Res
     })
 }
 
-/// Runs a program and shows each of its lines to `reader` only.
+/// Runs a program and passes each output line to `reader` without printing it.
 ///
 /// # Errors
 ///
-/// When it cannot be started or does not succeed.
+/// When the program cannot be started or fails.
 pub(crate) fn read_lines(mut command: Command, mut reader: impl FnMut(&str)) -> Result<()> {
     println!("    $ {}", shown(&command));
     let mut child = command
@@ -62,12 +62,12 @@ pub(crate) fn read_lines(mut command: Command, mut reader: impl FnMut(&str)) -> 
     Ok(())
 }
 
-/// How a program ended that was given a limited time.
+/// The outcome of a program run with a timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExitKind {
     Well,
     Badly,
-    /// It was killed, with all that it had started.
+    /// The program timed out and was killed along with its children.
     Late,
 }
 
@@ -75,7 +75,7 @@ pub(crate) enum ExitKind {
 ///
 /// # Errors
 ///
-/// When it cannot be started or watched, or the file cannot be made.
+/// When the program cannot be started or waited for, or the file cannot be created.
 pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -> Result<ExitKind> {
     println!("    $ {} > {}", shown(&command), output.display());
     let file = File::create(output).with_context(|| output.display().to_string())?;
@@ -121,7 +121,7 @@ pub(crate) fn output_of(mut command: Command) -> Option<String> {
         .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Replaces this program by another, so that signals reach it. Returns only an error.
+/// Replaces this process with `command`, which then receives signals directly. Returns only on error.
 pub(crate) fn become_it(mut command: Command) -> Error {
     println!("    $ {}", shown(&command));
     Error::new(command.exec()).context(format!("cannot start {}", shown(&command)))
@@ -135,11 +135,11 @@ pub(crate) fn which(program: &str) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// Returns PATH with folders put before it.
+/// Returns PATH with `folders` prepended.
 ///
 /// # Errors
 ///
-/// When a folder's name cannot stand in PATH.
+/// When a folder name is not valid in PATH.
 pub(crate) fn path_with(folders: &[PathBuf]) -> Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
     let all = folders.iter().cloned().chain(env::split_paths(&path));

@@ -1,9 +1,9 @@
 //! Builds the dashboard's wasm as a main module plus lazily loaded screens.
 //!
-//! Trunk makes the rest of the pages but cannot do this. The linker keeps its relocations, from which
-//! `wasm-split-cli` knows what each piece needs and moves what only the later screens reach into a
-//! file of their own (`ui/src/pages/later.rs`). Every file's name carries a digest of its content,
-//! because servers let browsers keep such files for ever.
+//! Trunk builds the other assets but cannot split wasm. `wasm-split-cli` uses
+//! the linker's relocations to move code used only by lazy screens
+//! (`ui/src/pages/later.rs`) into a separate file. File names include a content
+//! hash, because browsers cache these files indefinitely.
 
 use std::{
     fs,
@@ -20,18 +20,18 @@ use crate::{
 };
 
 pub(crate) const PACKAGE: &str = "conclave-ui";
-/// Profile of the program; its products are in a folder of this name.
+/// The cargo profile of the wasm build, and the name of its output folder.
 pub(crate) const PROFILE: &str = "wasm-release";
-/// What the linked program and its pieces are called until they have a digest.
+/// Base file name of the main module before a content hash is added.
 const MAIN: &str = "main";
-/// How the splitter calls the file of a split point, before the point's name.
+/// File name prefix that the splitter gives each split point.
 const SPLIT: &str = "split_";
 /// The splitter's loader, and how wasm-bindgen's script imports it.
 const LOADER: &str = "__wasm_split.js";
 const LOADER_IMPORT: &str = "import * as import1 from \"./__wasm_split.js\"\n";
-/// How the loader imports that script.
+/// The loader's import of wasm-bindgen's script.
 const SCRIPT_IMPORT: &str = "import { initSync } from \"./main.js\";\n";
-/// What rustc and wasm-bindgen use of WebAssembly. All browsers have it since 2023.
+/// WebAssembly features used by rustc and wasm-bindgen, supported by all browsers since 2023.
 const FEATURES: [&str; 6] = [
     "--enable-bulk-memory",
     "--enable-nontrapping-float-to-int",
@@ -41,11 +41,11 @@ const FEATURES: [&str; 6] = [
     "--enable-multivalue",
 ];
 
-/// Builds the program, puts its files into `dist` and lets the page there start it.
+/// Builds the wasm modules into `dist` and adds their startup code to the page.
 ///
 /// # Errors
 ///
-/// When a tool fails or writes something else than this version of it did.
+/// When a tool fails or its output has an unexpected format.
 pub(crate) fn add(workspace: &Workspace, tools: &Tools, dist: &Path) -> Result<()> {
     let work = workspace.target().join("dashboard");
     if work.exists() {
@@ -79,7 +79,7 @@ fn link(workspace: &Workspace) -> Result<()> {
     cargo
         .args(["--bin", PACKAGE, "--features", "split"])
         .args(["--profile", PROFILE, "--target", WASM])
-        // Of this program only: what it is built from stays as it is.
+        // The flag applies only to this crate, so dependencies are not rebuilt.
         .args(["--", "-Clink-arg=--emit-relocs"]);
     run(cargo)
 }
@@ -105,7 +105,7 @@ fn bind(workspace: &Workspace, tools: &Tools, pieces: &Path) -> Result<()> {
     bindgen
         .env("PATH", path_with(&tools.path)?)
         .args(["--target", "web", "--no-typescript", "--out-name", MAIN])
-        // What the pieces share has these names.
+        // Preserve the names of symbols that the modules share.
         .args(["--keep-lld-exports", "--no-demangle"])
         .arg("--out-dir")
         .arg(pieces.join("bound"))
@@ -113,8 +113,8 @@ fn bind(workspace: &Workspace, tools: &Tools, pieces: &Path) -> Result<()> {
     run(bindgen)
 }
 
-/// Returns the script of the program with the loader in it. They import each other, so that neither
-/// could have a digest of the other in its name.
+/// Returns the bindings script with the loader inlined. The two import each
+/// other, so as separate files they could not have content-hashed names.
 fn script(pieces: &Path) -> Result<String> {
     let read = |name: &str| {
         fs::read_to_string(pieces.join(name)).with_context(|| format!("reading {name}"))
@@ -130,7 +130,7 @@ fn script(pieces: &Path) -> Result<String> {
     Ok(script + &loader + &imports)
 }
 
-/// Returns the names of the pieces beside the program, in order.
+/// Returns the sorted names of the lazily loaded modules.
 fn split_points(pieces: &Path) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(pieces).context("reading the pieces")? {
@@ -142,7 +142,7 @@ fn split_points(pieces: &Path) -> Result<Vec<String>> {
         {
             names.push(name.to_owned());
         } else if name.ends_with(".wasm") && name != format!("{MAIN}.wasm") {
-            // What several split points share would be one, and is loaded by another name.
+            // For example a chunk shared by several split points, which is loaded under a different name.
             bail!("the program has a piece {name} that nothing here expects");
         }
     }
@@ -150,7 +150,7 @@ fn split_points(pieces: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Returns a piece as small as it gets.
+/// Returns a module optimised for size.
 fn optimised(workspace: &Workspace, tools: &Tools, piece: &Path) -> Result<Vec<u8>> {
     let read = |path: &PathBuf| fs::read(path).with_context(|| path.display().to_string());
     if !tools.wasm_opt {
@@ -169,7 +169,7 @@ fn optimised(workspace: &Workspace, tools: &Tools, piece: &Path) -> Result<Vec<u
     read(&small)
 }
 
-/// Lets the page load the program at once and start it.
+/// Edits the page to preload and start the wasm module.
 fn start_from_page(page: &Path, starter: &str, program: &str) -> Result<()> {
     let text = fs::read_to_string(page).context("reading the page")?;
     let start = format!(
@@ -192,7 +192,7 @@ fn replaced(text: &str, from: &str, to: &str) -> Result<String> {
     Ok(text.replace(from, to))
 }
 
-/// Returns sixteen hexadecimal digits that tell contents apart.
+/// Returns a content hash of 16 hexadecimal digits.
 fn digest(bytes: &[u8]) -> String {
     let mut hasher = DefaultHasher::new();
     hasher.write(bytes);

@@ -24,14 +24,14 @@ impl Tally {
         skipped: 0,
     };
 
-    /// Adds the counts of another.
+    /// Adds the counts of another tally.
     pub(crate) fn add(&mut self, other: Self) {
         self.passed += other.passed;
         self.failed += other.failed;
         self.skipped += other.skipped;
     }
 
-    /// Adds what a line of `cargo test` says, when it is a summary.
+    /// Adds the counts from a `cargo test` summary line; ignores other lines.
     pub(crate) fn read_cargo(&mut self, line: &str) {
         let Some(summary) = line.strip_prefix("test result: ") else {
             return;
@@ -47,22 +47,22 @@ impl Tally {
         }
     }
 
-    /// Notes a test that says that it could check nothing: a line of `cargo test` that begins with
-    /// `skipped: `. The runner takes it for one that passed; see [`Self::without_skipped`].
+    /// Counts a `cargo test` line that starts with `skipped: `. The runner
+    /// reports such a test as passed; see [`Self::without_skipped`].
     pub(crate) fn read_skipped(&mut self, line: &str) {
         if line.starts_with("skipped: ") {
             self.skipped += 1;
         }
     }
 
-    /// Takes the tests that `skipped` counts from those that passed, and counts them as skipped.
+    /// Moves the tests counted in `skipped` from passed to skipped.
     pub(crate) fn without_skipped(mut self, skipped: Self) -> Self {
         self.passed = self.passed.saturating_sub(skipped.skipped);
         self.skipped += skipped.skipped;
         self
     }
 
-    /// Adds what a line of `node --test` in its `spec` form says, when it is a summary.
+    /// Adds the counts from a `node --test` summary line in `spec` format; ignores other lines.
     pub(crate) fn read_node(&mut self, line: &str) {
         let Some(summary) = line.strip_prefix("ℹ ") else {
             return;
@@ -80,17 +80,17 @@ impl Tally {
 #[derive(Debug, Default)]
 pub(crate) struct StepReport {
     steps: Vec<(String, Tally, Duration)>,
-    /// How long all of them took.
+    /// Total elapsed time.
     whole: Duration,
 }
 
 impl StepReport {
-    /// Notes a step that has ended.
+    /// Records a finished step.
     pub(crate) fn note(&mut self, step: &str, tally: Tally, took: Duration) {
         self.steps.push((step.to_owned(), tally, took));
     }
 
-    /// Sets how long all of them took.
+    /// Sets the total elapsed time.
     pub(crate) fn set_whole(&mut self, took: Duration) {
         self.whole = took;
     }

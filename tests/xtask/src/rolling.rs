@@ -12,9 +12,9 @@ use crate::{
     workspace::Workspace,
 };
 
-/// The tests, by the beginning of their names.
+/// Name prefix of the rolling restart tests.
 const TESTS: &str = "rolling::";
-/// What each prints at its end.
+/// The line that each test prints when it finishes.
 const RESULT: &str = "measured: rolling restart from the earlier server";
 
 /// Builds the server of a commit, unless that was done before, and runs the tests with it.
@@ -24,7 +24,7 @@ const RESULT: &str = "measured: rolling restart from the earlier server";
 /// When there is no such commit, its server cannot be built, or a test fails or does not run.
 pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     let server = server_of(workspace, commit)?;
-    // Before the tests: a build while they run would look like a pause of the cluster.
+    // Build first: compiling during the tests would look like a cluster pause.
     run(workspace.cargo(&["build", "--locked", "--bin", "conclave"]))?;
     let mut cargo = workspace.cargo(&["test", "--locked", "--package", "conclave-tests"]);
     cargo
@@ -41,7 +41,7 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns the server of a commit. It is kept below the target directory, by the commit's id.
+/// Returns a commit's server binary, cached by commit id in the target directory.
 fn server_of(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
     let mut git = workspace.command("git");
     let revision = format!("{commit}^{{commit}}");
@@ -70,7 +70,7 @@ fn server_of(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
     Ok(server)
 }
 
-/// The files of a commit, removed when it is dropped.
+/// A temporary checkout of a commit, removed on drop.
 struct Checkout<'a> {
     workspace: &'a Workspace,
     folder: PathBuf,
@@ -78,7 +78,7 @@ struct Checkout<'a> {
 
 impl<'a> Checkout<'a> {
     fn of(workspace: &'a Workspace, id: &str, folder: PathBuf) -> Result<Self> {
-        // What an earlier run that was cut off has left.
+        // Remove leftovers from an interrupted run.
         remove(workspace, &folder);
         let mut git = workspace.command("git");
         git.args(["worktree", "add", "--quiet", "--detach"])

@@ -1,7 +1,7 @@
 //! Installs the tools for the dashboard, fuzzing and Debian packages into a per-user cache outside `target/`.
 //!
-//! Trunk would fetch what it misses from elsewhere, so it finds everything on its PATH. Each tool has
-//! a folder named for its version: a new version never disturbs an older checkout.
+//! All tools are put on Trunk's PATH so that it downloads nothing. Each tool
+//! version has its own folder, so upgrades do not affect older checkouts.
 
 use std::{
     env, fs,
@@ -20,7 +20,7 @@ const CARGO_DEB: &str = "3.8.0";
 const CARGO_FUZZ: &str = "0.13.2";
 const TRUNK: &str = "0.21.14";
 const BINARYEN: &str = "132.0.0";
-/// Reads what this version or an older one of `wasm_split_helpers` marks in a program.
+/// The splitter version. Supports `wasm_split_helpers` up to the same version.
 const WASM_SPLIT: &str = "0.2.4";
 /// The target that browsers run.
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
@@ -28,19 +28,19 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 /// The tools of this checkout.
 #[derive(Debug)]
 pub(crate) struct Tools {
-    /// Folders to put before PATH.
+    /// Folders to prepend to PATH.
     pub(crate) path: Vec<PathBuf>,
-    /// Whether `wasm-opt` is among them.
+    /// Whether `wasm-opt` is available.
     pub(crate) wasm_opt: bool,
-    /// Names and versions: what is built changes with them.
+    /// Tool names and versions, which affect the build output.
     pub(crate) versions: String,
 }
 
-/// Installs what is missing and returns where everything is.
+/// Installs missing tools and returns their locations.
 ///
 /// # Errors
 ///
-/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing `wasm-opt` is only said.
+/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing `wasm-opt` only warns.
 pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
     wasm_target(workspace).context(
         "the dashboard cannot be built here; `cargo run` starts a node without a dashboard",
@@ -52,7 +52,7 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
     let split_root = cache.join(format!("wasm-split-{WASM_SPLIT}"));
     let binaryen_root = cache.join(format!("binaryen-{BINARYEN}"));
 
-    // One target directory for all, away from the repository's: they share many of their crates.
+    // The tools share many dependencies, so they share a target directory outside the repository.
     let scratch = cache.join(format!("build-{}", process::id()));
     let installed = install_crate(
         workspace,
@@ -65,7 +65,7 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
         (&trunk_root, &scratch),
     )
     .and_then(|()| {
-        // Its lock file may name releases that are gone; it builds with any newer ones.
+        // This crate's lock file may pin unavailable releases; newer releases work too.
         let package = Crate {
             name: "wasm-bindgen-cli",
             binary: "wasm-bindgen",
@@ -120,7 +120,7 @@ pub(crate) fn ensure_cargo_deb(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-deb", CARGO_DEB)
 }
 
-/// Installs a package of crates.io whose program has its name, and returns the program's folder.
+/// Installs a crate whose binary has the crate's name, and returns the binary's folder.
 fn ensure_one(workspace: &Workspace, name: &str, version: &str) -> Result<PathBuf> {
     let cache = cache()?;
     let root = cache.join(format!("{name}-{version}"));
@@ -139,7 +139,7 @@ fn ensure_one(workspace: &Workspace, name: &str, version: &str) -> Result<PathBu
     Ok(root.join("bin"))
 }
 
-/// A package of crates.io and how it wants to be installed.
+/// A crate from crates.io and its install options.
 struct Crate<'a> {
     name: &'a str,
     binary: &'a str,
@@ -167,7 +167,7 @@ fn install_crate(
     );
     let mut command = workspace.cargo(&["install", name, "--version", version, "--debug"]);
     command.args(*flags).arg("--root").arg(root);
-    // A debug build without debug information is the quickest to make; they run for seconds only.
+    // A debug build without debug info compiles fastest, and the tools run only for seconds.
     command
         .env("CARGO_TARGET_DIR", scratch)
         .env("CARGO_PROFILE_DEV_DEBUG", "false")

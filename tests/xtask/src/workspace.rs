@@ -1,4 +1,4 @@
-//! Where the repository, its target directory and its cargo are, and how commands start in it.
+//! Locates the repository, the target directory and cargo, and creates commands that run there.
 
 use std::{
     env,
@@ -22,13 +22,13 @@ impl Workspace {
     ///
     /// # Errors
     ///
-    /// When this program does not stand in a target directory.
+    /// When this executable is not in a target directory.
     pub(crate) fn here() -> Result<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let root = root
             .canonicalize()
             .context("the repository of this program is gone")?;
-        // <target>/debug/xtask: right whatever sets the target directory.
+        // The executable is `debug/xtask` in the target directory, however that directory is configured.
         let exe = env::current_exe().context("own path")?;
         let target = exe
             .ancestors()
@@ -82,7 +82,7 @@ impl Workspace {
         command
     }
 
-    /// Returns the version that `Cargo.lock` has of a package.
+    /// Returns a package's version from `Cargo.lock`.
     ///
     /// # Errors
     ///

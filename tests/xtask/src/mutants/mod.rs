@@ -23,9 +23,9 @@ use crate::{
 
 use table::{MUTANTS, MutantSpec};
 
-/// Chooses the defect of a server that was built with the feature.
+/// Environment variable that selects the defect in a server built with mutants.
 const CHOICE: &str = "CONCLAVE_MUTANT";
-/// Longest time of a check without a mutant.
+/// Timeout for a control run without a mutant.
 const CONTROL: Duration = Duration::from_secs(600);
 
 /// Runs the mutants named in `ids`, or all, prints what caught them, and writes that to `report`.
@@ -106,12 +106,12 @@ struct Range<'a> {
     workspace: &'a Workspace,
     server: PathBuf,
     logs: PathBuf,
-    /// A failed test leaves the files of its nodes: here, and only until the next one.
+    /// Holds the node files of a failed test, until the next test runs.
     scratch: PathBuf,
 }
 
 impl<'a> Range<'a> {
-    /// Builds the tests, and beside the usual server one with the feature.
+    /// Builds the tests and a separate server with mutants enabled.
     fn build(workspace: &'a Workspace) -> Result<Self> {
         let target = workspace.target().join("mutants");
         let mut cargo = workspace.cargo(&["build", "--locked", "--package", "conclave-server"]);
@@ -138,7 +138,7 @@ impl<'a> Range<'a> {
         })
     }
 
-    /// Runs a mutant's check with it and, unless `controls` knows already, without it.
+    /// Runs a check with the mutant, then without it unless `controls` has a cached result.
     fn judge(
         &self,
         mutant: &MutantSpec,
@@ -166,7 +166,7 @@ impl<'a> Range<'a> {
         })
     }
 
-    /// Runs a mutant's check once, on the server with the defect of that name or with none.
+    /// Runs a mutant's check once, with the defect selected by `choice`, if any.
     fn run(&self, mutant: &MutantSpec, choice: &str, limit: Duration) -> Result<MutantVerdict> {
         let mut cargo = self.workspace.cargo(&["test", "--locked", "--package"]);
         cargo
@@ -179,7 +179,7 @@ impl<'a> Range<'a> {
         let log = self.logs.join(format!("{}-{with}.log", mutant.id));
         fs::create_dir_all(&self.scratch).context("a folder for the nodes")?;
         let ended = run_within(cargo, &log, limit)?;
-        // What was killed may still have its disks in there.
+        // Removal may fail if a killed test left disks mounted.
         drop(fs::remove_dir_all(&self.scratch));
         let said = fs::read(&log).context("a check's log")?;
         let said = String::from_utf8_lossy(&said);

@@ -5,15 +5,15 @@
 pub(crate) struct MutantSpec {
     pub(crate) id: &'static str,
     pub(crate) what: &'static str,
-    /// The test that notices it, by its full name in `tests/it`.
+    /// Full name of the test in `tests/it` that detects the defect.
     pub(crate) check: &'static str,
     /// A fragment of the expected failure message.
     pub(crate) words: &'static str,
-    /// Within this time, seconds.
+    /// Time limit for detection, in seconds.
     pub(crate) budget: u64,
 }
 
-/// All of them, in order.
+/// All mutants, in order.
 pub(crate) const MUTANTS: [MutantSpec; 17] = [
     MutantSpec {
         id: "M1",

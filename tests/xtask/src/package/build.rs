@@ -1,4 +1,4 @@
-//! The programs in the packages.
+//! Builds the binaries for the packages.
 
 use std::path::{Path, PathBuf};
 
@@ -18,17 +18,17 @@ const BUILD: [&str; 5] = ["build", "--release", "--locked", "--bin", "conclave"]
 ///
 /// # Errors
 ///
-/// When it does not compile.
+/// When the server does not compile.
 pub(super) fn program(workspace: &Workspace) -> Result<PathBuf> {
     run(workspace.cargo(&BUILD))?;
     Ok(workspace.release_server())
 }
 
-/// Builds the server without any shared library and returns where it is.
+/// Builds a statically linked server and returns its path.
 ///
 /// # Errors
 ///
-/// When it does not compile.
+/// When the server does not compile.
 pub(super) fn static_program(workspace: &Workspace) -> Result<PathBuf> {
     let target = if has_musl(workspace) { MUSL } else { GLIBC };
     let mut cargo = workspace.cargo(&BUILD);
@@ -37,7 +37,7 @@ pub(super) fn static_program(workspace: &Workspace) -> Result<PathBuf> {
     Ok(workspace.target().join(target).join("release/conclave"))
 }
 
-/// Says whether this machine can compile for musl, and what it means when it cannot.
+/// Returns whether the musl target is available, and prints the consequences if it is not.
 fn has_musl(workspace: &Workspace) -> bool {
     let mut rustc = workspace.command("rustc");
     rustc.args(["--print", "target-libdir", "--target", MUSL]);

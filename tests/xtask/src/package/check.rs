@@ -1,4 +1,4 @@
-//! Each package as its users meet it: unpacked or installed, started, asked for the dashboard.
+//! Smoke-tests each package: unpacks or installs it, starts the server and fetches the dashboard.
 
 use std::fs;
 use std::net::TcpListener;
@@ -16,7 +16,7 @@ use crate::workspace::Workspace;
 
 /// Longest time from the start of nodes to a response.
 const READY: Duration = Duration::from_secs(20);
-/// A text in the dashboard's page; an error answer does not have it.
+/// A string that appears in the dashboard page but not in an error response.
 const PROGRAM: &str = "application/wasm";
 
 /// Checks packages. This needs root, because it installs them and runs programs in a `chroot`.
@@ -41,7 +41,7 @@ pub(super) fn all(workspace: &Workspace, made: &[(Package, PathBuf)]) -> Result<
     fs::remove_dir_all(&folder).context("removing what was unpacked")
 }
 
-/// The program must run where there is no other file.
+/// The binary must run in an otherwise empty file system.
 fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     unpack(workspace, path, folder, &["--strip-components=1"])?;
     let root = folder.join("root");
@@ -118,7 +118,7 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The image's files must be enough for its user.
+/// The server must run as the image's user with only the image's files.
 fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let (layers, root) = (folder.join("layers"), folder.join("root"));
     fs::create_dir(&layers).context("a folder for the layers")?;
@@ -154,7 +154,7 @@ struct PackagePorts {
 
 impl PackagePorts {
     fn free() -> Result<Self> {
-        // Both at a time, so that they differ.
+        // Bind both sockets at once, so that the ports differ.
         let sockets = [
             TcpListener::bind("127.0.0.1:0"),
             TcpListener::bind("127.0.0.1:0"),

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::process::{output_of, run};
 use crate::workspace::Workspace;
 
-/// Files of the repository that a package has as they are.
+/// Repository files that are packaged unchanged.
 const FILES: [&str; 7] = [
     "LICENSE-APACHE",
     "LICENSE-MIT",
@@ -20,7 +20,7 @@ const FILES: [&str; 7] = [
     "packaging/conclave.toml.example",
 ];
 
-/// Fills a folder with the program, without its symbols, and all that belongs to it.
+/// Fills a folder with the stripped binary and its accompanying files.
 ///
 /// # Errors
 ///
@@ -39,11 +39,11 @@ pub(super) fn gather(workspace: &Workspace, program: &Path, folder: &Path) -> Re
     manual(workspace.cargo(&[]), &folder.join("manual"))
 }
 
-/// Copies a program without its symbols: two thirds of its size.
+/// Copies a binary and strips its symbols to reduce its size.
 ///
 /// # Errors
 ///
-/// When that fails.
+/// When the binary cannot be stripped.
 pub(super) fn strip(workspace: &Workspace, program: &Path, copy: &Path) -> Result<()> {
     let mut strip = workspace.command("strip");
     strip.arg("-o").arg(copy).arg(program);
@@ -54,7 +54,7 @@ pub(super) fn strip(workspace: &Workspace, program: &Path, copy: &Path) -> Resul
 ///
 /// # Errors
 ///
-/// When the program that writes them does not compile or fails.
+/// When the generator does not compile or fails.
 pub(super) fn manual(mut cargo: Command, folder: &Path) -> Result<()> {
     cargo
         .args(["run", "--quiet", "--locked", "--example", "manual", "--"])
@@ -62,7 +62,7 @@ pub(super) fn manual(mut cargo: Command, folder: &Path) -> Result<()> {
     run(cargo)
 }
 
-/// Writes the changelog that Debian's policy wants, and compresses it and the manual pages.
+/// Writes the changelog required by Debian policy, and compresses it and the manual pages.
 ///
 /// # Errors
 ///

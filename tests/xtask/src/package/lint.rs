@@ -11,7 +11,7 @@ use crate::lints::linting_cargo;
 use crate::process::{run, which};
 use crate::workspace::Workspace;
 
-/// Brings the schemas of Kubernetes along.
+/// This validator bundles the Kubernetes schemas.
 const KUBERNETES: &str = "kubernetes-validate==1.35.0";
 
 /// Checks the service's unit, the alert rules, the Kubernetes manifest and the manual pages.
@@ -41,7 +41,7 @@ fn debian_tool(workspace: &Workspace, name: &str, package: &str) -> Result<std::
 fn unit(workspace: &Workspace, folder: &Path) -> Result<()> {
     let path = workspace.root().join("packaging/conclave.service");
     let unit = fs::read_to_string(&path).context("the unit")?;
-    // The program that it starts need not be installed here.
+    // Point the unit at the dev binary, because the server may not be installed.
     let server = workspace.dev_server();
     let unit = unit.replace("/usr/bin/conclave", &server.to_string_lossy());
     let copy = folder.join("conclave.service");

@@ -18,12 +18,12 @@ use crate::process::{run, which};
 use crate::tools;
 use crate::workspace::Workspace;
 
-/// Names the image as the Kubernetes manifest does.
+/// The image name used in the Kubernetes manifest.
 const IMAGE: &str = "conclave";
-/// The user of the image, which has no name in it.
+/// The image's numeric user and group; the image defines no user name.
 const USER: &str = "65532:65532";
 
-/// A form in which the server is handed out.
+/// A distribution format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Package {
     Tar,
@@ -44,7 +44,7 @@ impl Package {
     }
 }
 
-/// Makes the packages of these names, or all, and checks them where `--check` is among the arguments.
+/// Builds the named packages, or all, and checks them if `--check` is given.
 ///
 /// # Errors
 ///
@@ -83,7 +83,7 @@ pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Makes the tar ball: one folder with the program and all that belongs to it.
+/// Builds the tarball: one folder with the binary and its accompanying files.
 fn tar(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf> {
     let name = format!(
         "conclave-{}-{}",
@@ -108,7 +108,7 @@ fn tar(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf> 
 fn deb(workspace: &Workspace, folder: &Path) -> Result<PathBuf> {
     let tools = tools::ensure_cargo_deb(workspace)?;
     let program = build::program(workspace)?;
-    // Where cargo-deb finds them whatever the target directory is.
+    // cargo-deb finds files at this path for any target directory.
     let content = workspace.target().join("release/package");
     files::gather(workspace, &program, &content)?;
     files::compress_for_debian(workspace, &content)?;
@@ -144,7 +144,7 @@ fn image(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf
     if path.exists() {
         fs::remove_file(&path).context("removing the last image")?;
     }
-    // Without a daemon and without a kernel's help for layers: this works wherever cargo does.
+    // Needs no daemon and no overlay file system, so it works wherever cargo does.
     let storage = folder.join("buildah");
     let buildah = || {
         let mut buildah = workspace.command("buildah");

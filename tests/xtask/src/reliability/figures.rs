@@ -13,7 +13,7 @@ pub(super) fn reaches(bar: Bar, lines: &[&str]) -> bool {
     }
 }
 
-/// Returns the numbers that stand where the pattern has `{}`.
+/// Returns the numbers that match the pattern's `{}` placeholder.
 fn numbers<'a>(line: &'a str, pattern: &'a str) -> Vec<f64> {
     let (before, after) = pattern.split_once("{}").unwrap_or((pattern, ""));
     let mut found = Vec::new();

@@ -1,16 +1,16 @@
-//! Bugs of the product that the tests have found, and the tests that would find them again.
+//! Product bugs found by testing, and their regression tests.
 
-/// A bug that was mended.
+/// A fixed bug.
 #[derive(Debug)]
 pub(super) struct FixedBug {
     pub(super) what: &'static str,
-    /// What found it.
+    /// How the bug was found.
     pub(super) found_by: &'static str,
-    /// Tests that fail with it, as `file::test`.
+    /// Regression tests, as `file::test`.
     pub(super) guards: &'static [&'static str],
 }
 
-/// All of them, the newest first.
+/// All fixed bugs, newest first.
 pub(super) const FINDINGS: [FixedBug; 52] = [
     FixedBug {
         what: "a joining node took its address for wrong at the first leader that did not reach it, when \
@@ -400,7 +400,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns whether a test of a file has this name, by the words that declare it.
+    /// Returns whether a file's text declares a test with this name.
     fn declares(text: &str, file: &str, name: &str) -> bool {
         if file.ends_with(".mjs") {
             return ['\'', '"']

@@ -31,37 +31,37 @@ use record::{CheckResult, Measurements, Provenance};
 use render::ReliabilityReport;
 use table::{CHAOS, CHECKS, Check, Program, ROWS, is_figure};
 
-/// Minutes of the campaign with faults that overlap, when not said.
+/// Default duration of the chaos campaign, in minutes.
 const CAMPAIGN: u64 = 60;
-/// Longest text that a failed check contributes.
+/// Maximum length of a failure message in the report.
 const REASON: usize = 400;
 /// The test of the simulation that runs seeds.
 const SEEDS: &str = "every_promise_holds_for_every_seed";
-/// Asks for no check: the report is written anew from what it has.
+/// Selects no checks, so the report is only regenerated from its record.
 const NONE: &str = "none";
 
 /// Command-line options.
 #[derive(Debug, Default)]
 pub(crate) struct RunOptions {
-    /// Numbers of rows and names of checks; none means all.
+    /// Row numbers and check names to run; empty means all.
     pub(crate) rows: Vec<String>,
-    /// Where the report is instead of `docs/reliability.md`.
+    /// Report path; defaults to `docs/reliability.md`.
     pub(crate) report: Option<PathBuf>,
     /// Minutes of the campaign.
     pub(crate) minutes: Option<u64>,
-    /// What `cargo xtask mutants --report` has written.
+    /// The file written by `cargo xtask mutants --report`.
     pub(crate) mutants: Option<PathBuf>,
-    /// The tests measure the server's release build, which has no assertions for debugging.
+    /// Whether to measure the release build, which has no debug assertions.
     pub(crate) release: bool,
 }
 
-/// Measures the rows and writes the report, after each check, with what it has from earlier runs.
-/// Returns true when every check passes and every row that is asked for is met.
+/// Measures the rows and updates the report after each check, keeping earlier
+/// results. Returns true if every check passes and every requested row is met.
 ///
 /// # Errors
 ///
-/// There is no such row or check, something cannot be built, the report cannot be written, or there is
-/// one that this command has not written as it is.
+/// A row or check is unknown, a build fails, the report cannot be written, or
+/// the existing report was edited by hand.
 pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool> {
     let checks = chosen(&wanted.rows)?;
     let usual = workspace.root().join("docs/reliability.md");
@@ -103,7 +103,7 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool
     Ok(all_pass && rows.all(|row| report.verdict(row) == CheckVerdict::Met))
 }
 
-/// Returns the checks of rows and the checks of these names, in the order in which they run.
+/// Returns the checks selected by row number or name, in run order.
 ///
 /// # Errors
 ///
@@ -143,9 +143,9 @@ fn table_of_mutants(file: &Path) -> Result<Vec<String>> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum CheckVerdict {
     Met,
-    /// Nothing is wrong, and the figures are below the aim.
+    /// The tests passed, but the figures miss the target.
     NotMet,
-    /// This machine cannot do it, or not all of it.
+    /// This machine cannot run some or all of the tests.
     Skipped,
     /// Some checks of the row have never run.
     Partly,
@@ -175,7 +175,7 @@ impl CheckVerdict {
 /// What the checks need.
 struct Laboratory<'a> {
     workspace: &'a Workspace,
-    /// What the tests measure.
+    /// The server binary under test.
     server: PathBuf,
     logs: PathBuf,
     /// Minutes of the campaign.
@@ -302,7 +302,7 @@ fn settings(check: &Check, campaign: u64) -> impl Iterator<Item = (&'static str,
     })
 }
 
-/// Returns what a check runs, for a reader.
+/// Returns a check's command line for display.
 fn shown(check: &Check, campaign: u64) -> String {
     let mut words: Vec<_> = settings(check, campaign)
         .map(|(name, value)| format!("{name}={value}"))
@@ -315,7 +315,7 @@ fn shown(check: &Check, campaign: u64) -> String {
     format!("`{}`", words.join(" "))
 }
 
-/// Returns what a check's log says. How long it took, and where, is not in it.
+/// Parses a check's log into a result, leaving duration and provenance unset.
 fn judge(check: &Check, ended: ExitKind, said: &str) -> CheckResult {
     let after = |start: &str| -> Vec<String> {
         let lines = said.lines().filter_map(|line| line.strip_prefix(start));
@@ -342,7 +342,7 @@ fn judge(check: &Check, ended: ExitKind, said: &str) -> CheckResult {
     }
 }
 
-/// Returns the beginning of what a failed test complains of.
+/// Returns the start of a failed test's error message.
 fn reason(said: &str) -> String {
     let mut lines = said.lines();
     let panicked = lines.any(|line| line.contains("panicked at"));

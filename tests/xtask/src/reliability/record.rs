@@ -1,8 +1,8 @@
-//! What the report keeps from one run to the next: the figures of each check and the table of mutants,
-//! as lines at its end.
+//! The record at the end of the report, which persists each check's figures and
+//! the mutant table between runs.
 //!
-//! The report is made from the record and from nothing else. Its last line is a checksum of all that is
-//! before it, so that a report that somebody has changed is an error and never half read.
+//! The report is generated solely from the record. Its last line is a checksum,
+//! so an edited report is rejected rather than partly read.
 
 use std::{collections::BTreeMap, fmt::Write as _, fs, io::ErrorKind, path::Path, time::Duration};
 
@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 
 use super::CheckVerdict;
 
-/// What stands before the record in the report.
+/// The text that introduces the record in the report.
 const START: &str = "\n## Record\n\nThe figures of all runs, from which the rest is made. The command \
                      reads them again and keeps what it\ndoes not measure; it refuses a file that \
                      was changed by hand.\n\n```text\n";
@@ -22,16 +22,16 @@ const SUM: (&str, &str) = ("<!-- checksum ", " -->");
 pub(super) struct CheckResult {
     pub(super) verdict: CheckVerdict,
     pub(super) took: Duration,
-    /// Its figures, or why there are none.
+    /// The check's figures, or the reason why there are none.
     pub(super) lines: Vec<String>,
     pub(super) seeds: Vec<String>,
     pub(super) origin: Provenance,
 }
 
-/// What was measured: each is one line.
+/// How, when and where a check ran. Each field is one line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Provenance {
-    /// What has run.
+    /// The command that ran.
     pub(super) command: String,
     pub(super) date: String,
     pub(super) commit: String,
@@ -43,14 +43,14 @@ pub(super) struct Provenance {
 /// All that was measured so far.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Measurements {
-    /// By the checks' names.
+    /// Results, keyed by check name.
     pub(super) checks: BTreeMap<String, CheckResult>,
     /// Lines of the report of the mutants, without its heading.
     pub(super) mutants: Vec<String>,
 }
 
 impl Measurements {
-    /// Reads the record of a report; one that is not there is empty.
+    /// Reads the record from a report. A missing file gives an empty record.
     ///
     /// # Errors
     ///
@@ -136,7 +136,7 @@ impl Measurements {
 }
 
 impl CheckResult {
-    /// What is read before the first field.
+    /// Returns the initial value, before any field is parsed.
     fn nothing() -> Self {
         Self {
             verdict: CheckVerdict::Missing,

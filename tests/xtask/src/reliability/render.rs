@@ -1,5 +1,5 @@
-//! The report for a reader: the table, each row with its figures, what was not measured, and what was
-//! found.
+//! Renders the report: the summary table, each row's figures, unmeasured
+//! guarantees, and bugs found.
 
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
@@ -34,7 +34,7 @@ impl<'a> ReliabilityReport<'a> {
         Self { record }
     }
 
-    /// Returns all of it.
+    /// Returns the full report text.
     pub(super) fn text(&self) -> Result<String> {
         let mut text = String::from(OPENING);
         self.machines(&mut text)?;
@@ -106,7 +106,7 @@ impl<'a> ReliabilityReport<'a> {
             .filter_map(move |(name, _)| checks.get(*name))
     }
 
-    /// Returns the lines of a check that a row wants; all when they are no figures.
+    /// Returns a check's output lines for a row, or all its lines if they are not figures.
     fn lines(&self, check: &str, words: &[&str]) -> Vec<&'a str> {
         let Some(measured) = self.record.checks.get(check) else {
             return Vec::new();
@@ -190,7 +190,7 @@ impl<'a> ReliabilityReport<'a> {
     }
 }
 
-/// Says what the tests have found before.
+/// Appends the list of bugs found so far.
 fn findings(text: &mut String) -> Result<()> {
     text.push_str("\n## Bugs found by this harness\n\n| what was wrong | found by | guarded by |\n|---|---|---|\n");
     for finding in &FINDINGS {

@@ -5,12 +5,12 @@
 /// A program that measures something.
 #[derive(Debug)]
 pub(crate) struct Check {
-    /// What rows call it.
+    /// The name that rows use to refer to this check.
     pub(crate) name: &'static str,
     pub(crate) program: Program,
     /// Environment variables that run the check at full length.
     pub(crate) settings: &'static [(&'static str, &'static str)],
-    /// Longest time, minutes.
+    /// Timeout in minutes.
     pub(crate) minutes: u64,
 }
 
@@ -25,33 +25,33 @@ pub(crate) enum Program {
     Bench(&'static [&'static str]),
 }
 
-/// A promise.
+/// A reliability guarantee: one row of the report.
 #[derive(Debug)]
 pub(crate) struct PromiseRow {
     pub(crate) id: &'static str,
     pub(crate) promise: &'static str,
-    /// The figure that is aimed at.
+    /// The target figure.
     pub(crate) aim: &'static str,
-    /// The checks that measure it, each with words that its lines for this row have.
+    /// The checks for this row, each with keywords that select its relevant output lines.
     pub(crate) figures: &'static [(&'static str, &'static [&'static str])],
     /// Thresholds that these lines must meet.
     pub(crate) bars: &'static [Bar],
 }
 
 impl PromiseRow {
-    /// Returns whether a check measures it.
+    /// Returns whether this row uses the given check.
     pub(crate) fn needs(&self, check: &str) -> bool {
         self.figures.iter().any(|(name, _)| *name == check)
     }
 }
 
-/// Returns whether some row wants a line of a check.
+/// Returns whether any row uses this output line of a check.
 pub(crate) fn is_figure(check: &str, line: &str) -> bool {
     let mut figures = ROWS.iter().flat_map(|row| row.figures);
     figures.any(|(name, words)| *name == check && words.iter().any(|word| line.contains(word)))
 }
 
-/// A number in the lines of a row. It stands in a pattern as `{}`.
+/// A threshold for a number in a row's output lines. `{}` marks the number in the pattern.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Bar {
     /// Lower bound for the sum of the matching numbers.
@@ -60,9 +60,9 @@ pub(crate) enum Bar {
     Most(f64, &'static str),
 }
 
-/// Variables of the tests.
+/// The environment setting that runs tests at full length.
 const FULL: (&str, &str) = ("CONCLAVE_TEST_FULL", "1");
-/// Seconds of the long campaign with faults that overlap; the command sets another number.
+/// Variable for the chaos campaign's duration in seconds. The command overrides its value.
 pub(crate) const CHAOS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
 
 /// All checks, in the order in which they run.
@@ -426,7 +426,7 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
 ];
 
-/// Promises that this command does not measure, and where something is said of them.
+/// Guarantees that this command does not measure, and where they are covered.
 pub(crate) const ELSEWHERE: [(&str, &str, &str); 3] = [
     (
         "19",
