@@ -141,7 +141,7 @@ async fn a_founder_that_was_removed_before_it_knew_its_place_becomes_a_new_membe
     let mut cluster = listed(3).await;
     start(&mut cluster, StartOrder::AtOnce).await;
     let leader = cluster.leader().await;
-    // The first founder coordinated the attempt, so it is the node to query.
+    // The first founder coordinated formation and will be queried, so remove a different node.
     let text = fs::read_to_string(cluster[0].data_dir().join("node.json")).expect("an identity");
     let identity: Value = serde_json::from_str(&text).expect("JSON");
     let first = &identity["founding"]["founders"][0]["member"]["name"];

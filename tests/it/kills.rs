@@ -89,7 +89,7 @@ impl KillRig {
         history.remove_all(&self.cluster[node]).await;
     }
 
-    /// Kills the victim, restarts it, and waits for writes to resume.
+    /// Kills and restarts the victim. A single victim stays down until writes resume.
     async fn kill(&mut self, victim: Victim, writers: &Writers) {
         let leader = self.cluster.leader().await;
         let nodes = self.cluster.nodes().len();

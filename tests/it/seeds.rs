@@ -203,7 +203,7 @@ async fn tansu_locks_pass_on_when_their_holder_is_interrupted() {
     cluster.assert_converged().await;
 }
 
-/// Returns the next meaningful event.
+/// Returns the next event other than `ping`.
 async fn first(shell: &mut Streaming) -> Event {
     loop {
         let event = shell.next(Duration::from_secs(10)).await.expect("an event");

@@ -35,7 +35,7 @@ fn is_change(event: &Event) -> bool {
     )
 }
 
-/// Reads `wanted` changes. The result includes each one's name, revision and whether it had an id.
+/// Reads `wanted` changes, as (event name, key or lock name, revision, whether the event had an id).
 async fn changes(stream: &mut EventStream, wanted: usize) -> Vec<(String, String, u64, bool)> {
     let mut seen = 0;
     let events = stream
