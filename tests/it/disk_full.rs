@@ -122,7 +122,7 @@ impl FullDiskRig {
             for kind in kinds {
                 let what = format!("{} refuses {}", node.name(), kind("a change"));
                 let refusal = wait_for(&what, NOTICED_WITHIN, async || {
-                    // A write that was not refused may be applied, now or once space is freed.
+                    // Each attempt uses a new key: an earlier attempt that was not refused may still be applied.
                     self.tried += 1;
                     let key = format!("refused-{}", self.tried);
                     match answer(node, &kind(&key)).await {

@@ -373,7 +373,7 @@ async fn the_raft_port_names_the_http_port() {
         }
     })
     .await;
-    // A joining node of 0.1.0 recognises a Raft address by the missing answer.
+    // The Raft port must not answer a join request: that is how a joining node detects a Raft address.
     let join = Request::post("/api/cluster/members", "{}");
     assert!(Client::new(node.raft_address()).send(&join).await.is_err());
 }

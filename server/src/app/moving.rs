@@ -87,7 +87,11 @@ pub(super) async fn change_identity(
     own: Option<DirectoryId>,
 ) -> anyhow::Result<anyhow::Result<RunningNode>> {
     let left = match parts.directory {
-        Some(directory) => Some(directory.set_aside().context("cannot set files aside")?),
+        Some(directory) => Some(
+            directory
+                .set_aside()
+                .context("cannot move the old data files to a `left-N` folder")?,
+        ),
         None => None,
     };
     let found = form::find(parts.config, parts.directory, parts.metrics).await?;

@@ -84,7 +84,7 @@ pub struct Resume {
     cursor: Option<u64>,
     /// The connection has no resume point and starts at the current revision.
     is_from_present: bool,
-    /// Start revision of the first connection that had no resume point.
+    /// Revision at which the stream first started. While `cursor` still equals it, `begin_at` may rewind the stream.
     greeted: Option<u64>,
     /// Events after this revision were lost; a gap is reported at the next `hello`.
     lost_after: Option<u64>,

@@ -201,7 +201,7 @@ fn bytes(work: KeyEditor, is_part: bool) -> View {
         .testid("value-hex")
         .attr("tabindex", "0")
         .attr("role", "group")
-        .attr("aria-label", "Bytes of the value")
+        .attr("aria-label", "Hex dump of the value")
         .text_of(dump)
         .into()
 }
