@@ -185,14 +185,14 @@ impl SimCluster {
             state_machine.run_ahead();
         }
         let published = state_machine.published();
-        let told = Rtts {
+        let reported = Rtts {
             own: options.round_trip,
             others: RoundTrips::default(),
         };
         let links = SimLinks {
             endpoint: endpoint.clone(),
             consensus: Arc::new(OnceLock::new()),
-            told: told.clone(),
+            reported: reported.clone(),
             may_be_silent: self.plan.sabotage != Sabotage::NeverSilent,
         };
         let mut log = disk.open();
@@ -207,7 +207,7 @@ impl SimCluster {
         }
         let mut consensus = Consensus::new(raft.clone(), id, &options, published);
         if self.plan.sabotage != Sabotage::OwnLease {
-            consensus = consensus.among(told.others.clone());
+            consensus = consensus.among(reported.others.clone());
         }
         drop(links.consensus.set(consensus.clone()));
         raft.run();
@@ -226,7 +226,7 @@ impl SimCluster {
         let mut machines = self.machines.lock();
         if let Some(machine) = machines.get_mut(&id).filter(|_| endpoint.is_alive()) {
             machine.background_tasks = Some(background_tasks);
-            let process = SimNode::new(number, node, raft, snapshots, told);
+            let process = SimNode::new(number, node, raft, snapshots, reported);
             self.network.start(id, process);
         }
     }
