@@ -252,6 +252,7 @@ async fn a_write_is_answered_after_its_sync() {
     let disks: Vec<_> = nodes.map(|node| StalledDisk::of(node, &folder)).collect();
     cluster.form().await;
     write(&cluster[0], "a", "1").await;
+    wait_shown(&cluster, &[0], "a", Some("1")).await;
     disks[0].stop();
     let target = format!("{KEYS}/a");
     let written = cluster[0].put(&target, "2");
