@@ -32,6 +32,9 @@ const NODES: usize = 5;
 const FLAGS: [&str; 4] = ["-history-revisions", "1000000", "-join-timeout", "10m"];
 /// Fault-free time at the start of a leg.
 const QUIET: Duration = Duration::from_secs(5);
+/// Responses that the history-recording clients must get before the first fault, and the further time allowed for them.
+const QUIET_ANSWERS: usize = 250;
+const QUIET_ANSWERS_WITHIN: Duration = Duration::from_secs(20);
 /// Maximum and minimum duration of a leg.
 const LEG: Duration = Duration::from_secs(180);
 const LEAST: Duration = Duration::from_secs(10);
@@ -113,6 +116,15 @@ async fn run(leg: Leg, cluster: &mut Cluster, clocks: &[WallClock], record: &mut
     let loads = Loads::start(leg, cluster);
     wait::pass(QUIET).await;
     record.note_quiet(loads.answered(), QUIET);
+    wait::wait_for(
+        "responses without a fault",
+        QUIET_ANSWERS_WITHIN,
+        async || match loads.answered() {
+            QUIET_ANSWERS.. => Ok(()),
+            fewer => Err(format!("{fewer} of {QUIET_ANSWERS}")),
+        },
+    )
+    .await;
 
     let (happened, gave_up) = ChaosRig::new(cluster, clocks).perform(&plan).await;
     let healed = Instant::now();

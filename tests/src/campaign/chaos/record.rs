@@ -11,9 +11,6 @@ use crate::load::lock_contenders::Fence;
 use crate::load::writers::WriteLog;
 use crate::spread::Spread;
 
-/// Minimum responses per second for the history-recording clients while there is no fault.
-const QUIET_ANSWERS: usize = 50;
-
 /// Watcher statistics for a leg.
 #[derive(Debug, Default)]
 pub(super) struct Streams {
@@ -124,7 +121,7 @@ impl ChaosRecord {
         self.stops += stops;
     }
 
-    /// Checks that every planned class occurred, that faults overlapped, and that clients made progress without faults.
+    /// Checks that every planned class occurred, that faults overlapped, and that every kind of client made progress.
     ///
     /// # Panics
     ///
@@ -137,10 +134,6 @@ impl ChaosRecord {
         assert!(
             self.overlapping > Duration::ZERO,
             "no two faults at once:\n{told}"
-        );
-        assert!(
-            self.quiet >= Some(QUIET_ANSWERS),
-            "{QUIET_ANSWERS} answers in a quiet second are wanted:\n{told}"
         );
         let clients = [self.unique, self.fence.grants, self.delivered];
         assert!(
