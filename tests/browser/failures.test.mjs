@@ -211,7 +211,7 @@ test('F-6 a frozen node is lost after five silent seconds', async () => {
   try {
     await stream(page, 'reconnecting');
     await eventually('the silence is counted', async () =>
-      /^no answer for ([5-9]|\d\d)/.test(await page.getByTestId('silence').textContent()));
+      /^no contact for ([5-9]|\d\d)/.test(await page.getByTestId('silence').textContent()));
     await bar(page, 'lost');
   } finally {
     cluster.thaw(follower);

@@ -69,7 +69,7 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
     }
     const path = (level) => cell(page, id, level).getByTestId('lab-path').getAttribute('data-path');
     assert.equal(await path('stale'), 'its own state');
-    assert.equal(await path('default'), id === leader ? 'under its lease' : `forwarded to ${leader}`);
+    assert.equal(await path('default'), id === leader ? 'under the leader lease' : `forwarded to ${leader}`);
     assert.equal(await path('consistent'), id === leader ? 'after a quorum round' : `its own state, after asking ${leader}`);
     assert.match(await cell(page, id, 'stale').textContent(), /at most .* old/);
   }

@@ -239,7 +239,7 @@ test('KV-8 a value above the limit is refused at the button, and its text kept',
   }, text.length);
   await page.getByTestId('load-all').waitFor();
   await page.getByTestId('key-save').click();
-  await says(page, 'value-refused', /^Not saved: too large, the limit is 1\.0 MiB\./);
+  await says(page, 'value-refused', /^Not saved: the value is 3 MiB, the limit is 1 MiB\./);
   await page.getByTestId('load-all').click();
   await page.waitForFunction((length) => document.querySelector('[data-testid="value-editor"]').value.length === length, text.length);
   await page.getByTestId('key-discard').click();

@@ -1,4 +1,5 @@
-//! Starts the state that all screens share, and sets the `body` attributes that tests and styles read.
+//! Starts the state that all screens share, and sets the `body` attributes that tests and styles
+//! read.
 
 use leptos::prelude::{Get, Owner, With, document};
 use web_sys::Element;
@@ -24,7 +25,7 @@ pub fn mount() {
     let owner = Owner::new();
     owner.with(|| dashboard().mount(&host));
     pages::fetch_ahead();
-    // The page lives until the browser drops it.
+    // Leak the root scope: dropping it would stop all effects of the page.
     Box::leak(Box::new(owner));
 }
 

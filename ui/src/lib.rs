@@ -1,8 +1,8 @@
 //! The dashboard that every node serves under `/ui/`.
 //!
-//! [`model`] is pure logic: it knows neither the browser nor the network and is tested on the host.
-//! `api` is the only module that talks to a node, `dom` the only one that makes elements, `parts` are
-//! the widgets, `pages` the screens, `shell` the frame round them, `app` all of it.
+//! [`model`] is pure logic, independent of browser and network, and is tested on the host. Only
+//! `api` talks to a node, and only `dom` creates elements. `parts` has the widgets, `pages` the
+//! screens and `shell` the frame around them. `app` wires everything together.
 
 pub mod model;
 

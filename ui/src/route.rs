@@ -34,12 +34,12 @@ impl Route {
         use_context().expect("the shell starts the route")
     }
 
-    /// Which screen is shown, tracked.
+    /// Returns the current screen, with reactive tracking.
     pub(crate) fn screen(self) -> Screen {
         self.0.with(|address| address.screen)
     }
 
-    /// A query parameter, tracked.
+    /// Returns a query parameter, with reactive tracking.
     pub(crate) fn get(self, name: &str) -> Option<String> {
         self.0.with(|address| address.get(name).map(str::to_owned))
     }
@@ -49,12 +49,12 @@ impl Route {
         Memo::new(move |_| self.get(name))
     }
 
-    /// The whole address, tracked.
+    /// Returns the current URL, with reactive tracking.
     pub(crate) fn address(self) -> Address {
         self.0.get()
     }
 
-    /// The whole address, not tracked.
+    /// Returns the current URL, without reactive tracking.
     pub(crate) fn current(self) -> Address {
         self.0.get_untracked()
     }
@@ -75,7 +75,7 @@ impl Route {
         }
         let href = address.href();
         if let Ok(history) = window().history() {
-            // Browsers rate-limit these calls; on failure the page navigates and the URL stays behind.
+            // Browsers rate-limit these calls. On failure the screen changes but the URL does not.
             drop(if is_new {
                 history.push_state_with_url(&JsValue::NULL, "", Some(&href))
             } else {

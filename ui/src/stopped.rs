@@ -1,4 +1,5 @@
-//! The crash screen. After a panic it replaces the page, which would otherwise look alive but be frozen.
+//! The crash screen. After a panic it replaces the page, which would otherwise look alive but be
+//! frozen.
 
 use std::{panic::PanicHookInfo, sync::Once};
 

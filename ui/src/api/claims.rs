@@ -1,4 +1,5 @@
-//! This tab's lock claims, which persist across screens. [`TabClaim`] decides, and this module sends its requests.
+//! This tab's lock claims: the locks it holds or waits for, on any screen. [`TabClaim`] decides
+//! which request is due, and this module sends it.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -30,7 +31,7 @@ use crate::{
 
 /// The timer interval, in milliseconds.
 const TICK_MS: u32 = 200;
-/// Maximum claims per tab, including ended claims that are still shown.
+/// Number of claims at which the ended ones are removed from the list.
 const MOST: usize = 32;
 
 /// The tab's claims. Cheap to copy.
@@ -156,7 +157,8 @@ impl Claims {
     async fn ask(self, ask: ClaimCall) {
         let reply = send_call(&ask).await;
         let now = self.clock();
-        // If the user dismissed the claim, no `TabClaim` handles the response and the session must be released.
+        // If the user dismissed the claim, no `TabClaim` handles the response and the session must
+        // be released.
         let mut unwanted = match &reply {
             ClaimReply::Granted { session, .. } | ClaimReply::Queued { session, .. } => {
                 Some(session.clone())

@@ -9,7 +9,8 @@ const FIRST_ENTRIES: usize = 500;
 /// Size of later pages: the node's maximum.
 const ENTRIES: usize = 1_000;
 
-/// Reads a page of a level from the serving node's local state, which matches its events and needs no leader.
+/// Reads one page of a folder from the serving node's local state. That state is consistent with
+/// the node's event stream and needs no leader.
 pub(crate) async fn page(page_request: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
     let limit = if page_request.is_first {
         FIRST_ENTRIES

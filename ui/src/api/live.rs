@@ -25,10 +25,12 @@ use crate::{
 
 /// Timer interval, in milliseconds.
 const TICK_MS: u32 = 250;
-/// Shorter silences are not reported, in milliseconds. A heartbeat is due every second.
+/// Time without contact after which the page shows that time, in milliseconds. A heartbeat is due
+/// every second.
 const SILENT_FROM_MS: f64 = 2_000.0;
 
-/// An offset change this large counts as a jump of the node's clock, not as network delay.
+/// If the offset between the node's clock and the browser's changes by this much, the node's clock
+/// has jumped. Smaller changes count as network delay.
 const CLOCK_JUMP_MS: f64 = 1_000.0;
 
 type LiveListener = Rc<dyn Fn(&[LiveEvent])>;
@@ -42,7 +44,8 @@ pub(crate) struct Live {
     pub(crate) cluster: RwSignal<Option<Arc<ClusterStatus>>>,
     /// The state of the connection to the node.
     pub(crate) connection: RwSignal<StreamStatus>,
-    /// The node's wall clock, milliseconds since 1970; ticks once a second. Ages are counted from it.
+    /// The node's wall clock, milliseconds since 1970; ticks once a second. Ages are counted from
+    /// it.
     pub(crate) now: RwSignal<u64>,
     /// Time since the last contact, in milliseconds; 0 while heartbeats arrive.
     pub(crate) silence: RwSignal<u64>,
@@ -59,7 +62,7 @@ pub(crate) struct Live {
 struct LiveInner {
     resume: Resume,
     connection: Option<AbortController>,
-    /// Events that wait for the next frame.
+    /// Events to deliver at the next animation frame.
     queue: Vec<LiveEvent>,
     /// The node's wall clock minus this browser's monotonic one, milliseconds.
     clock_ms: f64,
@@ -114,7 +117,8 @@ impl Live {
         use_context().expect("the shell starts the live view")
     }
 
-    /// Calls `listener` with each batch of events, under the current owner and until that is cleaned up.
+    /// Calls `listener` with each batch of events, under the current owner and until that is
+    /// cleaned up.
     pub(crate) fn on_news(self, listener: impl Fn(&[LiveEvent]) + 'static) {
         let part = PageScope::from_context();
         let acting = move |news: &[LiveEvent]| part.act(|| listener(news));
@@ -128,8 +132,8 @@ impl Live {
         });
     }
 
-    /// Sets the event filter while the current screen is shown; the default is all events. Leader and member events
-    /// always arrive. The filter set last wins.
+    /// Sets the event filter while the current screen is shown; the default is all events. Leader
+    /// and member events always arrive. The filter set last wins.
     pub(crate) fn want(self, interest: Interest) {
         let number = self.with_inner(|inner| {
             inner.next += 1;
@@ -143,7 +147,7 @@ impl Live {
         });
     }
 
-    /// Connects at once instead of waiting.
+    /// Reconnects at once, skipping the backoff.
     pub(crate) fn retry(self) {
         self.with_inner(|inner| inner.resume.retry(monotonic_ms()));
         self.act();
@@ -211,7 +215,8 @@ impl Live {
         listen(&window(), "pagehide", Box::new(leave));
         listen(&window(), "online", Box::new(network));
         listen(&window(), "offline", Box::new(network));
-        // A background tab connects only once it is shown: all tabs share six connections to a node.
+        // A background tab connects only once it is shown: all tabs share six connections to a
+        // node.
         if document().hidden() {
             self.with_inner(|inner| inner.resume.leave(monotonic_ms()));
         }
@@ -296,7 +301,8 @@ impl Live {
         let clock = as_f64(status.now_ms);
         let offset = clock - monotonic_ms();
         self.with_inner(|inner| {
-            // Network delay makes the node's clock look slow, so the largest offset is the most accurate.
+            // Network delay makes the node's clock look slow, so the largest offset is the most
+            // accurate.
             let is_same = (offset - inner.clock_ms).abs() < CLOCK_JUMP_MS;
             inner.clock_ms = if is_same {
                 offset.max(inner.clock_ms)

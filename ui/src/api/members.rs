@@ -1,7 +1,7 @@
 //! Direct requests to members, and membership changes.
 //!
-//! Membership changes have no request ids, and a repeated change is refused. So each is sent once; if its outcome is
-//! unknown, the member list shows whether it was applied.
+//! Membership changes have no request ids, and a repeated change is refused. So each is sent once;
+//! if its outcome is unknown, the member list shows whether it was applied.
 
 use std::sync::Arc;
 
@@ -60,7 +60,8 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
     }
 }
 
-/// Fetches a member's metric marks of the last 15 minutes. Without `address`, queries the serving node.
+/// Fetches the leader and membership changes ("marks") of the last 15 minutes from a member's
+/// metrics. Without `address`, queries the serving node.
 ///
 /// # Errors
 ///
@@ -102,7 +103,8 @@ pub(crate) async fn remove_by_force(node: &str) -> Result<MemberPlan, ApiError> 
         .await
 }
 
-/// Transfers leadership to `to`, or to the voter that can take over soonest. Returns the new leader.
+/// Transfers leadership to `to`, or to the voter that can take over soonest. Returns the new
+/// leader.
 ///
 /// # Errors
 ///
@@ -116,7 +118,7 @@ pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, ApiError> {
     Ok(answer.json::<TransferResult>()?.leader)
 }
 
-/// Adds a node that waits to be joined.
+/// Adds a node that was started with `-join` and is still waiting to join.
 ///
 /// # Errors
 ///

@@ -47,7 +47,7 @@ impl HistorySignal {
     ///
     /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
-        use_context().expect("the shell starts the memory")
+        use_context().expect("the shell starts the member history")
     }
 
     /// Reads the history with reactive tracking.

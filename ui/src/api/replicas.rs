@@ -18,7 +18,7 @@ use crate::{
 /// The member and key to read.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
-    /// The member's HTTP address; none: the serving node.
+    /// The member's HTTP address; `None` for the serving node.
     pub(crate) address: Option<String>,
     pub(crate) key: String,
 }

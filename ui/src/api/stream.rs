@@ -1,4 +1,5 @@
-//! One event stream connection. It passes messages to the live view, which decides when to reconnect.
+//! One event stream connection. It passes messages to the live view, which decides when to
+//! reconnect.
 
 use conclave_shared::Problem;
 use gloo_net::http::Response;
@@ -62,7 +63,7 @@ pub(super) async fn read(response: &Response, take: &dyn Fn(Vec<SseMessage>) -> 
     }
 }
 
-/// The bytes of a read; none at the end of the stream.
+/// Extracts the chunk from a stream reader's result; `None` at the end of the stream.
 fn bytes_of(piece: &wasm_bindgen::JsValue) -> Option<Vec<u8>> {
     let value = js_sys::Reflect::get(piece, &"value".into()).ok()?;
     let bytes = value.dyn_ref::<js_sys::Uint8Array>()?;

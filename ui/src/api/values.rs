@@ -96,8 +96,8 @@ pub(crate) async fn history(
     }
 }
 
-/// Returns the oldest retained revision, taken from the error for a read of revision 1. `None` if nothing was
-/// compacted or the request fails.
+/// Returns the oldest retained revision, taken from the error for a read of revision 1. `None` if
+/// nothing was compacted or the request fails.
 pub(crate) async fn oldest(key: &str) -> Option<u64> {
     let target = format!("/api/keys?key={}&revision=1", escape(key));
     match FetchRequest::get(target).send().await {

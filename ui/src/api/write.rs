@@ -52,7 +52,7 @@ impl ApiWrite {
         Self::of(Method::DELETE, format!("/api/keys?key={}", escape(key)))
     }
 
-    /// Adds a parameter.
+    /// Adds a query parameter.
     pub(crate) fn query(mut self, name: &str, value: &str) -> Self {
         self.target
             .push(if self.target.contains('?') { '&' } else { '?' });
@@ -86,11 +86,11 @@ impl ApiWrite {
         self
     }
 
-    /// Retries until the outcome is certain, for at most about 25 s, and calls `phase` on each phase change. If the
-    /// future is dropped, the write may or may not be applied.
+    /// Retries until the outcome is certain, for at most about 25 s, and calls `phase` on each
+    /// phase change. If the future is dropped, the write may or may not be applied.
     ///
-    /// Returns the original response or its replay. If only the outcome was recovered, the response has the status,
-    /// `Conclave-Revision`, and `{"revision":…}` as its body.
+    /// Returns the original response or its replay. If only the outcome was recovered, the response
+    /// has the status, `Conclave-Revision`, and `{"revision":…}` as its body.
     ///
     /// # Errors
     ///
@@ -153,7 +153,8 @@ impl ApiWrite {
         request.send().await
     }
 
-    /// Looks up the request's outcome or, with DELETE, makes it final. `None` if that fails.
+    /// Looks up the write's outcome. DELETE also cancels a write that is not yet applied. Returns
+    /// `None` if the lookup fails.
     async fn outcome(&self, method: Method) -> Option<RequestOutcome> {
         FetchRequest::new(method, format!("/api/requests/{}", self.id))
             .timeout(LOOK_UP_MS)

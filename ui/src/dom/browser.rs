@@ -37,7 +37,7 @@ pub(crate) async fn all(mut tasks: Vec<LocalTask>) {
     .await;
 }
 
-/// Waits.
+/// Sleeps for `ms` milliseconds.
 pub(crate) fn pause(ms: u32) -> TimeoutFuture {
     TimeoutFuture::new(ms)
 }
@@ -88,7 +88,8 @@ pub(crate) fn width_of(element: &Element) -> RwSignal<f64> {
     width
 }
 
-/// Adds a listener to a long-lived target. It runs in the current reactive scope and is removed with it.
+/// Adds a listener to a long-lived target. It runs in the current reactive scope and is removed
+/// with it.
 pub(crate) fn listen_here(
     target: &web_sys::EventTarget,
     event: &'static str,

@@ -7,8 +7,8 @@ use web_sys::Node;
 
 use super::{El, View, effect, insert_before, placeholder};
 
-/// Renders a keyed list. A row keeps its element while its key exists, and its signal tracks the item. Items with a
-/// duplicate key are skipped.
+/// Renders a keyed list. A row keeps its element while its key exists, and its signal tracks the
+/// item. Items with a duplicate key are skipped.
 pub(crate) fn each<T>(
     items: impl Fn() -> Vec<T> + 'static,
     key: impl Fn(&T) -> String + 'static,

@@ -1,12 +1,13 @@
 //! The view layer: DOM elements with reactive parts.
 //!
-//! Uses leptos' signals, memos, effects and owners, but not its typed views: those are monomorphized and make the
-//! wasm file much larger. Here elements are created eagerly, and a dynamic part is one boxed closure in one effect.
+//! Uses leptos' signals, memos, effects and owners, but not its typed views: those are
+//! monomorphized and make the wasm file much larger. Here elements are created eagerly, and a
+//! dynamic part is one boxed closure in one effect.
 //!
-//! A closure passed to a `_of` method reruns when a signal that it read changes; everything else runs once. A "part"
-//! of the page is a reactive scope: its effects, timers and [`spawn`] tasks end with it. Never set `style` or
-//! `innerHTML` from text: the content security policy forbids the first, and the second would allow script injection
-//! through stored values.
+//! A closure passed to a `_of` method reruns when a signal that it read changes; everything else
+//! runs once. A "part" of the page is a reactive scope: its effects, timers and [`spawn`] tasks end
+//! with it. Never set `style` or `innerHTML` from text: the content security policy forbids the
+//! first, and the second would allow script injection through stored values.
 
 mod browser;
 mod list;
@@ -112,7 +113,8 @@ pub(crate) fn button(text: &str) -> El {
     el("button").attr("type", "button").text(text)
 }
 
-/// An icon from the sprite in `index.html`. Hidden from screen readers, because it has a label beside it.
+/// An icon from the sprite in `index.html`. Hidden from screen readers, because it has a label
+/// beside it.
 pub(crate) fn icon(name: &str) -> El {
     svg("svg")
         .class("icon")
@@ -262,7 +264,8 @@ impl El {
     }
 }
 
-/// Wraps a listener so that it runs in the current reactive scope and its tasks end with that scope.
+/// Wraps a listener so that it runs in the current reactive scope and its tasks end with that
+/// scope.
 pub(crate) fn within(mut run: impl FnMut() + 'static) -> impl FnMut() + 'static {
     let owner = Owner::current().unwrap_or_default();
     move || owner.with(&mut run)
@@ -288,14 +291,14 @@ pub(crate) fn listen(
     drop(target.add_event_listener_with_callback(event, listener.unchecked_ref()));
 }
 
-/// Runs `run` now, and again whenever a signal that it read has changed, until the current part of the
-/// page ends.
+/// Runs `run` now, and again whenever a signal that it read changes, until the current reactive
+/// scope ends.
 pub(crate) fn effect(run: impl FnMut() + 'static) {
     effect_boxed(Box::new(run));
 }
 
 fn effect_boxed(mut run: Box<dyn FnMut()>) {
-    // Kept by the current owner.
+    // Store the effect in the current scope, because dropping an effect stops it.
     StoredValue::new_local(RenderEffect::new(move |_| run()));
 }
 

@@ -14,7 +14,8 @@ use leptos::{
     reactive::{computed::ScopedFuture, owner::WeakOwner},
 };
 
-/// A handle for re-entering a reactive scope. Timer and event stream callbacks start outside any scope.
+/// A handle for re-entering a reactive scope. Timer and event stream callbacks start outside any
+/// scope.
 #[derive(Clone)]
 pub(crate) struct PageScope(Option<WeakOwner>);
 
@@ -24,7 +25,8 @@ impl PageScope {
         Self(Owner::current().map(|owner| owner.downgrade()))
     }
 
-    /// Calls `run` in this scope, with its contexts and lifetime. Does nothing if the scope is gone.
+    /// Calls `run` in this scope, with its contexts and lifetime. Does nothing if the scope is
+    /// gone.
     pub(crate) fn act(&self, run: impl FnOnce()) {
         match self.0.as_ref().map(WeakOwner::upgrade) {
             Some(Some(owner)) => owner.with(run),
@@ -37,7 +39,8 @@ impl PageScope {
 /// A boxed local future.
 pub(crate) type LocalTask = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Runs a task until it completes or the current scope ends. Outside any scope, acts like [`spawn_apart`].
+/// Runs a task until it completes or the current scope ends. Outside any scope, acts like
+/// [`spawn_apart`].
 pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) {
     spawn_boxed(Box::pin(task));
 }
@@ -67,7 +70,8 @@ pub(crate) fn spawn_apart(task: impl Future<Output = ()> + 'static) {
     leptos::task::spawn_local(task);
 }
 
-/// The running tasks of one scope, dropped with it. Finished tasks are removed, so long-lived scopes do not leak.
+/// The running tasks of one scope, dropped with it. Finished tasks are removed, so long-lived
+/// scopes do not leak.
 #[derive(Debug, Clone, Copy)]
 struct Tasks {
     /// Distinguishes this scope from its ancestors, whose contexts it inherits.
@@ -86,7 +90,8 @@ impl Tasks {
     fn of(part: &Owner) -> Self {
         let part = part.debug_id();
         let known = use_context::<Self>();
-        // A scope keeps its contexts after cleanup, which happens before each run of an effect.
+        // An effect's scope is cleaned up before each run but keeps its contexts, so the task table
+        // found here may already be disposed.
         let known = known.filter(|tasks| tasks.part == part && !tasks.running.is_disposed());
         known.unwrap_or_else(|| {
             let running = StoredValue::new_local(TaskTable::default());

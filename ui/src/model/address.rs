@@ -1,7 +1,8 @@
-//! Dashboard URLs. The URL holds the screen and all view state, so reload, Back and a copied link restore it.
+//! Dashboard URLs. The URL holds the screen and all view state, so reload, Back and a copied link
+//! restore it.
 //!
-//! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path segments even when
-//! they are escaped.
+//! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path
+//! segments even when they are escaped.
 
 /// The dashboard's base path.
 const BASE: &str = "/ui/";

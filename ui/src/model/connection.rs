@@ -4,11 +4,11 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamStatus {
     Live,
-    /// The stream broke or timed out. Holds the number of attempts since.
+    /// The stream is not open. Holds the number of failed connection attempts.
     Reconnecting(u32),
     /// The tab is hidden and has closed its stream.
     Paused,
-    /// The browser has no network, or the node has not answered for long.
+    /// The browser has no network, or the stream has been down for `OFFLINE_MS`.
     Offline,
 }
 

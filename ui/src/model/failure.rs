@@ -8,7 +8,7 @@ pub enum ApiError {
     /// The node answered, with an error.
     Refused {
         status: u16,
-        /// The problem document; none when the body was not one.
+        /// The parsed error body; `None` if the body is not a problem document.
         problem: Option<Box<Problem>>,
         /// The response body.
         body: String,
@@ -19,7 +19,7 @@ pub enum ApiError {
     TimedOut(u32),
     /// A successful response that could not be parsed.
     Malformed(String),
-    /// A write whose answer was lost was withdrawn: it was not applied and never will be.
+    /// The write got no response and was then cancelled. It was not applied and never will be.
     Withdrawn,
     /// The outcome of the write with this request id is unknown.
     Unknown(String),
@@ -37,7 +37,7 @@ impl ApiError {
         }
     }
 
-    /// Returns the status of the node's refusal; 0 without an answer.
+    /// Returns the HTTP status of an error response; 0 for all other failures.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
@@ -69,7 +69,8 @@ impl ApiError {
         matches!(self, Self::Unknown(_))
     }
 
-    /// Adds "Nothing was changed." to a refused write. The node omits it from errors that reads can get too.
+    /// Adds "Nothing was changed." to a refused write. The node leaves that sentence out of errors
+    /// that apply to both reads and writes.
     #[must_use]
     pub fn of_write(mut self) -> Self {
         if let Self::Refused {
@@ -117,7 +118,7 @@ impl ApiError {
     }
 }
 
-/// What a refusal means for the user, then the node's own reason, then what to do.
+/// Formats an error response: its meaning for the user, the node's reason, and what to do.
 fn refusal(problem: &Problem) -> String {
     let reason = &problem.detail;
     let Some(meaning) = meaning(problem.code) else {

@@ -22,8 +22,8 @@ impl KeyEvent {
     }
 }
 
-/// One event. Each change arrives once and in revision order, across reconnects, or a [`LiveEvent::Gap`]
-/// reports the loss.
+/// One event. Each change arrives once and in revision order, across reconnects, or a
+/// [`LiveEvent::Gap`] reports the loss.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LiveEvent {
     Key(KeyEvent, KeyChange),
@@ -31,7 +31,8 @@ pub enum LiveEvent {
     Member(MemberChange),
     /// The serving node's leader changed or was lost. Has no revision.
     Leader(LeaderChange),
-    /// The changes between `after` and `oldest` are no longer available. Screens must reload their data.
+    /// The changes between `after` and `oldest` are no longer available. Screens must reload their
+    /// data.
     Gap {
         after: u64,
         oldest: u64,

@@ -1,8 +1,9 @@
-//! Order of short lists.
+//! Sorting of short lists.
 
 use std::cmp::Ordering;
 
-/// Stable insertion sort for short lists. The standard library's sort adds a lot of wasm code per item type.
+/// Stable insertion sort for short lists. The standard library's sort adds a lot of wasm code per
+/// item type.
 pub fn sort<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
     for end in 1..items.len() {
         let mut at = end;

@@ -14,7 +14,8 @@ pub enum DiskWarning {
     Scarce(String),
 }
 
-/// Returns a warning that names the voters with full or nearly full disks; `None` if the serving node reports none.
+/// Returns a warning that names the voters with full or nearly full disks; `None` if the serving
+/// node reports none.
 #[must_use]
 pub fn room(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> Option<DiskWarning> {
     let others = cluster.into_iter().flat_map(|cluster| &cluster.members);

@@ -1,7 +1,7 @@
 //! The members as one node sees them: a row per member, in the order of the names.
 //!
-//! A node's status is authoritative for its own role and for which leader it follows. Anything that it does not cover
-//! stays [`NodeRole::Unknown`].
+//! A node's status is authoritative for its own role and for which leader it follows. Anything that
+//! it does not cover stays [`NodeRole::Unknown`].
 
 use conclave_shared::api::cluster::{MemberAddress, NodeStatus, Role};
 
@@ -25,7 +25,7 @@ pub enum NodeRole {
 }
 
 impl NodeRole {
-    /// Returns the name of the mark and of `data-role`.
+    /// Returns the icon name, which is also the value of `data-role`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

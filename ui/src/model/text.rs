@@ -50,6 +50,23 @@ pub fn size(bytes: u64) -> String {
     format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
 }
 
+/// Describes a value above the size limit: `the value is 1.2 MiB, the limit is 1 MiB`. Uses exact
+/// byte counts if both sizes would look equal. `is_truncated` marks `bytes` as a lower bound.
+#[must_use]
+pub fn above_limit(bytes: u64, limit: u64, is_truncated: bool) -> String {
+    let look_equal = size(bytes) == size(limit);
+    let text = |count| {
+        if look_equal {
+            format!("{} bytes", grouped(count))
+        } else {
+            size(count).replace(".0 ", " ")
+        }
+    };
+    let (value, limit) = (text(bytes), text(limit));
+    let bound = if is_truncated { "at least " } else { "" };
+    format!("the value is {bound}{value}, the limit is {limit}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,5 +95,21 @@ mod tests {
         assert_eq!(size(4_096), "4.0 KiB");
         assert_eq!(size(1_572_864), "1.5 MiB");
         assert_eq!(size(u64::MAX), "16777215.9 TiB");
+    }
+
+    #[test]
+    fn a_value_above_the_limit_is_described_with_both_sizes() {
+        assert_eq!(
+            above_limit(1_300_000, 1 << 20, false),
+            "the value is 1.2 MiB, the limit is 1 MiB"
+        );
+        assert_eq!(
+            above_limit(1_048_577, 1 << 20, false),
+            "the value is 1,048,577 bytes, the limit is 1,048,576 bytes"
+        );
+        assert_eq!(
+            above_limit(4 << 20, 1 << 20, true),
+            "the value is at least 4 MiB, the limit is 1 MiB"
+        );
     }
 }

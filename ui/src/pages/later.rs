@@ -1,8 +1,8 @@
 //! Lazy loading of all screens except Overview. Release builds put them in a separate wasm file.
 //!
-//! The file is prefetched after the first paint, so every screen still opens if the node fails later. It contains all
-//! code that is reachable only through [`file::page`]. Without the feature `split`, as under `trunk serve`, there is
-//! no separate file.
+//! The file is prefetched after the first paint, so every screen still opens if the node fails
+//! later. It contains all code that is reachable only through [`file::page`]. Without the feature
+//! `split`, as under `trunk serve`, there is no separate file.
 
 use std::{cell::RefCell, rc::Rc};
 
@@ -56,7 +56,7 @@ pub(super) fn show(screen: Screen) -> View {
 /// A screen that is loading.
 struct LazyScreen {
     screen: Screen,
-    /// The part of the page that the screen belongs to.
+    /// The screen's reactive scope.
     owner: Owner,
     /// Placeholder for the screen's title.
     title: El,

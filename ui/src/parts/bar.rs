@@ -1,4 +1,5 @@
-//! The warning bar below the status line: the current problem, links to other members, and a notice on recovery.
+//! The warning bar below the status line: the current problem, links to other members, and a notice
+//! on recovery.
 
 use std::{
     cell::{Cell, RefCell},
@@ -67,7 +68,7 @@ impl OutageInfo {
     ///
     /// If called outside the reactive scope that provides this context.
     pub(crate) fn from_context() -> Self {
-        use_context().expect("the bar provides it")
+        use_context().expect("the warning bar provides the outage state")
     }
 }
 
@@ -164,7 +165,8 @@ impl BarState {
     fn tell(self, text: String) {
         let message = self.caught_up;
         message.set(text.clone());
-        // Detached, because the calling effect reruns on the next heartbeat and would cancel the task.
+        // Detached, because the calling effect reruns on the next heartbeat and would cancel the
+        // task.
         spawn_apart(async move {
             pause(NOTICE_MS).await;
             // Do not clear a later notice.
@@ -219,7 +221,7 @@ impl BarState {
             .into()
     }
 
-    /// The members that this browser reaches: each a link to the same page there.
+    /// Lists the probed members. Each reachable one links to the same page on its own dashboard.
     fn members(self) -> View {
         let row = move |probe: RwSignal<StatusProbe>| {
             let is_reached = move || probe.with(|probe| probe.status.is_some());
@@ -260,7 +262,8 @@ impl BarState {
         };
         for member in &status.members {
             if member.node != status.node {
-                // Detached: the request is not aborted when the bar closes; its response is ignored.
+                // Detached: the request is not aborted when the bar closes; its response is
+                // ignored.
                 spawn_apart(self.ask(member.clone(), number));
             }
         }

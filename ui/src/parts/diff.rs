@@ -1,4 +1,4 @@
-//! A difference of two texts, as lines.
+//! Renders a line diff of two texts.
 
 use crate::{
     dom::{El, View, el},

@@ -26,7 +26,7 @@ pub(crate) use toast::{Toasts, toast};
 
 use crate::dom::{El, el};
 
-/// The one title of a screen. It takes the focus when the screen is opened.
+/// A screen's main heading. It takes the focus when the screen is opened.
 pub(crate) fn title(text: &str) -> El {
     el("h1").attr("tabindex", "-1").text(text)
 }

@@ -8,7 +8,8 @@ use crate::{
 const WIDTH: f64 = 120.0;
 const HEIGHT: f64 = 24.0;
 
-/// Draws the points with zero at the bottom. Hidden from screen readers, because the value is shown beside it.
+/// Draws the points with zero at the bottom. Hidden from screen readers, because the value is shown
+/// beside it.
 pub(crate) fn spark(points: impl Fn() -> Vec<Option<f64>> + 'static) -> El {
     svg("svg")
         .class("spark")

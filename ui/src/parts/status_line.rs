@@ -145,7 +145,7 @@ fn connection(live: Live) -> View {
     };
     let silence = move || match live.silence.get() {
         0 => String::new(),
-        silent => format!("no answer for {}", age(silent)),
+        silent => format!("no contact for {}", age(silent)),
     };
     el("p")
         .class("connection")

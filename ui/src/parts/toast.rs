@@ -4,19 +4,18 @@ use leptos::prelude::{Get, RwSignal, Update, provide_context, use_context};
 
 use crate::dom::{View, button, each, el, pause, spawn_apart};
 
-/// How long a result stays, milliseconds.
+/// How long a toast is shown, milliseconds.
 const SHOWN_MS: u32 = 6_000;
-/// Results shown at a time.
+/// Maximum number of toasts shown at once.
 const MOST: usize = 4;
 
-/// One result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Toast {
     number: u64,
     text: String,
 }
 
-/// The results that are shown now.
+/// The last toast number used, and the visible toasts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Toasts(RwSignal<(u64, Vec<Toast>)>);
 

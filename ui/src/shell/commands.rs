@@ -1,4 +1,5 @@
-//! The palette's commands: navigation to screens, nodes and keys, and global and per-screen actions.
+//! The palette's commands: navigation to screens, nodes and keys, and global and per-screen
+//! actions.
 
 use leptos::prelude::{With, document, window};
 use wasm_bindgen::JsCast;
@@ -18,12 +19,12 @@ use crate::{
 
 /// Prefix that makes the palette treat its input as a key name.
 pub(super) const KEY: &str = "key:";
-/// Buttons of a screen that the palette offers too.
+/// Selector for the screen's buttons that also appear in the palette.
 const ACTIONS: &str = "main :is([data-palette], button.primary):not(:disabled)";
-/// The lab's button that writes a value and reads it on all nodes, and the key that it writes by default.
+/// Selector for the Lab screen's "Write a test value" button, and the default key to write.
 const PROBE: &str = "[data-testid=lab-write]:not(:disabled)";
 const PROBE_KEY: &str = "lab/probe";
-/// Attempts to find the button, `LOOK_MS` apart. It is disabled until the lab has read its key.
+/// Attempts to find that button enabled, `LOOK_MS` apart. The Lab screen may still be loading.
 const LOOKS: u32 = 30;
 const LOOK_MS: u32 = 100;
 
@@ -193,7 +194,7 @@ fn all(live: Live, layers: Overlays) -> Vec<PaletteItem> {
     all
 }
 
-/// The screen's own actions: those it names for the palette, and its primary buttons.
+/// Returns a command for each visible, enabled button that is primary or has `data-palette`.
 fn actions() -> Vec<PaletteItem> {
     let Ok(buttons) = document().query_selector_all(ACTIONS) else {
         return Vec::new();

@@ -1,5 +1,5 @@
-//! Global shortcuts. None changes data. Single-key shortcuts are ignored while typing, while a dialog is open, or
-//! when switched off (WCAG 2.1.4).
+//! Global shortcuts. None changes data. Single-key shortcuts are ignored while typing, while a
+//! dialog is open, or when switched off (WCAG 2.1.4).
 
 use std::cell::Cell;
 
@@ -32,7 +32,7 @@ pub(super) const fn letter(screen: Screen) -> &'static str {
     }
 }
 
-/// Listens to the keyboard from now on.
+/// Installs the global shortcut listener.
 pub(super) fn listen_to_keys(layers: Overlays) {
     let route = Route::from_context();
     let pending = Cell::new(f64::NEG_INFINITY);
@@ -124,7 +124,7 @@ fn step(by: i32) -> bool {
     let Some(row) = next.and_then(|next| rows.get(next)) else {
         return false;
     };
-    // Fails only for an element that is gone.
+    // A failure to focus is harmless.
     drop(row.focus());
     true
 }

@@ -8,12 +8,12 @@ use crate::dom::{store, stored};
 const KEPT: &str = "conclave.shortcuts";
 const OFF: &str = "off";
 
-/// The layers' state. Cheap to copy.
+/// State of the overlays. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Overlays {
-    /// The palette, with the text that it opens with.
+    /// The palette's initial input; `None` while the palette is closed.
     pub(super) palette: RwSignal<Option<String>>,
-    /// The list of shortcuts.
+    /// `Some` while the list of shortcuts is open.
     pub(super) shortcuts: RwSignal<Option<String>>,
     are_keys_on: RwSignal<bool>,
 }

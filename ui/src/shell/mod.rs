@@ -23,8 +23,8 @@ use crate::{
 use layers::Overlays;
 use theme::Theme;
 
-/// Shows the frame with the current screen. `status` is the status line's content, `bar` holds the page-wide
-/// warnings.
+/// Shows the frame with the current screen. `status` is the status line's content, `bar` holds the
+/// page-wide warnings.
 pub(crate) fn frame(status: View, bar: View) -> View {
     let route = Route::from_context();
     Theme::start();

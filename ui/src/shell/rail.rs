@@ -1,4 +1,5 @@
-//! Navigation: a rail on the left, icons only on narrow screens, and a bottom bar with an overflow sheet on phones.
+//! Navigation: a rail on the left, icons only on narrow screens, and a bottom bar with an overflow
+//! sheet on phones.
 
 use leptos::prelude::{Get, RwSignal, Set, Update};
 
@@ -48,7 +49,7 @@ pub(super) fn rail(layers: Overlays) -> View {
         .into()
 }
 
-/// The brand at the head of the page, a link to the overview.
+/// The logo in the page header, which links to the Overview.
 pub(super) fn brand() -> View {
     let mark = svg("svg")
         .class("brand-mark")

@@ -1,5 +1,6 @@
-//! The theme: the system's, light, or dark. It is one attribute of the root element; the inline script
-//! of `index.html` sets it before the first paint, and this module when the user chooses another.
+//! The theme: the system's, light, or dark. It is one attribute of the root element; the inline
+//! script of `index.html` sets it before the first paint, and this module when the user chooses
+//! another.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, document, provide_context, use_context};
 

@@ -18,7 +18,8 @@ pub struct RowRing {
 }
 
 impl RowRing {
-    /// Appends an event. `received_ms` is the tab's monotonic time of receipt, `now_ms` the cluster's wall clock.
+    /// Appends an event. `received_ms` is the tab's monotonic time of receipt, `now_ms` the
+    /// cluster's wall clock.
     pub fn push(&mut self, news: &LiveEvent, now_ms: u64, received_ms: f64) {
         let row = self.row(news, now_ms, received_ms);
         self.rows.push_back(Rc::new(row));
@@ -48,8 +49,8 @@ impl RowRing {
         }
     }
 
-    /// Backfills the events after revision `after`, up to `until`. They replace the buffered rows in that range, so
-    /// no event appears twice.
+    /// Backfills the events after revision `after`, up to `until`. They replace the buffered rows
+    /// in that range, so no event appears twice.
     pub fn fill(
         &mut self,
         after: u64,
@@ -75,7 +76,7 @@ impl RowRing {
         self.shrink();
     }
 
-    /// Returns the matching rows newer than `after`, up to and including `until`.
+    /// Returns the matching rows with ids above `after`, up to and including `until`.
     #[must_use]
     pub fn select(&self, filter: &RowFilter, after: u64, until: u64) -> Vec<Rc<EventRow>> {
         let rows = self.rows.iter();
@@ -83,7 +84,7 @@ impl RowRing {
         matching.cloned().collect()
     }
 
-    /// Counts the matching rows newer than `after`.
+    /// Counts the matching rows with ids above `after`.
     #[must_use]
     pub fn count(&self, filter: &RowFilter, after: u64) -> usize {
         let rows = self.rows.iter();
@@ -96,13 +97,13 @@ impl RowRing {
         self.rows.iter().rev().take(count).map(Rc::as_ref)
     }
 
-    /// Returns a kept row.
+    /// Returns the row with this id, unless it was evicted.
     #[must_use]
     pub fn get(&self, id: u64) -> Option<Rc<EventRow>> {
         self.rows.iter().rfind(|row| row.id == id).cloned()
     }
 
-    /// Returns the number of the newest row.
+    /// Returns the id of the row that was added last.
     #[must_use]
     pub const fn newest(&self) -> u64 {
         self.next

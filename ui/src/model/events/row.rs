@@ -12,7 +12,8 @@ use crate::model::{
 pub struct EventRow {
     pub id: u64,
     pub news: LiveEvent,
-    /// Time of the event, or else of its receipt: the cluster's wall clock, milliseconds since 1970.
+    /// Time of the event, or else of its receipt: the cluster's wall clock, milliseconds since
+    /// 1970.
     pub time_ms: u64,
     /// Time of receipt on the tab's monotonic clock, milliseconds.
     pub received_ms: f64,
@@ -41,7 +42,7 @@ impl EventRow {
         }
     }
 
-    /// Returns the node that took the change from its client, and the client's own label.
+    /// Returns the node that received the request, and the client's name or the lock's owner.
     #[must_use]
     pub fn by(&self) -> Option<(&str, Option<&str>)> {
         match &self.news {

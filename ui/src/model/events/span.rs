@@ -1,5 +1,5 @@
-//! Tracks which revisions the tab received unfiltered. When the filter widens, the skipped events are backfilled from
-//! the node's history.
+//! Tracks which revisions the tab received unfiltered. When the filter widens, the skipped events
+//! are backfilled from the node's history.
 
 use crate::model::news::Interest;
 

@@ -17,7 +17,7 @@ pub struct List {
     pub more: f64,
 }
 
-/// A part of the list.
+/// The range of rows to render.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct RowRange {
     pub first: usize,
@@ -31,7 +31,7 @@ pub struct RowRange {
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "places in a list of thousands of rows, none below zero"
+    reason = "row indexes are small and never negative"
 )]
 impl List {
     /// Returns the height of the whole list, pixels.

@@ -1,11 +1,12 @@
-//! Deleting all keys under a prefix: in one request if within the node's limit, otherwise in batches.
+//! Deleting all keys under a prefix: in one request if within the node's limit, otherwise in
+//! batches.
 
 use conclave_shared::Envelope;
 use conclave_shared::limits::{OPS_PER_REQUEST, RECURSIVE_DELETE_KEYS};
 
 use crate::model::text::grouped;
 
-/// Failures that are listed; more are only counted.
+/// Maximum number of failures listed; further ones are only counted.
 const LISTED: usize = 100;
 
 /// Progress of a prefix deletion.
@@ -23,7 +24,7 @@ pub struct DeleteProgress {
 }
 
 impl DeleteProgress {
-    /// A deletion of this many keys that begins now.
+    /// Starts tracking the deletion of `keys` keys under `prefix`.
     #[must_use]
     pub fn of(prefix: &str, keys: u64) -> Self {
         Self {
@@ -79,8 +80,8 @@ pub fn parts(keys: &[Envelope]) -> impl Iterator<Item = &[Envelope]> {
     keys.chunks(OPS_PER_REQUEST)
 }
 
-/// Builds a transaction that deletes these keys if none changed since it was listed. The JSON is formatted directly
-/// to keep the transaction types out of the wasm bundle.
+/// Builds a transaction that deletes these keys if none changed since it was listed. The JSON is
+/// formatted directly to keep the transaction types out of the wasm bundle.
 #[must_use]
 pub fn transaction(keys: &[Envelope]) -> String {
     let (mut conditions, mut operations) = (Vec::new(), Vec::new());

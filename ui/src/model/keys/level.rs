@@ -1,8 +1,9 @@
 //! The loaded entries of one folder.
 //!
-//! Pages are read in sequence, each at the node's revision at that time. Events keep them consistent: each range
-//! records the revision it was read at, so later changes are applied and earlier ones ignored. Invariant: between
-//! requests, the entries before `Level::edge` match the node at the last event's revision.
+//! Pages are read in sequence, each at the node's revision at that time. Events keep them
+//! consistent: each range records the revision it was read at, so later changes are applied and
+//! earlier ones ignored. Invariant: between requests, the entries before `Level::edge` match the
+//! node at the last event's revision.
 
 use conclave_shared::KeyPage;
 use std::{collections::BTreeMap, mem};
@@ -20,7 +21,7 @@ pub struct TreeEntry {
     pub what: EntryKind,
 }
 
-/// What an entry is.
+/// An entry's type and metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
     Key {
@@ -31,7 +32,7 @@ pub enum EntryKind {
         count: u64,
         /// True if the folder has more than `count` keys.
         is_capped: bool,
-        /// Revision up to which the count is right.
+        /// Revision at which the node counted the keys. Only later changes adjust the count.
         at: u64,
     },
 }
@@ -55,7 +56,7 @@ pub struct Level {
     edge: Option<String>,
     /// Total number of keys under the prefix, and the revision of that count.
     count: Option<(u64, u64)>,
-    /// Set while a page is being read: the number of the request, and the changes since.
+    /// While a page is loading: its request number, and the changes received since the request.
     meanwhile: Option<(u64, Vec<KeyUpdate>)>,
     /// Entry count at which loading pauses.
     most: usize,
@@ -98,7 +99,7 @@ impl Level {
         self.edge.is_none()
     }
 
-    /// All keys below this level, in its folders too; none before the first page.
+    /// Returns the total key count, including subfolders; `None` before the first page.
     #[must_use]
     pub fn count(&self) -> Option<u64> {
         self.count.map(|(count, _)| count)
@@ -120,7 +121,7 @@ impl Level {
         self.most = self.entries.len() + FIRST_READ;
     }
 
-    /// Keys that are loaded: those here and those counted in folders.
+    /// Returns the number of loaded keys, plus the key counts of the loaded subfolders.
     #[must_use]
     pub const fn loaded(&self) -> u64 {
         self.loaded
@@ -279,7 +280,8 @@ impl Level {
             .binary_search_by(|entry| entry.name.as_str().cmp(name))
     }
 
-    /// Returns the name of the entry that stands for a key, and whether that is a folder.
+    /// Returns the entry under which `key` is listed (the key itself or a subfolder), and whether
+    /// that entry is a folder.
     #[must_use]
     pub fn entry_name<'k>(&self, key: &'k str) -> (&'k str, bool) {
         let from = self.prefix.len();
@@ -305,7 +307,7 @@ impl Level {
         }
     }
 
-    /// Revision at which the entries around a name were read.
+    /// Returns the revision at which the page that covers `name` was read.
     fn read_at(&self, name: &str) -> u64 {
         let at = self
             .spans
@@ -456,8 +458,8 @@ fn after(entry: &TreeEntry) -> Option<String> {
     }
 }
 
-/// Returns the smallest text above every text that starts with `prefix`: UTF-8 orders as code points
-/// do. None when there is no such text.
+/// Returns the smallest text above every text that starts with `prefix`: UTF-8 orders as code
+/// points do. None when there is no such text.
 fn after_prefix(prefix: &str) -> Option<String> {
     let mut text = prefix.to_owned();
     while let Some(last) = text.pop() {

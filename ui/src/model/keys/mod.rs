@@ -1,8 +1,9 @@
-//! The key list of the Keys screen: folders and keys in byte order, loaded in pages and updated by events.
+//! The key list of the Keys screen: folders and keys in byte order, loaded in pages and updated by
+//! events.
 //!
-//! [`level`] holds one folder's entries, [`tree`] the open folders and their rows ([`row`]). [`window`] selects the
-//! rows to render, and [`name`] formats key names. None of them does I/O: the screen fetches what
-//! [`tree::Tree::next_requests`] returns.
+//! [`level`] holds one folder's entries, [`tree`] the open folders and their rows ([`row`]).
+//! [`window`] selects the rows to render, and [`name`] formats key names. None of them does I/O:
+//! the screen fetches what [`tree::Tree::next_requests`] returns.
 
 pub mod erase;
 pub mod level;

@@ -9,7 +9,8 @@ const SHORT: usize = 28;
 /// Maximum length of the trailing segment that is exempt from truncation.
 const TAIL: usize = 24;
 
-/// Splits a label in two, so that the first part can be truncated. A flat list has no delimiter and splits at `/`.
+/// Splits a label in two, so that the first part can be truncated. A flat list has no delimiter and
+/// splits at `/`.
 #[must_use]
 pub fn split(label: &str, delimiter: &str) -> (String, String) {
     if label.chars().count() <= SHORT {

@@ -13,7 +13,7 @@ pub struct KeyRow {
     pub depth: usize,
     /// Position within its folder, from 1.
     pub position: usize,
-    /// Entries of its folder, when they are known.
+    /// Number of entries in the parent folder, if known.
     pub of: Option<usize>,
     pub kind: RowKind,
     pub mark: RowFlags,
@@ -22,15 +22,15 @@ pub struct KeyRow {
 /// Display state of a row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RowFlags {
-    /// The active row.
+    /// The row that keyboard navigation is on.
     pub is_active: bool,
-    /// The key that the pane shows.
+    /// The row's key is open in the value pane.
     pub is_selected: bool,
     /// Sequence number of the change being highlighted; 0 if there is none.
     pub flash: u64,
 }
 
-/// What a row stands for.
+/// A row's type and metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RowKind {
     Key {

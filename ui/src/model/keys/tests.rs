@@ -51,7 +51,7 @@ impl FakeKeys {
             .count() as u64
     }
 
-    /// A page as the server makes it.
+    /// Builds a listing page as the server would.
     fn page(&self, prefix: &str, delimiter: &str, start: &str) -> KeyPage {
         let mut page = KeyPage {
             revision: self.revision,
@@ -68,7 +68,7 @@ impl FakeKeys {
             let end = end.map(|at| prefix.len() + at + delimiter.len());
             let name = end.map_or(key.as_str(), |end| &key[..end]);
             let is_shown = match end {
-                // A start within a folder shows that folder.
+                // If `start` lies inside a folder, the page includes that folder.
                 Some(_) => name >= start || start.starts_with(name) || key.as_str() >= start,
                 None => name >= start,
             };
@@ -318,7 +318,8 @@ impl TreeScenario {
             }
             6 => self.observe(),
             7 => {
-                // The node applies a change before sending its event, so a page is never older than the events.
+                // The node applies a change before sending its event, so a page is never older than
+                // the events.
                 let requested = self.tree.next_requests();
                 self.pending.extend(requested);
             }

@@ -1,7 +1,7 @@
 //! The tree of open folders, flattened into rows.
 //!
-//! A row is looked up by index without building the others, so the cost does not grow with the size of a level. Only
-//! user actions open or close folders.
+//! A row is looked up by index without building the others, so the cost does not grow with the size
+//! of a level. Only user actions open or close folders.
 
 use conclave_shared::KeyPage;
 use std::{
@@ -27,7 +27,7 @@ pub struct PageRequest {
     pub is_first: bool,
 }
 
-/// The list below one prefix.
+/// The keys and folders under one prefix.
 #[derive(Debug, Clone)]
 pub struct Tree {
     root: String,
@@ -40,8 +40,8 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Lists the keys under `root`, with folders split at `delimiter` (flat if empty). Request numbers continue after
-    /// `numbers`, so responses meant for an earlier tree are ignored.
+    /// Lists the keys under `root`, with folders split at `delimiter` (flat if empty). Request
+    /// numbers continue after `numbers`, so responses meant for an earlier tree are ignored.
     #[must_use]
     pub fn new(root: &str, delimiter: &str, open: &[String], numbers: u64) -> Self {
         let mut tree = Self {
@@ -67,7 +67,7 @@ impl Tree {
         &self.delimiter
     }
 
-    /// The last number that was given to a request.
+    /// Returns the last request number used.
     #[must_use]
     pub const fn numbers(&self) -> u64 {
         self.requests
@@ -162,7 +162,7 @@ impl Tree {
         self.levels.values_mut().for_each(Level::retry);
     }
 
-    /// Lets a level be read beyond its limit.
+    /// Resumes loading a folder that paused at its entry limit.
     pub fn read_on(&mut self, level: &str) {
         if let Some(level) = self.levels.get_mut(level) {
             level.retry();
@@ -200,7 +200,7 @@ impl Tree {
                 }
             }
         }
-        // An open folder's keys show the change themselves.
+        // Do not highlight an open folder: the changed row inside it is highlighted.
         touched.retain(|name| !self.open.contains(name));
         touched
     }
@@ -211,7 +211,8 @@ impl Tree {
         self.doubts.keys().next().cloned()
     }
 
-    /// Sets a folder's count as of `revision`. A count older than the folder's last change is requested again.
+    /// Sets a folder's count as of `revision`. If the folder has changed since, the count is
+    /// ignored and requested again.
     pub fn put_count(&mut self, folder: &str, count: u64, revision: u64) {
         if self.doubts.get(folder).is_some_and(|last| *last > revision) {
             return;
@@ -222,7 +223,7 @@ impl Tree {
         }
     }
 
-    /// Rows of the whole list, as far as it is loaded.
+    /// Returns the number of rows loaded so far.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len_of(&self.root)

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 /// Maximum number of rendered rows, not counting the focused row.
 const MOST: usize = 76;
-/// Rows kept ready above and below those in view.
+/// Extra rows rendered above and below the viewport.
 const SPARE: usize = 16;
 
 /// The list's viewport, in pixels.

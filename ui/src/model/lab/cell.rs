@@ -31,7 +31,7 @@ pub const fn promise(level: ReadLevel) -> &'static str {
     }
 }
 
-/// An answer that shows the key's state.
+/// The result of a successful read, including "no such key".
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LabRead {
     /// The value's beginning; none when there is no such key.
@@ -41,9 +41,9 @@ pub struct LabRead {
     pub hue: u32,
     /// Revision of the key's last write; none when there is no such key.
     pub revision: Option<u64>,
-    /// Writes of the key since it was created.
+    /// Number of writes to the key since it was created.
     pub version: Option<u64>,
-    /// Revision of the state that was read.
+    /// The store's revision at the time of the read.
     pub state: u64,
     /// Name of the node that served the read.
     pub served_by: String,
@@ -76,7 +76,7 @@ pub enum Cell {
 }
 
 impl Cell {
-    /// Returns the word on `data-cell`.
+    /// Returns the value of `data-cell`.
     #[must_use]
     pub const fn as_str(&self) -> &'static str {
         match self {
@@ -88,7 +88,7 @@ impl Cell {
         }
     }
 
-    /// Returns the answer.
+    /// Returns the read's result, if the read succeeded.
     #[must_use]
     pub fn read(&self) -> Option<&LabRead> {
         match self {
@@ -129,7 +129,7 @@ impl LabRead {
             }
             _ if self.forwarded => format!("forwarded to {leader}"),
             ReadLevel::Stale => "its own state".to_owned(),
-            ReadLevel::Default => "under its lease".to_owned(),
+            ReadLevel::Default => "under the leader lease".to_owned(),
             ReadLevel::Consistent if leader == node_id => "after a quorum round".to_owned(),
             ReadLevel::Consistent => format!("its own state, after asking {leader}"),
         }
@@ -149,7 +149,7 @@ impl LabRead {
     }
 }
 
-/// Returns the newest answer among cells.
+/// Returns the successful read with the highest revision.
 #[must_use]
 pub fn newest<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Option<&'a LabRead> {
     let reads = cells.into_iter().filter_map(Cell::read);
@@ -268,7 +268,10 @@ pub(super) mod tests {
             answer.path("n1", ReadLevel::Consistent),
             "after a quorum round"
         );
-        assert_eq!(answer.path("n1", ReadLevel::Default), "under its lease");
+        assert_eq!(
+            answer.path("n1", ReadLevel::Default),
+            "under the leader lease"
+        );
         answer.forwarded = true;
         assert_eq!(answer.path("n2", ReadLevel::Default), "forwarded to n1");
         answer.served_by = "n2".to_owned();

@@ -10,7 +10,8 @@ pub use verdict::{MemberReads, verdict};
 
 /// The key that is offered when none is chosen.
 pub const PROBE_KEY: &str = "lab/probe";
-/// Longest wait for a member that may be out of this browser's reach, milliseconds.
+/// Timeout of a stale read, milliseconds. After it, the member counts as unreachable from this
+/// browser.
 pub const REACH_LIMIT_MS: u32 = 2_000;
 /// Response timeout for a reachable member, milliseconds. A node without a leader returns an error
 /// sooner.

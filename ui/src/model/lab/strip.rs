@@ -3,17 +3,17 @@
 use crate::model::nodes::probe::millis;
 use crate::model::order::sort;
 
-/// One node's part of a run.
+/// One node's measurements in a run of writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Strip {
-    /// Microseconds from the write's answer to the first stale answer that showed the value.
+    /// For each write: microseconds from its response until a stale read returned the value.
     pub delays: Vec<u64>,
     /// Number of writes that did not become visible on the node in time.
     pub missed: usize,
 }
 
 impl Strip {
-    /// Notes one write.
+    /// Records a write's delay; `None` if the write did not become visible in time.
     pub fn note(&mut self, visible_us: Option<u64>) {
         match visible_us {
             Some(us) => self.delays.push(us),
@@ -26,7 +26,7 @@ impl Strip {
     pub fn sentence(&self) -> String {
         let all = self.delays.len() + self.missed;
         if all == 0 {
-            return "nothing yet".to_owned();
+            return "no writes yet".to_owned();
         }
         let mut sorted = self.delays.clone();
         sort(&mut sorted, Ord::cmp);
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn a_strip_says_its_median_and_its_slowest() {
         let mut strip = Strip::default();
-        assert_eq!(strip.sentence(), "nothing yet");
+        assert_eq!(strip.sentence(), "no writes yet");
         strip.note(None);
         assert_eq!(strip.sentence(), "0 of 1 seen");
         for us in [3_000, 1_000, 42_000] {

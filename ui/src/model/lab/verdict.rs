@@ -7,7 +7,7 @@ use super::{
     strip::Strip,
 };
 
-/// Indexes into a line's cells, weakest level first.
+/// Indexes into `MemberReads::cells`.
 const STALE: usize = 0;
 const CONSISTENT: usize = 2;
 
@@ -16,7 +16,7 @@ const CONSISTENT: usize = 2;
 pub struct MemberReads {
     pub node: String,
     pub http: String,
-    /// By level, weakest first.
+    /// The results of the `stale`, `default` and `consistent` reads, in that order.
     pub cells: [Cell; 3],
     pub strip: Strip,
 }

@@ -18,7 +18,8 @@ pub fn leader(probes: &[StatusProbe]) -> Option<&StatusProbe> {
     probes.iter().find(leads)
 }
 
-/// Returns the headline that replaces the serving node's outdated one; none if that is still valid.
+/// Returns the Overview headline for an unreachable or cut-off serving node; `None` if the normal
+/// headline still applies.
 #[must_use]
 pub fn headline(trouble: Trouble, status: &NodeStatus, probes: &[StatusProbe]) -> Option<Headline> {
     let node = &status.node;

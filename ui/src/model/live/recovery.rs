@@ -26,7 +26,8 @@ pub struct HealthSample {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CatchUp {
     pub entries: u64,
-    /// Time from the end of the outage to the heartbeat that showed the node caught up, milliseconds.
+    /// Time from the end of the outage to the heartbeat that showed the node caught up,
+    /// milliseconds.
     pub took_ms: f64,
 }
 
@@ -55,8 +56,8 @@ struct Downtime {
 }
 
 impl Recovery {
-    /// Records an observation and returns the recovery that it completes, if any. May be called several times per
-    /// heartbeat.
+    /// Records an observation and returns the recovery that it completes, if any. May be called
+    /// several times per heartbeat.
     pub fn look(&mut self, look: HealthSample) -> Option<CatchUp> {
         let (next, recovered) = self.0.after(look);
         self.0 = next;

@@ -1,9 +1,9 @@
 //! One event stream over any number of connections: when to connect, and which changes are new.
 //!
-//! A state machine without I/O: inputs carry their time, and the caller polls for actions. Each change is delivered
-//! once and in revision order, or a [`LiveEvent::Gap`] reports the loss. All changes of a revision arrive together and
-//! only the last has an id. They are buffered until that id arrives, and the next connection resumes after the last
-//! id.
+//! A state machine without I/O: inputs carry their time, and the caller polls for actions. Each
+//! change is delivered once and in revision order, or a [`LiveEvent::Gap`] reports the loss. All
+//! changes of a revision arrive together and only the last has an id. They are buffered until that
+//! id arrives, and the next connection resumes after the last id.
 
 use conclave_shared::api::events::{Heartbeat, Lagged, Progress};
 use serde::de::DeserializeOwned;
@@ -18,9 +18,10 @@ use crate::model::{
 
 /// Delays between attempts, milliseconds; the last one repeats.
 const BACKOFF_MS: [f64; 6] = [500.0, 1_000.0, 2_000.0, 4_000.0, 8_000.0, 15_000.0];
-/// A connection that lasted longer than this does not count as a failed attempt, milliseconds.
+/// A connection that stays open this long resets the backoff, milliseconds.
 const STEADY_MS: f64 = 2_000.0;
-/// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every second.
+/// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every
+/// second.
 pub const SILENT_MS: f64 = 5_000.0;
 /// Disconnections shorter than this are not shown, milliseconds.
 pub const GRACE_MS: f64 = 1_000.0;
@@ -29,7 +30,7 @@ pub const OFFLINE_MS: f64 = 30_000.0;
 /// How long a hidden tab keeps its stream open, milliseconds.
 pub const HIDDEN_MS: f64 = 5_000.0;
 
-/// What the stream does now. `since` is the time of the last change.
+/// The connection's state. `since` is when the state was entered.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Stage {
     /// Disconnected; holds the time of the next attempt.
@@ -50,9 +51,10 @@ enum Stage {
 pub enum Hangup {
     /// The connection broke, closed, or could not be opened.
     Broken,
-    /// The answer had this status, or was no event stream.
+    /// The response was not an event stream. Holds its HTTP status.
     Refused(u16),
-    /// The resume point was compacted. Holds the oldest available revision, if the node reported it.
+    /// The resume point was compacted. Holds the oldest available revision, if the node reported
+    /// it.
     Gone(Option<u64>),
 }
 
@@ -84,11 +86,12 @@ pub struct Resume {
     cursor: Option<u64>,
     /// The connection has no resume point and starts at the current revision.
     is_from_present: bool,
-    /// Revision at which the stream first started. While `cursor` still equals it, `begin_at` may rewind the stream.
+    /// Revision at which the first connection started. If the page's initial data turns out to be
+    /// older, `begin_at` reconnects to fetch the changes in between.
     greeted: Option<u64>,
     /// Events after this revision were lost; a gap is reported at the next `hello`.
     lost_after: Option<u64>,
-    /// Changes of the revision that has no id yet.
+    /// Changes buffered until an event id marks their revision as complete.
     held: Vec<LiveEvent>,
     interest: Interest,
     cluster_id: String,
@@ -159,8 +162,8 @@ impl Resume {
         self.cursor
     }
 
-    /// Sets the resume point to the revision of the page's initial data, unless the stream has advanced. A hidden tab
-    /// may connect much later.
+    /// Starts the stream at the revision of the page's initial data, so a tab that connects late
+    /// misses no change. Does nothing once the stream has advanced.
     pub fn begin_at(&mut self, now_ms: f64, revision: u64) {
         let is_later = |resume_point| revision < resume_point;
         if self.cursor.is_none() {
@@ -217,12 +220,13 @@ impl Resume {
         brought
     }
 
-    /// The tab is hidden now.
+    /// Handles the tab becoming hidden.
     pub fn hide(&mut self, now_ms: f64) {
         self.hidden_ms.get_or_insert(now_ms);
     }
 
-    /// The user navigates away. An open stream would keep the page out of the back/forward cache.
+    /// Closes the stream when the user navigates away. An open stream would keep the page out of
+    /// the back/forward cache.
     pub fn leave(&mut self, now_ms: f64) {
         self.hide(now_ms);
         self.pause();
@@ -290,7 +294,8 @@ impl Resume {
             "lagged" | "reset" => {
                 if let Some(Lagged { revision, oldest }) = parse(data) {
                     let cursor = self.cursor.unwrap_or_default();
-                    // A reset's revision refers to a state snapshot, which the page loads separately.
+                    // Only `lagged` reports how far events were delivered. The revision of a
+                    // `reset` is that of a snapshot, which the page loads separately.
                     let is_lagged = message.event == "lagged";
                     let cursor = if is_lagged {
                         cursor.max(revision)
@@ -310,7 +315,7 @@ impl Resume {
         }
     }
 
-    /// `resume_point` is where the stream begins.
+    /// Handles a connection's first event. The stream continues after revision `resume_point`.
     fn hello(&mut self, now_ms: f64, data: &str, resume_point: Option<u64>, brought: &mut Inbox) {
         let Some(Progress { revision }) = parse(data) else {
             return;
@@ -321,7 +326,8 @@ impl Resume {
         if self.is_from_present {
             let resume_point = resume_point.unwrap_or(revision);
             if self.cursor.is_some_and(|cursor| cursor < resume_point) {
-                // The page's data is older than the start of this stream: resume from the page's revision.
+                // The page's data is older than the start of this stream: resume from the page's
+                // revision.
                 return self.open(now_ms);
             }
             self.cursor = Some(resume_point);
@@ -445,7 +451,7 @@ impl Resume {
         target
     }
 
-    /// Decides what the user is shown. A short break changes nothing.
+    /// Updates the displayed connection state. Outages shorter than `GRACE_MS` are not shown.
     fn show(&mut self, now_ms: f64) {
         let attempts = self.attempts;
         self.shown = match (self.stage, self.trouble_ms) {
@@ -483,7 +489,8 @@ pub fn change(message: &SseMessage) -> Option<LiveEvent> {
 }
 
 fn parse<T: DeserializeOwned>(data: &str) -> Option<T> {
-    // Use `from_slice` everywhere: a second reader type would duplicate serde's code in the wasm file.
+    // Use `from_slice` everywhere: a second reader type would duplicate serde's code in the wasm
+    // file.
     serde_json::from_slice(data.as_bytes()).ok()
 }
 

@@ -23,7 +23,7 @@ pub struct SseParser {
     line: Vec<u8>,
     message: SseMessage,
     has_data: bool,
-    /// The last byte was a CR, so that a LF belongs to the line end before it.
+    /// The previous byte was a CR, so a following LF is part of the same line ending.
     after_cr: bool,
     /// True after the first line, when a byte order mark is no longer stripped.
     has_begun: bool,
@@ -34,7 +34,7 @@ impl SseParser {
     ///
     /// # Errors
     ///
-    /// [`TooLong`]; the parser is of no use afterwards.
+    /// [`TooLong`]; the parser must not be used afterwards.
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<SseMessage>, TooLong> {
         let mut messages = Vec::new();
         let mut rest = bytes;
@@ -65,7 +65,7 @@ impl SseParser {
         if bytes.is_empty() {
             return self.dispatch();
         }
-        // A line is whole, so no character of it is split.
+        // Decoding only complete lines never splits a UTF-8 character.
         let line = String::from_utf8_lossy(&bytes);
         let (field, value) = line.split_once(':').unwrap_or((&line, ""));
         let value = value.strip_prefix(' ').unwrap_or(value);

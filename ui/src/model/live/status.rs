@@ -1,4 +1,5 @@
-//! Derives from a node's status whether writes are possible, and applies leader events ahead of the next heartbeat.
+//! Derives from a node's status whether writes are possible, and applies leader events ahead of the
+//! next heartbeat.
 
 use conclave_shared::{NodeStatus, Role, api::events::LeaderChange};
 
@@ -7,7 +8,7 @@ use crate::model::{
     seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat},
 };
 
-/// Explains why nothing can be written at this moment; none when it can.
+/// Returns the reason why writes are disabled; `None` if they are enabled.
 #[must_use]
 pub fn writes_off(status: Option<&NodeStatus>, connection: StreamStatus) -> Option<String> {
     let Some(status) = status else {
@@ -40,7 +41,8 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: StreamStatus) -> Opti
     }
 }
 
-/// Returns whether the node has no leader, has lost contact with the leader, or is a leader without a quorum.
+/// Returns whether the node has no leader, has lost contact with the leader, or is a leader without
+/// a quorum.
 #[must_use]
 pub fn is_cut_off(status: &NodeStatus) -> bool {
     match (status.role, &status.leader) {

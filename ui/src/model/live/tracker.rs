@@ -1,13 +1,14 @@
 //! Retries a write and determines its outcome.
 //!
-//! The cluster applies a request id at most once, so a write whose response was lost can be resent and returns the
-//! first outcome. A write ends as applied, as refused (it was not and never will be applied), or as unknown.
+//! The cluster applies a request id at most once, so a write whose response was lost can be resent
+//! and returns the first outcome. A write ends as applied, as refused (it was not and never will be
+//! applied), or as unknown.
 
 use conclave_shared::{ErrorCode, FirstOutcome, RequestOutcome, RequestStatus};
 
 use crate::model::failure::ApiError;
 
-/// How long a write is sent again after its first failure, milliseconds.
+/// How long a write is retried after its first failure, milliseconds.
 pub const RETRY_FOR_MS: f64 = 5_000.0;
 /// How long after the first failure the outcome is still queried, milliseconds.
 pub const ASK_FOR_MS: f64 = 15_000.0;
@@ -30,9 +31,9 @@ pub enum WritePhase {
 pub enum WriteStep {
     /// Send the same request under the same id, after a pause.
     Send { after_ms: u32 },
-    /// Look the id up.
+    /// Look up the outcome by request id.
     Ask,
-    /// After a pause, make the outcome final: if the write is not yet applied, it never will be.
+    /// After a pause, ask the cluster to cancel the write unless it is already applied.
     Settle { after_ms: u32 },
     /// The write was applied, but the original response could not be retrieved.
     Applied(FirstOutcome),
@@ -81,14 +82,15 @@ impl WriteTracker {
         match (self.is_open, is_transient(failure)) {
             (_, true) if !is_late => WriteStep::Send { after_ms: PAUSE_MS },
             (true, true) => settle_now(),
-            // Refused before the request id was checked, so the earlier attempt's outcome is still unknown.
+            // Refused before the request id was checked, so the earlier attempt's outcome is still
+            // unknown.
             (true, false) if is_before_the_log(failure) => settle_now(),
             // The refusal is definite: no attempt was applied.
             (_, false) | (false, true) => WriteStep::Refused,
         }
     }
 
-    /// Decides after a lookup of the request id; `None` means no response.
+    /// Returns the next step after an outcome lookup. `response` is `None` if the lookup failed.
     pub fn looked_up(&mut self, now_ms: f64, response: Option<RequestOutcome>) -> WriteStep {
         match response {
             Some(response) if response.status != RequestStatus::Unknown => {
@@ -100,10 +102,11 @@ impl WriteTracker {
         }
     }
 
-    /// Decides after an attempt to settle the request id; `None` means no response.
+    /// Returns the next step after a `Settle` request. `response` is `None` if the request failed.
     pub fn settled(&mut self, now_ms: f64, response: Option<RequestOutcome>) -> WriteStep {
         match response {
-            // A resend returns the full original response, with the revision or the conflicting record.
+            // A resend returns the full original response, with the revision or the conflicting
+            // record.
             Some(response) if response.outcome.is_some() => {
                 self.known = Some(response);
                 WriteStep::Send { after_ms: 0 }
@@ -149,7 +152,8 @@ fn is_transient(failure: &ApiError) -> bool {
     )
 }
 
-/// Returns whether the node refused the request before it reached the log, regardless of its content.
+/// Returns whether the node refused the request before it reached the log, regardless of its
+/// content.
 fn is_before_the_log(failure: &ApiError) -> bool {
     matches!(
         failure.code(),

@@ -1,4 +1,5 @@
-//! Page-wide problems: detects that the serving node's data may be stale, and provides the texts for the warning bar.
+//! Page-wide problems: detects that the serving node's data may be stale, and provides the texts
+//! for the warning bar.
 
 use std::sync::Arc;
 
@@ -24,9 +25,9 @@ pub enum Trouble {
     NoNetwork,
     /// The serving node is unreachable.
     Lost,
-    /// The node answers, but not with a stream.
+    /// The node returned this HTTP status instead of an event stream.
     Refused(u16),
-    /// The node is without a majority; another member may have one.
+    /// The serving node cannot reach a majority, but the rest of the cluster may work.
     CutOff,
     /// No member that this browser reaches has a majority.
     NoQuorum,
@@ -81,8 +82,8 @@ impl StatusProbe {
     }
 }
 
-/// Decides what is wrong. `ill_ms` is for how long the node has been without a majority; `probes` are
-/// empty until the members were asked.
+/// Returns the current problem, if any. `ill_ms` is how long the node has been cut off from the
+/// majority. `probes` is empty until the other members have been probed.
 #[must_use]
 pub fn trouble(
     status: &NodeStatus,
@@ -92,7 +93,7 @@ pub fn trouble(
     ill_ms: u64,
     probes: &[StatusProbe],
 ) -> Option<Trouble> {
-    // The first attempt, also of a page that was just opened, has not failed yet.
+    // `Reconnecting(0)` is not a problem: the first connection attempt is still in progress.
     if matches!(
         connection,
         StreamStatus::Reconnecting(1..) | StreamStatus::Offline
@@ -202,7 +203,8 @@ pub fn leads(last: &str, leader: &str, term: u64) -> Option<String> {
     (last != leader).then(|| format!("{leader} is leader, term {term} (was {last})."))
 }
 
-/// Age of the node's data: the time since its last contact with the leader or, on the leader, with a quorum.
+/// Age of the node's data: the time since its last contact with the leader or, on the leader, with
+/// a quorum.
 #[must_use]
 pub fn copy_age_ms(status: &NodeStatus) -> Option<u64> {
     match status.role {

@@ -3,8 +3,9 @@
 /// A difference above this between the wall and monotonic clocks counts as sleep, milliseconds.
 const SLEPT_MS: f64 = 250.0;
 
-/// The browser's monotonic clock may stop during sleep; the wall clock keeps running but can be adjusted. This clock
-/// follows whichever advanced more, so deadlines expire early rather than late.
+/// The browser's monotonic clock may stop during sleep; the wall clock keeps running but can be
+/// adjusted. This clock follows whichever advanced more, so deadlines expire early rather than
+/// late.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clock {
     now: f64,

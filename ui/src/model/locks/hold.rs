@@ -1,22 +1,23 @@
-//! The state machine of one lock claim of this tab. It does no I/O: it takes responses and the time (from
-//! [`super::clock`], in milliseconds) and returns requests.
+//! The state machine of one lock claim of this tab. It does no I/O: it takes responses and the time
+//! (from [`super::clock`], in milliseconds) and returns requests.
 //!
-//! It never reports an expired lock as held: the tab counts the TTL from *before* the request was sent, so it starts
-//! earlier than the node. After a forced release the state is wrong until the event arrives; only the fencing token
-//! protects against that.
+//! An expired lock is never reported as held: the tab counts the TTL from *before* the request was
+//! sent, so its deadline is earlier than the node's. After a forced release the state is wrong
+//! until the event arrives; only the fencing token protects against that.
 
 use conclave_shared::api::events::LockChange;
 
 use crate::model::text::age;
 
-/// How long an acquire request is retried, milliseconds. Retries share an id, so they are idempotent.
+/// How long an acquire request is retried, milliseconds. Retries share an id, so they are
+/// idempotent.
 const CLAIM_MS: f64 = 10_000.0;
 /// Minimum and maximum delay before retrying a request that got no response.
 const AGAIN_MS: (f64, f64) = (150.0, 1_000.0);
 /// Longest time between two renewals, milliseconds.
 const LONGEST_MS: f64 = 10_000.0;
 
-/// One claim.
+/// This tab's claim on one lock, from the acquire request until release or loss.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TabClaim {
     /// Unique among the tab's claims.
@@ -24,7 +25,7 @@ pub struct TabClaim {
     pub name: String,
     pub owner: String,
     pub ttl_ms: u64,
-    /// Id of the first request.
+    /// Request id of the acquire request, reused for its retries.
     pub id: String,
     /// The session id, once the node has assigned one.
     pub session: Option<String>,
@@ -33,7 +34,8 @@ pub struct TabClaim {
     pub since: f64,
     /// The message to show after the release.
     parting: String,
-    /// Why the last request's outcome is unknown. It may have created a session whose id the tab never received.
+    /// Why the last request's outcome is unknown. It may have created a session whose id the tab
+    /// never received.
     unclear: Option<String>,
     /// When the in-flight request was sent.
     requested_at: Option<f64>,
@@ -63,12 +65,12 @@ pub enum HoldState {
     Over(String),
 }
 
-/// A claim that is gone.
+/// Details of a claim that ended without this tab releasing it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostClaim {
-    /// `None` if the claim was still queued.
+    /// The claim's fencing token; `None` if the claim was still queued.
     pub token: Option<u64>,
-    /// The lock's token now, as far as it is known.
+    /// The fencing token of the lock's new holder, if known.
     pub newer: Option<u64>,
     /// Time of the loss, milliseconds.
     pub at: u64,
@@ -178,7 +180,8 @@ impl TabClaim {
         })
     }
 
-    /// Handles the response to the in-flight request. Returns a session to release if the claim has ended meanwhile.
+    /// Handles the response to the in-flight request. Returns a session to release if the claim has
+    /// ended meanwhile.
     pub fn answered(&mut self, reply: ClaimReply, now: f64) -> Option<String> {
         let requested_at = self.requested_at.take()?;
         self.unclear = match &reply {
@@ -237,7 +240,8 @@ impl TabClaim {
                 }
             }
             ClaimReply::Refused(why) => match self.token() {
-                // This refusal does not mean that the lock is lost: it stays held until its TTL expires.
+                // This refusal does not mean that the lock is lost: it stays held until its TTL
+                // expires.
                 Some(_) => self.due = now + third,
                 None => self.state = HoldState::Over(why),
             },
@@ -290,8 +294,9 @@ impl TabClaim {
         }
     }
 
-    /// Ends the claim at once; `words` is shown when the node confirms. Returns the session to release. If a request
-    /// is in flight, [`Self::answered`] returns the session instead, so that the two requests cannot race.
+    /// Ends the claim at once; `words` is shown when the node confirms. Returns the session to
+    /// release. If a request is in flight, [`Self::answered`] returns the session instead, so that
+    /// the two requests cannot race.
     pub fn leave(&mut self, words: &str) -> Option<String> {
         words.clone_into(&mut self.parting);
         self.state = HoldState::Over("Releasing…".to_owned());
@@ -361,8 +366,8 @@ impl TabClaim {
     }
 }
 
-/// The renewal interval: a third of the TTL, to leave time for retries. It is capped because an event filter may hide
-/// lock events from the tab.
+/// The renewal interval: a third of the TTL, to leave time for retries. It is capped because, with
+/// lock events filtered out, only a renewal reveals a grant or a loss.
 fn third(ttl_ms: u64) -> f64 {
     (millis(ttl_ms) / 3.0).min(LONGEST_MS)
 }

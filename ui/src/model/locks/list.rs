@@ -43,8 +43,8 @@ impl LockTable {
         self.all.iter().find(|lock| lock.name == name)
     }
 
-    /// Returns the TTL that a lock's holder has left now, milliseconds, and how much of the longest
-    /// TTL seen that is, in percent.
+    /// Returns the holder's remaining TTL: in milliseconds, and as a percentage of the longest TTL
+    /// seen for that holder.
     #[must_use]
     pub fn left(&self, lock: &LockInfo, now: f64) -> Option<(u64, u64)> {
         let holder = lock.holder.as_ref()?;

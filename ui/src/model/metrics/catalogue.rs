@@ -108,7 +108,7 @@ pub const CHARTS: [Chart; 12] = [
             "Lag, log entries",
             Unit::Count,
             &[
-                (SeriesName::ApplyLagEntries, "not applied here"),
+                (SeriesName::ApplyLagEntries, "not applied on this node"),
                 (SeriesName::ReplicationLagEntries, "slowest follower"),
             ],
             NO_SAMPLE,
@@ -240,7 +240,7 @@ mod tests {
             let lines = chart.lines(&data);
             lines.into_iter().map(|line| line.name).collect::<Vec<_>>()
         };
-        assert_eq!(names("lag"), ["not applied here", "n2 lag"]);
+        assert_eq!(names("lag"), ["not applied on this node", "n2 lag"]);
         assert_eq!(names("keys"), ["keys"]);
         assert_eq!(names("memory"), Vec::<String>::new());
     }

@@ -1,9 +1,9 @@
-//! Line chart geometry on an integer grid of [`COLUMNS`] by [`ROWS`], which the renderer scales. Missing values break
-//! the line.
+//! Line chart geometry on an integer grid of [`COLUMNS`] by [`ROWS`], which the renderer scales.
+//! Missing values break the line.
 
-/// Width of the frame. A chart is about as many pixels wide, so a column is a pixel.
+/// Width of the grid. One column is about one pixel on screen.
 pub const COLUMNS: usize = 320;
-/// Height of the frame, from its top.
+/// Height of the grid. Row 0 is at the top.
 pub const ROWS: u32 = 1_000;
 
 /// Builds SVG path data for `points`, evenly spaced over the full width, on a scale from zero to

@@ -2,7 +2,7 @@
 
 use conclave_shared::api::metrics::Aggregation;
 
-/// Rows of a table, whatever the range.
+/// Number of table rows, the same for every time range.
 pub const ROWS: usize = 30;
 
 /// Aggregates the `row`-th block of `count` points, counted from the newest.

@@ -6,7 +6,7 @@ use crate::model::text::{grouped, size};
 /// Maximum number of axis ticks above zero.
 const TICKS: u32 = 3;
 
-/// What a value counts.
+/// The unit of a chart's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
     PerSecond,
@@ -45,7 +45,7 @@ impl Unit {
         }
     }
 
-    /// Writes the value at a tick, with as many decimals as the distance of ticks needs.
+    /// Formats an axis label, with as many decimals as the tick spacing needs.
     #[must_use]
     pub fn tick_text(self, value: f64, tick: f64) -> String {
         let decimals = match tick {

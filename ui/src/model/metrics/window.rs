@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use conclave_shared::api::metrics::{MetricsSeries, Points};
 
-/// Appends `newer` to `held` and keeps the newest `keep` points. On overlap `newer` wins, because the last step was
-/// incomplete. Returns false if node, step or times do not match; the caller must then refetch the whole range.
+/// Appends `newer` to `held` and keeps the newest `keep` points. On overlap `newer` wins, because
+/// the last step was incomplete. Returns false if node, step or times do not match; the caller must
+/// then refetch the whole range.
 #[must_use]
 pub fn append(held: &mut MetricsSeries, newer: MetricsSeries, keep: usize) -> bool {
     let Some(start) = start_index(held, &newer) else {
@@ -51,7 +52,8 @@ fn start_index(held: &MetricsSeries, newer: &MetricsSeries) -> Option<usize> {
     (start <= held.times.len()).then_some(start)
 }
 
-/// Copies each series of `newer` in at `start`. A series missing on either side is padded with nulls.
+/// Copies each series of `newer` in at `start`. A series missing on either side is padded with
+/// nulls.
 fn merge(
     held: &mut BTreeMap<String, Points>,
     newer: BTreeMap<String, Points>,
@@ -109,7 +111,7 @@ pub(super) mod tests {
     #[test]
     fn newer_seconds_are_appended_and_the_oldest_forgotten() {
         let mut held = series(10_000, &[Some(1.0), Some(2.0), Some(3.0)]);
-        // The last second was still growing, and the clock is a millisecond off.
+        // The new samples replace the incomplete last one, although their times are 1 ms off.
         assert!(append(
             &mut held,
             series(12_001, &[Some(4.0), Some(5.0)]),

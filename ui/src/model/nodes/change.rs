@@ -115,7 +115,7 @@ pub fn quorum(quorum: &QuorumStatus) -> String {
     }
 }
 
-/// Explains why a planned change is refused; none when it is not.
+/// Explains why a planned change is refused; `None` if it is allowed.
 #[must_use]
 pub fn refusal(plan: &MemberPlan) -> Option<String> {
     let node = &plan.node;

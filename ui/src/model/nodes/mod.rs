@@ -1,7 +1,7 @@
 //! Pure logic of the Nodes screen.
 //!
-//! Each row shows two views of a member: the serving node's, and the result of a direct probe from this browser.
-//! Neither is authoritative; a note explains any difference.
+//! Each row shows two views of a member: the serving node's, and the result of a direct probe from
+//! this browser. Neither is authoritative; a note explains any difference.
 
 pub mod change;
 pub mod position;

@@ -2,7 +2,7 @@
 
 use conclave_shared::NodeStatus;
 
-/// Entries that the bar shows: the newest ones.
+/// Number of most recent log entries that the bar covers.
 pub const SHOWN: u64 = 256;
 
 /// State of a range of log entries.
@@ -37,7 +37,7 @@ pub struct LogBar {
     /// Log index at the left edge; the right edge is `from + SHOWN`.
     pub from: u64,
     pub parts: Vec<(LogPart, u64, u64)>,
-    /// Where the snapshot ends, when the bar shows it.
+    /// Offset of the snapshot's last index, if it lies within the bar.
     pub snapshot: Option<u64>,
 }
 

@@ -10,9 +10,10 @@ use conclave_shared::NodeStatus;
 pub const EVERY_MS: u64 = 5_000;
 /// Longest wait for a member's answer to this browser, milliseconds.
 pub const LIMIT_MS: u32 = 2_000;
-/// Consecutive failed probes after which a member counts as unreachable, if the cluster cannot reach it either.
+/// Consecutive failed probes after which a member counts as unreachable, if the cluster cannot
+/// reach it either.
 pub const MISSES: u32 = 3;
-/// Difference of two wall clocks above which a node is marked, milliseconds.
+/// Clock skew above which a node's row shows a warning, milliseconds.
 pub const SKEW_MS: u64 = 2_000;
 
 /// Result of a probe.
@@ -22,7 +23,8 @@ pub enum ProbeResult {
     Answered(Arc<NodeStatus>),
     /// No usable response, with the reason.
     Silent(String),
-    /// The member joined after the page was loaded, so the content security policy blocks its address.
+    /// The member joined after the page was loaded, so the content security policy blocks its
+    /// address.
     NotAllowed,
 }
 
@@ -52,7 +54,7 @@ impl Probe {
         self
     }
 
-    /// Returns the member's own view.
+    /// Returns the status that the member reported, if it responded.
     #[must_use]
     pub const fn status(&self) -> Option<&Arc<NodeStatus>> {
         match &self.word {

@@ -1,4 +1,5 @@
-//! Rows of the members table. Each is built independently, so a dead member never blocks another row.
+//! Rows of the members table. Each is built independently, so a dead member never blocks another
+//! row.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -56,9 +57,9 @@ pub struct NodeRow {
     pub serving: bool,
     /// The member's state, combined from the serving node's and the browser's views.
     pub seat: NodeRole,
-    /// As the serving node sees it.
+    /// The member's state according to the serving node.
     pub serving_view: Evidence,
-    /// As this browser sees it.
+    /// The member's state according to this browser's probe.
     pub browser: Evidence,
     /// Time since the leader's last contact with the member.
     pub leader_contact: String,
@@ -69,7 +70,7 @@ pub struct NodeRow {
     pub behind: String,
     pub version: String,
     pub uptime: String,
-    /// The member's last status is old.
+    /// The member's last status is older than `OLD_MS`.
     pub is_old: bool,
     /// Notes shown below the row.
     pub notes: Vec<String>,
@@ -184,7 +185,8 @@ fn newer(
     }
 }
 
-/// Returns a node's self-reported state. Of two leaders, the one with the older term is unconfirmed.
+/// Returns a node's self-reported state. Of two leaders, the one with the older term is
+/// unconfirmed.
 fn seat_of(sources: Sources<'_>, own: &NodeStatus) -> NodeRole {
     let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
     let passed_on = passed_on.filter_map(|member| member.status.as_ref());
@@ -248,7 +250,8 @@ fn serving_view(
     }
 }
 
-/// `is_lost` says whether a missing answer means that the member is down.
+/// Builds the browser's view of a member. A failed probe shows as unreachable if `is_lost` is set,
+/// and otherwise as unknown.
 fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Evidence {
     let Some(probe) = probe else {
         return unknown("Checking…", String::new());

@@ -1,4 +1,5 @@
-//! Member history since the page was opened: latest status, role changes, and rejoins under a new id.
+//! Member history since the page was opened: latest status, role changes, and rejoins under a new
+//! id.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -11,7 +12,7 @@ use conclave_shared::{ClusterStatus, NodeStatus, api::cluster::Role, api::events
 pub const CHANGES: usize = 20;
 /// Number of commit index samples kept.
 const COMMITS: usize = 240;
-/// Longest expected delay of a status, milliseconds.
+/// Longest time by which a status may arrive out of order, milliseconds.
 const LATE_MS: u64 = 5_000;
 
 /// One entry in a member's history.
@@ -22,7 +23,6 @@ pub struct RoleChange {
     pub text: String,
 }
 
-/// What is remembered of one member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct MemberHistory {
     id: u64,
@@ -37,7 +37,8 @@ struct MemberHistory {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterHistory {
     members: BTreeMap<String, MemberHistory>,
-    /// HTTP addresses of the membership at page load: those that the content security policy allows.
+    /// HTTP addresses of the membership at page load: those that the content security policy
+    /// allows.
     first: Option<Vec<String>>,
     commits: VecDeque<(u64, u64)>,
 }
@@ -167,7 +168,8 @@ impl ClusterHistory {
         changes.unwrap_or_default()
     }
 
-    /// Returns how long a node at this applied index has been behind, milliseconds; none if it is up to date.
+    /// Returns how long a node at this applied index has been behind, milliseconds; none if it is
+    /// up to date.
     #[must_use]
     pub fn behind_ms(&self, applied: u64, now_ms: u64) -> Option<u64> {
         let mut later = self.commits.iter().filter(|(_, commit)| *commit > applied);

@@ -6,7 +6,7 @@ use crate::model::{
     text::size,
 };
 
-/// Lines that the screen shows.
+/// Number of events shown.
 pub const SHOWN: usize = 8;
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,14 +1,15 @@
-//! The log ribbon: which of the last entries each member has, in columns of one index each.
+//! Geometry of the log ribbon, a chart of the newest log entries on each member. Each column is one
+//! log index.
 
 use super::topology::LogSpan;
 
-/// Indexes that the ribbon shows.
+/// Number of log indexes shown.
 pub const COLUMNS: u64 = 256;
 /// Number of indexes between axis ticks.
 pub const TICK: u64 = 64;
 
-/// One member's row. Columns count from the left edge; each run ends where the next begins, and what
-/// is behind `stored` is missing.
+/// One member's row, in columns from the left edge. The member lacks the entries to the right of
+/// `stored`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Extent {
     /// Columns that are committed and applied.
@@ -19,7 +20,7 @@ pub struct Extent {
     pub post: Option<u64>,
 }
 
-/// Returns a member's row below a ribbon that ends at `head`.
+/// Computes a member's row in a ribbon whose last log index is `head`.
 #[must_use]
 pub fn extent(log: &LogSpan, head: u64) -> Extent {
     let column = |index: u64| column(index, head).map_or(0, |column| column + 1);
@@ -48,7 +49,7 @@ pub const fn column(index: u64, head: u64) -> Option<u64> {
     })
 }
 
-/// Returns the index in a column, if the log has begun there.
+/// Returns a column's log index; `None` if the log does not reach that column yet.
 #[must_use]
 pub const fn index(column: u64, head: u64) -> Option<u64> {
     let index = first(head) + column;

@@ -1,7 +1,7 @@
 //! Builds the SVG path of a sparkline.
 
-/// Returns the path in a box of this size and the largest value. Zero is at the bottom; where a point
-/// is missing the line breaks.
+/// Returns the SVG path, scaled to `width` by `height`, and the largest value. Zero is at the
+/// bottom; a missing point breaks the line.
 #[must_use]
 #[expect(
     clippy::cast_precision_loss,
@@ -10,7 +10,7 @@
 pub fn path(points: &[Option<f64>], width: f64, height: f64) -> (String, f64) {
     let most = points.iter().flatten().copied().fold(0.0, f64::max);
     let step = width / (points.len().max(2) - 1) as f64;
-    // Half a stroke stays inside on either side.
+    // Leave a margin at the top and bottom, so that the stroke is not clipped.
     let scale = if most > 0.0 {
         (height - 2.0) / most
     } else {

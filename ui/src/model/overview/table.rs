@@ -1,8 +1,8 @@
-//! Geometry of the cluster diagram (the "round table"), in pixels from its top left corner. A seat is a member's
-//! position.
+//! Geometry of the cluster diagram (the "round table"), in pixels from its top left corner. A seat
+//! is a member's position.
 //!
-//! Seats stand on a circle in the order of the names, the first one at the top, and go clockwise. No
-//! seat and no label overlaps another for up to eleven seats in at least [`MIN_WIDTH`].
+//! Seats stand on a circle in the order of the names, the first one at the top, and go clockwise.
+//! No seat and no label overlaps another for up to eleven seats in at least [`MIN_WIDTH`].
 
 use std::f64::consts::TAU;
 
@@ -10,17 +10,18 @@ use crate::model::order::sort;
 
 /// Minimum diagram width. Narrower screens show the member list instead.
 pub const MIN_WIDTH: f64 = 500.0;
-/// Radius of all that belongs to a seat: mark, arc and seal.
+/// Radius of a seat, including the member's icon, lag arc and leader ring.
 pub const SEAT: f64 = 28.0;
-/// Size of a label.
+/// Width and height of a label.
 pub const LABEL: (f64, f64) = (112.0, 50.0);
 
 const LARGEST_RADIUS: f64 = 178.0;
 /// Distance from a seat's centre to its label.
 const GAP: f64 = SEAT + 10.0;
-/// Above and below the outermost seat or label.
+/// Margin at the top and bottom of the diagram.
 const MARGIN: f64 = 4.0;
-/// Sine of the angle to the vertical up to which a label stands above or below its seat.
+/// Seats near the vertical axis have their label above or below them. This is the sine of the
+/// largest angle that counts as near.
 const UPRIGHT: f64 = 0.2;
 
 /// Text alignment within a label.
@@ -43,7 +44,7 @@ impl Anchor {
     }
 }
 
-/// One seat.
+/// The position of one member and its label.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SeatLayout {
     pub x: f64,
@@ -66,7 +67,7 @@ impl SeatLayout {
         }
     }
 
-    /// Returns where the label's lines of text begin.
+    /// Returns the x coordinate of the label's text anchor.
     #[must_use]
     pub fn text_x(&self) -> f64 {
         match self.anchor {
@@ -77,12 +78,12 @@ impl SeatLayout {
     }
 }
 
-/// The whole picture.
+/// The layout of the whole diagram.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Layout {
     pub width: f64,
     pub height: f64,
-    /// The table's middle.
+    /// The centre of the circle.
     pub x: f64,
     pub y: f64,
     pub radius: f64,
@@ -125,8 +126,8 @@ impl Layout {
         }
     }
 
-    /// Returns the chord from the rim of one seat to the rim of another: where it begins, its angle in
-    /// degrees clockwise from "to the right", and its length.
+    /// Returns the line between the edges of two seats as `(x, y, angle, length)`. The angle is in
+    /// degrees, clockwise from the x axis.
     #[must_use]
     pub fn chord(&self, from: usize, to: usize) -> Option<(f64, f64, f64, f64)> {
         let (from, to) = (self.seats.get(from)?, self.seats.get(to)?);

@@ -1,8 +1,9 @@
-//! The Overview's cluster state: each member's latest status, plus enough history for the write rate, the leader's
-//! tenure and term boundaries.
+//! The Overview's cluster state: each member's latest status, plus enough history for the write
+//! rate, the leader's tenure and term boundaries.
 //!
-//! An unreachable member keeps its last status and the time of that status. Times are on the serving node's clock,
-//! milliseconds since 1970; other members' clocks measure only their own durations.
+//! An unreachable member keeps its last status and the time of that status. Times are on the
+//! serving node's clock, milliseconds since 1970; other members' clocks measure only their own
+//! durations.
 
 use std::collections::VecDeque;
 
@@ -17,9 +18,10 @@ use crate::model::seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat};
 
 /// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
-/// Time over which the rate of writes is taken.
+/// Averaging window for the write rate.
 const RATE_MS: u64 = 5_000;
-/// Acknowledgements closer than this count as one, because their time is derived from two clocks.
+/// Acknowledgement times this close count as the same acknowledgement. Each time is computed from
+/// two clock readings, so it varies slightly.
 const SAME_ACK_MS: u64 = 30;
 /// Number of term boundaries kept.
 const TERMS: usize = 4;
@@ -51,11 +53,11 @@ pub struct NodeView {
     pub seat: NodeRole,
     pub voter: bool,
     pub serving: bool,
-    /// None if never reported.
+    /// The member's log positions; `None` if never reported.
     pub log: Option<LogSpan>,
     /// Time of the last contact, if any.
     pub last_contact: Option<u64>,
-    /// Acknowledgements to the leader that this page saw.
+    /// Number of the member's acknowledgements to the leader observed so far. Drives the animation.
     pub beats: u32,
     /// Committed entries that the member has not applied; `None` if unknown.
     pub lag: Option<u64>,
@@ -83,15 +85,16 @@ pub struct Topology {
     pub nodes: Vec<NodeView>,
     pub serving: String,
     pub term: u64,
-    /// Last index of any log that is known: the ribbon's end.
+    /// Highest known log index of any member; the log ribbon ends there.
     pub head: u64,
     /// Highest known commit index, including the serving node's own, more recent status.
     pub commit: u64,
-    /// None while the serving node knows no leader.
+    /// `None` while the serving node has no leader.
     pub tenure: Option<TermInfo>,
     /// Since when the serving node has had no leader.
     pub leaderless: Option<u64>,
-    /// Approximate first index and number of each term that began while the page was open.
+    /// `(approximate first log index, term)` for the latest terms that began while the page was
+    /// open.
     pub terms: Vec<(u64, u64)>,
     /// Time of the last heartbeat.
     pub last_contact: u64,
@@ -148,7 +151,8 @@ impl Topology {
         }
     }
 
-    /// Returns the recent rate of committed entries per second; none without a leader or two samples.
+    /// Returns the recent rate of committed entries per second; none without a leader or two
+    /// samples.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "a rate of a few seconds")]
     pub fn rate(&self) -> Option<f64> {
@@ -220,7 +224,7 @@ impl Topology {
         }
         let leads = self.tenure.as_ref().map(|tenure| tenure.leader.as_str());
         for node_view in &mut self.nodes {
-            // Without a leader nobody knows what is committed meanwhile.
+            // Without a leader, the current commit index is unknown, and so is the lag.
             let applied = node_view.log.map(|log| log.applied);
             node_view.lag = leads
                 .and(applied)
@@ -233,7 +237,7 @@ impl Topology {
     }
 }
 
-/// Returns the status of the leader that the serving node knows.
+/// Returns the status of the serving node's leader.
 fn leading<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Option<&'a NodeStatus> {
     let name = status.leader.as_ref()?;
     let mut statuses = cluster
@@ -243,14 +247,14 @@ fn leading<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Option<&'a
     statuses.find(|other| other.node == *name && other.role == Role::Leader)
 }
 
-/// Returns the moment at which the members were asked, by the serving node's clock.
+/// Returns when the serving node polled the members, on its own clock.
 fn polled_at(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
     let mut statuses = cluster.members.iter().filter_map(|m| m.status.as_ref());
     Some(statuses.find(|own| own.node == status.node)?.now_ms)
 }
 
-/// Builds the view of a member. All log positions come from the same poll: the serving node's newer status would make
-/// the others appear to lag.
+/// Builds the view of a member. All log positions come from the same poll: the serving node's newer
+/// status would make the others appear to lag.
 fn node_view(
     old: Option<&NodeView>,
     (at, of): (usize, usize),
@@ -327,8 +331,9 @@ fn node_view(
     }
 }
 
-/// Returns a member's log position: as reported, or else its last position advanced by the leader's match index. For
-/// an unreachable member, stored and committed entries count as applied, as they will be once it runs.
+/// Returns a member's log position: as reported, or else its last position advanced by the leader's
+/// match index. For an unreachable member, stored and committed entries count as applied, as they
+/// will be once it runs.
 fn log(
     old: Option<LogSpan>,
     reported: Option<&NodeStatus>,
@@ -463,7 +468,7 @@ pub(crate) mod tests {
         let mut topology = Topology::default();
         let beats = |topology: &Topology| topology.nodes[1].beats;
         observe(&mut topology, &at(1_000, 41));
-        assert_eq!(beats(&topology), 0, "nothing came while this page looked");
+        assert_eq!(beats(&topology), 0, "no new acknowledgement was observed");
         observe(&mut topology, &at(2_000, 41));
         assert_eq!(beats(&topology), 1);
         let mut later = at(3_000, 41);
@@ -483,7 +488,7 @@ pub(crate) mod tests {
         let newer = at(1_900, 60);
         topology.observe(&newer, &cluster(&at(1_000, 41)), 1_900);
         assert_eq!(topology.commit, 60);
-        assert_eq!(topology.head, 41, "the ribbon is of one moment");
+        assert_eq!(topology.head, 41, "the ribbon uses a single poll");
         assert!(
             topology
                 .nodes
@@ -507,7 +512,7 @@ pub(crate) mod tests {
         assert_eq!(
             silent.last_contact,
             Some(51_000),
-            "the leader heard it last"
+            "the leader had the most recent contact"
         );
         assert_eq!(silent.lag, Some(49));
         assert_eq!(
@@ -531,7 +536,7 @@ pub(crate) mod tests {
         assert_eq!(
             topology.nodes[1].lag,
             Some(50),
-            "and nothing else is missing"
+            "stored entries count as applied"
         );
     }
 
@@ -619,7 +624,7 @@ pub(crate) mod tests {
         );
         assert_eq!(
             topology.nodes[0].lag, None,
-            "nobody knows what is committed"
+            "the commit index is unknown without a leader"
         );
         let mut after = at(4_000, 42);
         after.term = 9;

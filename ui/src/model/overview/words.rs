@@ -44,7 +44,8 @@ pub fn lag(node_view: &NodeView) -> String {
         (_, None) => "Lag unknown".to_owned(),
         (_, Some(0)) => "Up to date".to_owned(),
         (seat, Some(lag)) => match node_view.behind {
-            // Omit the time if the role label already shows one, or if it is a lower bound under a second.
+            // Omit the time if the role label already shows one, or if it is a lower bound under a
+            // second.
             Some(behind)
                 if seat != NodeRole::Unreachable && !(behind.at_least && behind.ms < 1_000) =>
             {
@@ -55,7 +56,8 @@ pub fn lag(node_view: &NodeView) -> String {
     }
 }
 
-/// Returns how much of the lag arc is filled, in percent: a third at 10 entries, all at 1,000 or more.
+/// Returns how much of the lag arc is filled, in percent: a third at 10 entries, all at 1,000 or
+/// more.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a logarithm of it")]
 pub fn arc(node_view: &NodeView) -> f64 {
@@ -82,7 +84,7 @@ pub fn rate(rate: Option<f64>) -> String {
     rate.map_or_else(|| "–".to_owned(), number) + " writes/s"
 }
 
-/// Writes a figure: with one decimal below ten.
+/// Formats a number, with at most one decimal below ten and none above.
 #[must_use]
 pub fn number(number: f64) -> String {
     if number < 9.95 && (number - number.round()).abs() >= 0.05 {
@@ -141,7 +143,7 @@ pub fn clipped(name: &str) -> String {
     name.chars().take(MOST - 1).chain(['…']).collect()
 }
 
-/// Describes the picture in words: the headline, then a line per member.
+/// Returns the diagram's text alternative: the headline, then a line per member.
 #[must_use]
 pub fn picture(headline: &str, topology: &Topology, now: u64) -> String {
     let mut text = format!("Cluster diagram. {headline} Term {}.", topology.term);

@@ -11,8 +11,8 @@ const FOUND: u32 = 1;
 /// Bonus if the query is a prefix of the text.
 const PREFIX: u32 = 12;
 
-/// Scores a match, higher is better; none unless the text contains the query's letters in order. Ignores case and
-/// spaces in the query.
+/// Scores a match, higher is better; none unless the text contains the query's letters in order.
+/// Ignores case and spaces in the query.
 #[must_use]
 pub fn score(query: &str, text: &str) -> Option<u32> {
     let text: Vec<char> = text.chars().flat_map(char::to_lowercase).collect();
@@ -41,8 +41,8 @@ pub fn rank(query: &str, texts: &[String]) -> Vec<usize> {
     scored.into_iter().map(|(position, _)| position).collect()
 }
 
-/// Matches each letter directly after the previous one, else at a word start from which the rest still matches, else
-/// at its first occurrence.
+/// Matches each letter directly after the previous one, else at a word start from which the rest
+/// still matches, else at its first occurrence.
 fn score_from(query: &[char], text: &[char], start: usize) -> Option<u32> {
     let mut score = if start == 0 { PREFIX } else { 0 };
     let mut at = start;

@@ -1,3 +1,3 @@
-//! Finding a command by a few of its letters.
+//! Search logic of the command palette.
 
 pub mod fuzzy;

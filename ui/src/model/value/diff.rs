@@ -1,8 +1,8 @@
 //! How two texts differ, by lines and, within a changed line, by words.
 //!
-//! Myers, "An O(ND) difference algorithm and its variations" (1986), in the variant of its section 4b
-//! that needs linear space. The work is bounded: where texts have too little in common, a whole
-//! chunk counts as replaced. Whatever the bound does, the blocks turn the old text into the new one.
+//! Myers, "An O(ND) difference algorithm and its variations" (1986), in the linear-space variant of
+//! section 4b. When the step budget runs out, the remaining ranges count as replaced. The diff is
+//! then still correct, but not minimal.
 
 use std::{collections::HashMap, ops::Range};
 
@@ -11,7 +11,7 @@ const STEPS: usize = 3_000_000;
 /// Longest line whose words are compared, bytes.
 const WORDS_WITHIN: usize = 2_000;
 
-/// A place where two sequences differ: this range of the old one became that range of the new one.
+/// One difference: range `old` of the old sequence was replaced by range `new` of the new one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hunk {
     pub old: Range<usize>,
@@ -24,7 +24,7 @@ pub fn lines(text: &str) -> Vec<&str> {
     text.split_inclusive('\n').collect()
 }
 
-/// Finds the places where two sequences of lines or words differ, in order, none touching another.
+/// Diffs two sequences of lines or words. The hunks are in order and never adjacent.
 #[must_use]
 pub fn blocks(old: &[&str], new: &[&str]) -> Vec<Hunk> {
     let mut numbers = HashMap::new();
@@ -168,7 +168,7 @@ fn unsigned(number: isize) -> usize {
     usize::try_from(number).unwrap_or_default()
 }
 
-/// A piece of a line, and whether it is what differs.
+/// A piece of a line, marked as changed or unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
     pub text: String,
@@ -263,7 +263,7 @@ pub enum DiffOp {
     Skipped(usize),
 }
 
-/// One row of a shown difference. Lines are counted from 1.
+/// One row of a rendered diff. Line numbers start at 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiffRow {
     pub kind: DiffOp,
@@ -272,7 +272,7 @@ pub struct DiffRow {
     pub pieces: Vec<Token>,
 }
 
-/// Lays out a difference, with this many equal lines around each block.
+/// Builds the rows of a diff, with `context` unchanged lines around each hunk.
 #[must_use]
 pub fn rows(old: &str, new: &str, context: usize) -> Vec<DiffRow> {
     let (old, new) = (lines(old), lines(new));
@@ -319,7 +319,8 @@ fn plain(line: &str) -> Vec<Token> {
     }]
 }
 
-/// Adds equal lines from `at` (old and new) to `end` of the old text, without those far from a block.
+/// Appends the unchanged lines from `at` (old and new index) to old index `end`. Lines more than
+/// `context` away from a hunk are collapsed.
 fn same(rows: &mut Vec<DiffRow>, old: &[&str], at: (usize, usize), end: usize, context: usize) {
     let head = if at == (0, 0) {
         at.0
@@ -442,7 +443,7 @@ pub(super) mod tests {
         let (a, b) = (lines(&old), lines(&new));
         let found = blocks(&a, &b);
         assert_eq!(applied(&a, &b, &found), new);
-        // A few changes in a long text are still found as such.
+        // The step budget still suffices for a few changes in a long text.
         let changed = old.replace("a777\n", "x\n").replace("a50000\n", "");
         assert_eq!(blocks(&a, &lines(&changed)).len(), 2);
     }

@@ -1,7 +1,8 @@
 //! The state machine for viewing and editing a value.
 //!
-//! Invariants: only the user discards a draft, and it can still be restored. A save is conditional on the revision
-//! that the user saw. A save is reported as applied or refused only when the cluster confirms it.
+//! Invariants: only the user discards a draft, and it can still be restored. A save is conditional
+//! on the revision that the user saw. A save is reported as applied or refused only when the
+//! cluster confirms it.
 
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ pub enum Draft {
     },
 }
 
-/// A change by somebody, newer than what was opened.
+/// A change to the key that is newer than the opened record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteEdit {
     pub event: KeyEvent,
@@ -60,16 +61,16 @@ pub enum SaveState {
     Unknown(String),
 }
 
-/// The draft beside what the cluster has now.
+/// A three-way merge of the opened value, the current value ("theirs") and the draft.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DraftMerge {
     /// The current record; `None` if the key was deleted.
     pub theirs: Option<Arc<KeyRecord>>,
-    /// Revision of their write or deletion.
+    /// Revision of the conflicting write or deletion.
     pub revision: u64,
     /// The node that received the conflicting write; empty if unknown.
     pub origin: String,
-    /// The chunks of the three texts; none when one of them is binary.
+    /// The chunks of the three texts; empty if any of the values is binary.
     pub chunks: Arc<[Chunk]>,
     /// The side chosen for each chunk.
     pub taken: Vec<Option<Side>>,
@@ -171,15 +172,15 @@ impl EditState {
         }
     }
 
-    /// Handles an event for the key and returns whether to reload it. With a draft, the user is notified instead. A
-    /// deletion needs no reload.
+    /// Handles an event for the key and returns whether to reload it. With a draft, the user is
+    /// notified instead. A deletion needs no reload.
     pub fn on_change(&mut self, change: RemoteEdit) -> bool {
         if change.revision <= self.newest() {
             return false;
         }
         let (event, revision) = (change.event, change.revision);
         self.change = Some(change);
-        // The in-flight read may return a value older than this change.
+        // Do not reload during the first read, an edit or a write; `is_behind` reports it later.
         if matches!(self.found, KeyState::Loading) || self.draft.is_some() || self.is_writing() {
             return false;
         }
@@ -202,15 +203,15 @@ impl EditState {
         matches!(self.found, KeyState::Absent(_))
     }
 
-    /// Handles what the first read found. Returns whether the key has changed meanwhile, so that it is to be
-    /// read again.
+    /// Like `arrived`, but returns true if the key changed during its first read and must be read
+    /// again.
     pub fn arrived_first(&mut self, read: Result<Arc<KeyRecord>, u64>) -> bool {
         let is_first = matches!(self.found, KeyState::Loading);
         self.arrived(read);
         is_first && self.is_behind()
     }
 
-    /// Handles what a read found: a record, or that there was none at a revision.
+    /// Handles a read's result: the record, or the revision at which the key did not exist.
     pub fn arrived(&mut self, read: Result<Arc<KeyRecord>, u64>) {
         let revision = match &read {
             Ok(record) => record.revision,
@@ -324,7 +325,8 @@ impl EditState {
         }
     }
 
-    /// Records a deletion that can be undone for a while. Returns whether the key changed since and needs a reload.
+    /// Records a deletion that can be undone for a while. Returns whether the key changed since and
+    /// needs a reload.
     pub fn gone(&mut self, revision: u64, deleted: Deletion) -> bool {
         self.found = KeyState::Absent(revision);
         self.saving = SaveState::Idle;
@@ -388,7 +390,7 @@ impl EditState {
         (!compared.chunks.is_empty()).then(|| merged(&compared.chunks, &compared.taken))?
     }
 
-    /// Takes theirs: the draft is dropped, and can be restored.
+    /// Resolves the conflict in favour of the current value. The discarded draft can be restored.
     pub fn take_theirs(&mut self) {
         let compared = self.compared.take();
         self.discard();
@@ -397,7 +399,7 @@ impl EditState {
         }
     }
 
-    /// Continues editing with `text`, now based on their revision.
+    /// Continues editing with `text`, now based on the conflicting revision.
     pub fn edit(&mut self, text: &str) {
         if let Some(compared) = self.compared.take() {
             self.rebase(&compared);

@@ -1,6 +1,6 @@
 //! Hex dump: offset, hexadecimal bytes and printable characters.
 
-/// Bytes of one row.
+/// Bytes per row.
 const ROW: usize = 16;
 
 /// Writes bytes as rows of sixteen.

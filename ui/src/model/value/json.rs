@@ -1,9 +1,9 @@
 //! Validates and formats JSON as text, without parsing numbers.
 //!
-//! A value goes through no parser that would round `9007199254740993`, turn `1.10` into `1.1`, or drop
-//! the first of two equal names. Tokens stay as they are written; only the blanks between them change.
+//! An ordinary parser would round `9007199254740993`, turn `1.10` into `1.1`, and drop duplicate
+//! names. Here tokens stay as written; only the whitespace between them changes.
 
-/// Deepest nesting that is re-indented; deeper, indentation alone would outgrow the value.
+/// Maximum nesting depth to format. Beyond it, the indentation would be larger than the value.
 const DEEPEST: usize = 200;
 
 /// A JSON syntax error (RFC 8259). Lines and columns count from 1, columns in characters.
@@ -23,7 +23,8 @@ pub fn check(text: &str) -> Result<(), JsonError> {
     read(text, |_, _| {})
 }
 
-/// Re-indents with two spaces, leaving tokens unchanged. A trailing newline is kept but never added.
+/// Re-indents with two spaces, leaving tokens unchanged. A trailing newline is kept but never
+/// added.
 ///
 /// # Errors
 ///
@@ -77,7 +78,7 @@ pub fn is_document(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && check(text).is_ok()
 }
 
-/// What may come next.
+/// The token that the parser expects next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonState {
     Value,
@@ -91,7 +92,8 @@ enum JsonState {
     Nothing,
 }
 
-/// Walks over the tokens; `take` gets where each begins. Nesting costs memory, not stack.
+/// Calls `take` with each token's offset and text. Iterative, so deep nesting cannot overflow the
+/// stack.
 fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), JsonError> {
     let bytes = text.as_bytes();
     let mut open = Vec::new();

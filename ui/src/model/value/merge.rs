@@ -139,7 +139,8 @@ fn first(theirs: &[Hunk], yours: &[Hunk]) -> Option<usize> {
     }
 }
 
-/// Maps the chunk `start..end` of the base text to one side, where it starts at `begin`, and returns its end.
+/// Returns where a chunk ends in one edited text. The chunk covers `start..end` of the base text
+/// and starts at `begin` in the edited text.
 fn reach(changes: &[Hunk], begin: usize, start: usize, end: usize) -> usize {
     let mut length = end - start;
     for block in changes {
@@ -148,7 +149,7 @@ fn reach(changes: &[Hunk], begin: usize, start: usize, end: usize) -> usize {
     begin + length
 }
 
-/// Puts a result together; none while a chunk is undecided.
+/// Joins the chosen side of each chunk; `None` while a conflict is unresolved.
 #[must_use]
 pub fn merged(chunks: &[Chunk], taken: &[Option<Side>]) -> Option<String> {
     let mut out = String::new();
@@ -217,7 +218,7 @@ mod tests {
             kinds,
             [MergeKind::Same, MergeKind::Conflict, MergeKind::Same]
         );
-        // Two insertions at one place are for the user to order.
+        // Two insertions at the same position conflict, because their order is ambiguous.
         assert_eq!(natural("a\n", "a\nx\n", "a\ny\n"), None);
     }
 }

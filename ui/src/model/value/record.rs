@@ -25,7 +25,7 @@ impl ValueKind {
     }
 }
 
-/// How the lines of a text end. A browser's text field knows `\n` only.
+/// A text's line endings, restored on save because a browser's text field uses only `\n`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LineEndings {
     Lf,
@@ -43,7 +43,7 @@ pub struct KeyRecord {
     pub revision: u64,
     /// Revision of the write that created the key.
     pub create_revision: u64,
-    /// Writes since the key was created.
+    /// Number of writes to the key since it was created.
     pub version: u64,
     /// Remaining TTL at the time of the read, milliseconds.
     pub ttl_ms: Option<u64>,
@@ -67,7 +67,7 @@ pub struct RecordStamps {
     pub copy_age: Option<CopyAge>,
 }
 
-/// The age of a node's own copy.
+/// How stale a value from the node's local state may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyAge {
     /// At most this many milliseconds.

@@ -1,5 +1,5 @@
-//! What a change did to its key: the value before and after, read when it is shown. The event itself
-//! carries no value.
+//! The diff of a key event. Events carry no values, so the old and new value are fetched when the
+//! row is expanded.
 
 use conclave_shared::Envelope;
 
@@ -50,7 +50,8 @@ fn shown(before: Result<String, ApiError>, after: Result<String, ApiError>) -> V
     }
 }
 
-/// Reads a key's value at a revision; empty without a revision. Binary and oversized values yield a placeholder.
+/// Reads a key's value at a revision; empty without a revision. Binary and oversized values yield a
+/// placeholder.
 async fn value(key: &str, revision: Option<u64>) -> Result<String, ApiError> {
     let Some(revision) = revision else {
         return Ok(String::new());

@@ -16,11 +16,11 @@ use crate::{
     },
 };
 
-/// Height of a row on a wide screen, and on a narrow one with two lines, pixels. The style sheet has
-/// the same.
+/// Row height in pixels on wide screens and, with two lines, on narrow ones. Must match the style
+/// sheet.
 const ROW: f64 = 32.0;
 const NARROW_ROW: f64 = 56.0;
-/// How much higher an opened row is, pixels. The style sheet has the same.
+/// Extra height of an expanded row, pixels. Must match the style sheet.
 const MORE: f64 = 240.0;
 /// Id offset: the detail panel of row `id` is listed as `OPENED + id`.
 const OPENED: u64 = 1 << 62;
@@ -30,7 +30,7 @@ const OPENED: u64 = 1 << 62;
 struct EventLog {
     choice: Choice,
     feed: Feed,
-    /// The rows in the document.
+    /// Ids of the rendered rows.
     shown: RwSignal<Vec<u64>>,
     /// The newest row when auto-scrolling stopped; `None` while auto-scrolling.
     left_at: RwSignal<Option<u64>>,
@@ -47,7 +47,7 @@ struct EventLog {
 struct DrawnRows {
     /// Scroll offset, pixels.
     top: f64,
-    /// The row that was opened.
+    /// Id of the expanded row.
     open: Option<u64>,
     rows: Vec<Rc<EventRow>>,
 }

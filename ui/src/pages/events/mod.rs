@@ -25,11 +25,11 @@ const RATE_MS: f64 = 3_000.0;
 #[derive(Debug, Clone, Copy)]
 struct Choice {
     filter: Memo<RowFilter>,
-    /// The row at which the log is paused.
+    /// While paused: the id of the last row shown.
     paused: RwSignal<Option<u64>>,
-    /// Rows up to this one were cleared away.
+    /// Rows up to this id are hidden by "Clear".
     cleared: RwSignal<u64>,
-    /// The row that is opened.
+    /// Id of the expanded row.
     open: RwSignal<Option<u64>>,
 }
 

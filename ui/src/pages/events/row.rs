@@ -1,4 +1,4 @@
-//! One row of the log, and what it shows when it is opened.
+//! One row of the event log, with its expand button.
 
 use super::Choice;
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
 };
 use leptos::prelude::{GetUntracked, Set};
 
-/// Shows a row. Rows never change, so nothing in it follows a signal.
+/// Shows a row. Events never change, so its text is not reactive.
 pub(super) fn row(row: &EventRow, choice: Choice) -> El {
     let revision = row.news.revision();
     let all = el("div")

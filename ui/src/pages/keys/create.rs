@@ -37,7 +37,7 @@ struct CreateForm {
     ttl: RwSignal<String>,
     /// Suggestions: existing names that start with the typed text.
     offered: RwSignal<Vec<String>>,
-    /// Revision of the key that has this name; 0: there is none.
+    /// Revision of the existing key with the typed name; 0 if the name is free.
     exists: RwSignal<u64>,
     /// The progress or error message.
     message: RwSignal<String>,
@@ -108,7 +108,7 @@ impl CreateForm {
                 .on_click(move || {
                     self.name.set(name.get_untracked());
                     self.look();
-                    // Fails only without an element.
+                    // A failure to focus is harmless.
                     drop(element.focus());
                 })
         };

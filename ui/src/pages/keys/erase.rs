@@ -110,7 +110,7 @@ impl Erase {
         self.progress.update(|progress| progress.is_stopping = true);
     }
 
-    /// What would be deleted, and the field in which the prefix is to be typed.
+    /// Shows the preview and the field for typing the prefix as confirmation.
     fn question(self, prefix: &str) -> View {
         let plan = DeletePlan {
             count: RwSignal::new(None),
@@ -420,7 +420,7 @@ fn typed_field(typed: RwSignal<String>) -> El {
         )
 }
 
-/// A list of names, while there are some.
+/// A list of names, hidden while empty.
 fn names(label: &'static str, testid: &'static str, names: RwSignal<Vec<String>>) -> El {
     el("div")
         .class("keys-section")

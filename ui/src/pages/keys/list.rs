@@ -1,7 +1,7 @@
 //! The key list: a tree grid that renders only the visible rows.
 //!
-//! Rows have a fixed height and are positioned by index, so the list scrolls as if all were rendered. Only the active
-//! row is in the tab order.
+//! Rows have a fixed height and are positioned by index, so the list scrolls as if all were
+//! rendered. Only the active row is in the tab order.
 
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked, untrack};
 use wasm_bindgen::{JsCast, closure::Closure};
@@ -63,7 +63,7 @@ fn observe(element: &Element, run: impl FnMut() + 'static) {
     }
 }
 
-/// Height of a row as the styles have it, pixels.
+/// Reads the row height from the CSS variable `--row`, in pixels.
 fn row_height(list: &HtmlElement) -> Option<f64> {
     let style = leptos::prelude::window().get_computed_style(list).ok()??;
     let text = style.get_property_value("--row").ok()?;

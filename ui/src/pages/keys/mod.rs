@@ -1,5 +1,5 @@
-//! The Keys screen: the list on the left, the value pane of the selected key on the right; where there is
-//! no room for both, the pane lies over the list as a sheet.
+//! The Keys screen: the key list on the left, the selected key's value on the right. On narrow
+//! screens the value pane covers the list.
 
 mod create;
 mod erase;
@@ -83,13 +83,13 @@ fn pane(keys: Keys) -> View {
 fn focus_if_alone(back: HtmlElement) {
     after(0, move || {
         if is_sheet() {
-            // Fails only without an element.
+            // A failure to focus is harmless.
             drop(back.focus());
         }
     });
 }
 
-/// Returns whether the pane lies over the list.
+/// Returns whether the screen is so narrow that the value pane covers the list.
 fn is_sheet() -> bool {
     let query = leptos::prelude::window().match_media("(width < 900px)");
     query.ok().flatten().is_some_and(|query| query.matches())

@@ -1,5 +1,5 @@
-//! The Keys screen's state: the tree, the active row and the scroll target. It fetches the tree's pages and applies
-//! events to it.
+//! The Keys screen's state: the tree, the active row and the scroll target. It fetches the tree's
+//! pages and applies events to it.
 
 mod viewport;
 
@@ -27,10 +27,10 @@ use crate::{
 
 /// Delay before retrying a failed page request, milliseconds.
 const RETRY_MS: u32 = 2_000;
-/// How long a change is marked, milliseconds, and on how many rows at a time.
+/// How long a changed row is highlighted, milliseconds, and the maximum number of such rows.
 const FLASH_MS: f64 = 1_000.0;
 const FLASHES: usize = 200;
-/// Longest wait after a change before the node is asked for a folder's count, milliseconds.
+/// Delay before each request to recount a folder, milliseconds.
 const COUNT_MS: u32 = 500;
 
 /// What to scroll to once it is loaded.
@@ -81,9 +81,9 @@ pub(super) struct Keys {
     changed: RwSignal<u64>,
     /// The key that the pane shows.
     pub(super) selected: Memo<Option<String>>,
-    /// Name of the key that is to be made, while the dialog for it is open.
+    /// The initial name in the "New key" dialog; `None` while the dialog is closed.
     pub(super) creating: RwSignal<Option<String>>,
-    /// The prefix that is to be deleted, while the dialog for it is open.
+    /// The prefix in the "Delete keys" dialog; `None` while the dialog is closed.
     pub(super) erasing: RwSignal<Option<String>>,
 }
 
@@ -138,7 +138,7 @@ impl Keys {
         keys
     }
 
-    /// None when the screen has ended.
+    /// Returns `None` after the user has left the screen.
     fn inner(self) -> Option<Rc<RefCell<KeysInner>>> {
         self.inner.try_get_value()
     }

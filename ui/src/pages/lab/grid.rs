@@ -1,4 +1,4 @@
-//! The grid: a row per member, a column per level, and below each column what the server promises.
+//! The result grid: a row per member, a column per read level, and each level's guarantee.
 
 use conclave_shared::ReadLevel;
 use leptos::prelude::{GetUntracked, With};

@@ -1,4 +1,5 @@
-//! The Lab screen: reads one key from every member at every level at once, to show each level's guarantee.
+//! The Lab screen: reads one key from every member at every level at once, to show each level's
+//! guarantee.
 
 mod grid;
 mod run;
@@ -31,7 +32,7 @@ struct Lab {
     lines: RwSignal<Vec<MemberReads>>,
     /// Number of the current round of reads. Responses from earlier rounds are ignored.
     round: RwSignal<u32>,
-    /// When the last reading began.
+    /// When the last round of reads began, on the node's clock.
     read_ms: RwSignal<Option<u64>>,
     /// The last action's result.
     message: RwSignal<String>,
@@ -83,14 +84,14 @@ impl Lab {
         }
     }
 
-    /// Reads all cells of the key that is chosen now.
+    /// Repeats all reads of the selected key.
     async fn read_again(self) {
         if let Some(key) = self.key.get_untracked() {
             self.read_all(key).await;
         }
     }
 
-    /// Reads all cells at once.
+    /// Reads the key from every member at every level, concurrently.
     async fn read_all(self, key: String) {
         let round = self.round.get_untracked() + 1;
         self.round.set(round);
@@ -317,7 +318,7 @@ fn writes(lab: Lab) -> El {
         .child(run::start_button(lab))
 }
 
-/// The last action's result, and what the answers prove.
+/// Shows the summary of the reads and the last action's result.
 fn outcome(lab: Lab) -> El {
     let proven = Memo::new(move |_| lab.lines.with(|lines| verdict(lines)).unwrap_or_default());
     el("div")

@@ -15,11 +15,11 @@ use crate::{
 
 use super::{Lab, lines_now, names, of_line};
 
-/// Size of a strip in SVG units.
+/// Size of one node's dot plot ("strip") in SVG units.
 const WIDTH: u64 = 1_000;
 const HEIGHT: u64 = 28;
 
-/// Starts a run.
+/// The button that starts a run.
 pub(super) fn start_button(lab: Lab) -> El {
     let start = move || {
         if let Some(key) = lab.key.get_untracked() {
@@ -108,7 +108,7 @@ fn see(lab: Lab, key: &str, line: &MemberReads, counter: u64, wrote: f64) -> Loc
     })
 }
 
-/// Shows when each node showed each write.
+/// Plots, for each node, how long each write took to become visible.
 pub(super) fn strips(lab: Lab) -> View {
     let edge = Memo::new(move |_| {
         lab.lines
@@ -200,7 +200,7 @@ fn strip(lab: Lab, node: &str, edge: Memo<u64>) -> El {
 /// A dot is drawn as a tiny line with round caps, so that scaling the strip does not distort it.
 fn dot(at: usize, us: u64, edge: u64) -> El {
     let x = us.min(edge) * WIDTH / edge.max(1);
-    // Neighbours stand at different heights, so that equal times do not hide each other.
+    // Vary the height, so that dots with equal times do not hide each other.
     let y = (at as u64 * 7) % (HEIGHT - 8) + 4;
     svg("path")
         .class("lab-dot")

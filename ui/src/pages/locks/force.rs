@@ -12,7 +12,7 @@ use crate::{
     parts::{dialog, writing_button},
 };
 
-/// The dialog for the lock of `page.force`.
+/// The confirmation dialog; it is open while `page.force` names a lock.
 pub(super) fn dialog_of(page: LocksScreen) -> View {
     dialog("Force release a lock", page.force, move |name| {
         body(page, &name)

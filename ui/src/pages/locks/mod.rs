@@ -179,13 +179,13 @@ impl LocksScreen {
         }
     }
 
-    /// Returns a lock as it was last read; `None` before that. Tracked.
+    /// Returns a lock's last known state, with reactive tracking; `None` until it is loaded.
     fn lock(self, name: &str) -> Option<LockInfo> {
         let listed = self.locks.with(|locks| locks.get(name).cloned());
         listed.or_else(|| self.beside.get().filter(|lock| lock.name == name))
     }
 
-    /// The token and the owner of a lock now, not tracked.
+    /// Returns a lock's fencing token and owner, without reactive tracking.
     fn holder(self, name: &str) -> Option<(u64, String)> {
         let holder = untrack(|| self.lock(name))?.holder?;
         Some((holder.token, holder.owner))

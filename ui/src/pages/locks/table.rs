@@ -151,7 +151,8 @@ fn row(page: LocksScreen, lock: RwSignal<LockInfo>) -> El {
         )
 }
 
-/// The holder's owner name, session and node. It is rebuilt when the holder changes, to replay the animation.
+/// The holder's owner name, session and node. It is rebuilt when the holder changes, to replay the
+/// animation.
 fn holder(lock: RwSignal<LockInfo>) -> View {
     switch(
         move || {

@@ -12,7 +12,8 @@ use crate::{
 
 /// Local storage key of the user's name.
 const NAME: &str = "conclave-claimant";
-/// TTLs to choose from, milliseconds and words. A hidden tab's clock ticks once a minute at worst.
+/// TTL options as (milliseconds, label). Hidden tabs need the long ones, because their timers may
+/// fire only once a minute.
 const TTLS: [(u64, &str); 5] = [
     (5_000, "5 s"),
     (15_000, "15 s"),
@@ -115,7 +116,7 @@ fn reason(name: &str, all: &[TabClaim]) -> Option<String> {
         .then(|| "This tab already holds or is waiting for this lock.".to_owned())
 }
 
-/// What others see as the owner; at most 256 bytes.
+/// Builds the owner name that other clients see, truncated to 256 bytes.
 fn owner(who: &str) -> String {
     let who = who.trim();
     if who.is_empty() {

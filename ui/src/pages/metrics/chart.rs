@@ -35,7 +35,8 @@ pub(super) fn charts(state: MetricsScreen) -> Vec<El> {
     shown
 }
 
-/// Updates all charts with two effects: one for the legends, one for the plots, which change less often.
+/// Updates all charts with two effects: one for the legends, one for the plots, which change less
+/// often.
 fn follow(state: MetricsScreen, panels: Vec<Panel>) {
     let panels = Rc::new(panels);
     let legends = Rc::clone(&panels);
@@ -98,7 +99,7 @@ impl Panel {
             .child(body)
     }
 
-    /// The lines by name, each with its value at the crosshair. A press shows one line alone.
+    /// Lists each line's name and its value at the crosshair. A click hides the other lines.
     fn legend(&self, state: MetricsScreen) -> El {
         let id = self.chart.id;
         el("div")
@@ -147,7 +148,7 @@ fn picture(state: MetricsScreen, chart: &Chart, plot: &Plot) -> [El; 2] {
     [frame, plot.times.clone()]
 }
 
-/// Returns which point is below the pointer.
+/// Returns the index of the sample under the pointer.
 fn position_of(state: MetricsScreen, frame: &Element, event: &Event) -> Option<u64> {
     let x = f64::from(event.dyn_ref::<MouseEvent>()?.client_x());
     let bounds = frame.get_bounding_client_rect();

@@ -12,10 +12,10 @@ use crate::{
     route::link,
 };
 
-/// Steps of the crosshair with the Shift key.
+/// Number of samples that the crosshair moves per arrow key press while Shift is held.
 const FAR: u64 = 10;
 
-/// The choice of the range.
+/// The time range selector.
 pub(super) fn ranges(state: MetricsScreen) -> View {
     let choice = move |word: &'static str, value: Option<&'static str>, range_s: u64| {
         link(move || state.address("range", value))
@@ -156,7 +156,7 @@ pub(super) fn press(state: MetricsScreen, event: &Event) {
     }
 }
 
-/// A button that shows a chart as a table, or as a picture again.
+/// A button that switches a chart between plot and table.
 pub(super) fn table_button(state: MetricsScreen, id: &'static str) -> El {
     let is_table = move || is_table(state, id);
     button("Table")

@@ -26,7 +26,7 @@ const GAPS: usize = 4;
 /// Number of distinct line styles.
 const STYLES: usize = 6;
 
-/// The elements of a picture.
+/// The DOM elements of one plot.
 pub(super) struct Plot {
     pub(super) frame: El,
     grid: DomSlot,
@@ -107,7 +107,7 @@ impl Plot {
         }
     }
 
-    /// Draws a chart's lines in the frame that it shares with the others.
+    /// Draws a chart's lines, with the time axis and annotations from `frame`.
     pub(super) fn draw(
         &self,
         chart: &Chart,
@@ -141,7 +141,7 @@ impl Plot {
         self.to.text(&frame.to);
     }
 
-    /// Divides the axis for values up to `max` and returns the value at its top.
+    /// Draws the y axis for values up to `max` and returns the value at its top.
     fn axis(&self, chart: &Chart, max: f64) -> f64 {
         let tick = chart.unit.tick(max);
         let count = (max / tick).ceil().max(1.0);
@@ -215,7 +215,7 @@ impl PlotFrame {
     }
 }
 
-/// The longest gaps, from the longest one.
+/// Returns the longest intervals without data, longest first.
 fn gaps(data: &MetricsSeries) -> [PlotGap; GAPS] {
     let mut found = unmeasured(data);
     sort(&mut found, |(from, to), (begin, end)| {
@@ -224,7 +224,7 @@ fn gaps(data: &MetricsSeries) -> [PlotGap; GAPS] {
     let mut found = found.into_iter();
     std::array::from_fn(|_| match found.next() {
         Some((from, to)) => {
-            // The line ends before the gap and begins behind it.
+            // Extend the gap to the samples on either side, where the line stops and resumes.
             let count = data.times.len();
             let begin = share(from.saturating_sub(1), count) * 100.0;
             let end = share(to.min(count - 1), count) * 100.0;
@@ -241,7 +241,7 @@ fn gaps(data: &MetricsSeries) -> [PlotGap; GAPS] {
     })
 }
 
-/// Returns whether this line is the isolated one; `None` if the chart has no isolated line.
+/// Returns whether the user chose to show only this line; `None` if the chart shows all lines.
 pub(super) fn is_only(chart: &Chart, name: &str, only: Option<&str>) -> Option<bool> {
     let (id, line) = only?.split_once(':')?;
     (id == chart.id).then_some(line == name)

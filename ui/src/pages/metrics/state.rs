@@ -20,7 +20,7 @@ use crate::{
     route::Route,
 };
 
-/// The shorter range, seconds; the longer one is all that a node keeps.
+/// The default time range, seconds. The other range covers all samples that a node keeps.
 const SHORT_S: u64 = 5 * 60;
 /// Seconds refetched in each poll, because the newest sample was incomplete.
 const OVERLAP_S: u64 = 2;
@@ -39,7 +39,7 @@ pub(super) struct MetricsScreen {
     pub(super) cursor: RwSignal<Option<u64>>,
     /// The time at which the charts are paused, milliseconds since 1970.
     pub(super) held: Memo<Option<String>>,
-    /// The one line that is shown of a chart, as `commit:p99`.
+    /// The line that the user chose to show alone, as `chart:line`, such as `commit:p99`.
     pub(super) only: Memo<Option<String>>,
     /// The charts that are shown as tables.
     pub(super) tables: Memo<Option<String>>,
@@ -66,7 +66,7 @@ impl MetricsScreen {
         }
     }
 
-    /// The range that the address names, seconds.
+    /// Returns the time range selected in the URL, seconds.
     pub(super) fn range_s(self) -> u64 {
         let is_long = self.range.with(|range| range.as_deref() == Some("15m"));
         if is_long { RANGE_S } else { SHORT_S }
@@ -95,7 +95,8 @@ impl MetricsScreen {
         self.cursor.set(None);
     }
 
-    /// Polls once a second while the tab is visible and the charts are not paused, until the task is dropped.
+    /// Polls once a second while the tab is visible and the charts are not paused, until the task
+    /// is dropped.
     pub(super) async fn follow(self, range_s: u64) {
         loop {
             let begun = monotonic_ms();
@@ -145,7 +146,7 @@ impl MetricsScreen {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "a cast from a float stops at the ends"
+            reason = "float-to-integer casts saturate"
         )]
         let since_s = (since_ms / 1_000.0).ceil() as u64;
         Some(since_s.saturating_add(OVERLAP_S))
@@ -200,7 +201,7 @@ impl MetricsScreen {
         cursor.unwrap_or(last).min(last)
     }
 
-    /// Where the crosshair stands, as a share of a chart's width in per cent.
+    /// Returns the crosshair's position as a CSS percentage of the chart's width.
     pub(super) fn cursor_share(self) -> String {
         let at = self.index();
         let share = self.read(|data| share(at, data.times.len()));

@@ -1,4 +1,5 @@
-//! A chart as a table. Cells are updated in place, so that reading and scrolling are not interrupted.
+//! A chart as a table. Cells are updated in place, so that reading and scrolling are not
+//! interrupted.
 
 use leptos::prelude::Get;
 

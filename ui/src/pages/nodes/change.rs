@@ -371,7 +371,8 @@ fn buttons(
         MemberCommand::Remove => "danger-button",
         _ => "primary",
     };
-    // The button is disabled while writes are off; the fieldset is disabled while the form is incomplete.
+    // The button is disabled while writes are off; the fieldset is disabled while the form is
+    // incomplete.
     let confirm = writing_button(words)
         .class(class)
         .testid("confirm")

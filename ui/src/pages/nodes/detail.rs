@@ -19,9 +19,10 @@ use crate::{
 
 use super::{MemberDialog, Nodes};
 
-/// Polling interval for a member's metric marks, milliseconds.
+/// Polling interval for the leader and membership changes ("marks") in a member's metrics,
+/// milliseconds.
 const MARKS_EVERY_MS: u32 = 10_000;
-/// Marks that are shown.
+/// Maximum number of marks shown.
 const MARKS: usize = 20;
 /// Height of the bar in SVG units. Each entry is one unit wide.
 const HEIGHT: &str = "12";
@@ -295,7 +296,7 @@ fn raw(nodes: Nodes, name: &str) -> View {
         .into()
 }
 
-/// Indents JSON; another text stays as it is.
+/// Pretty-prints JSON; invalid JSON is returned unchanged.
 fn indented(text: &str) -> String {
     let two = wasm_bindgen::JsValue::from_f64(2.0);
     js_sys::JSON::parse(text)
@@ -368,7 +369,7 @@ fn list(
         )
 }
 
-/// Asks the member for its marks repeatedly, until the details are closed.
+/// Polls the member's leader and membership changes until the details are closed.
 async fn keep_marks(
     nodes: Nodes,
     name: String,

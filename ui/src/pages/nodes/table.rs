@@ -155,7 +155,7 @@ fn figures(nodes: Nodes, name: &str) -> [El; 6] {
     ]
 }
 
-/// What a user should know of the member, below its row.
+/// Shows a member's notes, such as clock skew, below its row.
 fn note(nodes: Nodes, name: &str) -> El {
     let notes = nodes.text(name, |row| row.notes.join(" "));
     let shown = notes.clone();

@@ -1,4 +1,4 @@
-//! What to do with a cluster that has no keys yet.
+//! The getting-started hint for a cluster without keys.
 
 use leptos::prelude::{GetUntracked, RwSignal, Set, With, window};
 
@@ -10,7 +10,7 @@ use crate::{
     route::link,
 };
 
-/// The first key: a name that explains itself.
+/// The example key that the hint offers to create.
 const KEY: &str = "hello";
 const VALUE: &str = "Hello, conclave";
 

@@ -1,4 +1,5 @@
-//! The members as a table: the alternative to the diagram, also for screen readers and narrow screens.
+//! The members as a table: the alternative to the diagram, also for screen readers and narrow
+//! screens.
 
 use leptos::prelude::{Get, RwSignal, With};
 

@@ -22,7 +22,7 @@ use crate::{
     route::Route,
 };
 
-/// Refresh interval of the election timer, milliseconds.
+/// Refresh interval of the displayed time without a leader, milliseconds.
 const ELECTION_MS: u32 = 200;
 
 /// What the parts of the screen share.
@@ -32,7 +32,7 @@ struct OverviewState {
     headline: Memo<Headline>,
     /// The members are shown as a table instead of a picture.
     is_table: Memo<bool>,
-    /// The serving node's clock: each second, and more often while nobody leads.
+    /// The serving node's clock, updated every second, or more often while there is no leader.
     now: RwSignal<u64>,
 }
 
@@ -219,7 +219,8 @@ fn listen(live: Live, shared: OverviewState) {
     });
 }
 
-/// Runs `begin` whenever `is_true` becomes true, and cancels its tasks when `is_true` becomes false.
+/// Runs `begin` whenever `is_true` becomes true, and cancels its tasks when `is_true` becomes
+/// false.
 fn when_true(is_true: Memo<bool>, begin: impl Fn() + 'static) {
     // An empty view whose reactive scope owns the tasks.
     let part = when(

@@ -1,5 +1,5 @@
-//! The log ribbon: one row per member over the last log entries. New entries appear on the right, where a lagging
-//! member shows a gap.
+//! The log ribbon: one row per member over the last log entries. New entries appear on the right,
+//! where a lagging member shows a gap.
 
 use leptos::prelude::{Get, RwSignal, Set, With, WithUntracked};
 use wasm_bindgen::JsCast;
@@ -134,7 +134,7 @@ fn row(shared: OverviewState, view: RwSignal<NodeView>, pointed: RwSignal<Option
         }))
 }
 
-/// Columns that the log has filled.
+/// Returns the number of columns that have a log entry.
 const fn known(head: u64) -> u64 {
     if head < COLUMNS { head } else { COLUMNS }
 }
@@ -174,7 +174,7 @@ fn readout(shared: OverviewState, pointed: RwSignal<Option<u64>>) -> String {
     format!("{}{}{what}", grouped(index), term.unwrap_or_default())
 }
 
-/// Ticks at every 64th index, and a rule where a term began.
+/// Draws a tick at every 64th index and a vertical line at the start of each term.
 fn axis(shared: OverviewState) -> El {
     let topology = shared.topology;
     let tick = move |number: usize| {

@@ -29,7 +29,7 @@ const PACE_MS: u32 = 5_000;
 
 type Series = RwSignal<Option<Arc<MetricsSeries>>>;
 
-/// The column.
+/// Shows the right column.
 pub(super) fn column(shared: OverviewState) -> El {
     el("aside")
         .class("ov-side")
@@ -92,7 +92,7 @@ fn recent() -> El {
         )
 }
 
-/// Four figures of the serving node.
+/// Shows four metrics of the serving node as sparklines.
 fn figures(shared: OverviewState) -> El {
     let series: Series = RwSignal::new(None);
     spawn(async move {

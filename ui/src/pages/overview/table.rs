@@ -1,4 +1,5 @@
-//! The cluster diagram. Members keep their position; only acknowledgements and the leader's ring are animated.
+//! The cluster diagram. Members keep their position; only acknowledgements and the leader's ring
+//! are animated.
 
 use std::cell::Cell;
 
@@ -134,7 +135,7 @@ fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
     )
 }
 
-/// The seats and their labels.
+/// Draws each member's icon and label.
 fn seats(shared: OverviewState, layout: Memo<Layout>) -> View {
     let nodes = move || shared.topology.with(|topology| topology.nodes.clone());
     each(
@@ -283,7 +284,7 @@ fn leader_ring(shared: OverviewState, layout: Memo<Layout>) -> El {
                         .with(|topology| topology.leader().map(|leader| leader.at));
                     let angle = layout.with(|l| Some(l.seats.get(at?)?.angle));
                     if let Some(angle) = angle {
-                        // The shorter way round.
+                        // Rotate in the direction with the smaller angle.
                         let turn = (angle - last.get()).rem_euclid(360.0);
                         let turn = if turn > 180.0 { turn - 360.0 } else { turn };
                         last.set(last.get() + turn);

@@ -20,7 +20,7 @@ impl Keys {
         }
     }
 
-    /// Returns the rows to be shown, tracked; the active row is always among them.
+    /// Returns the rows to render, with reactive tracking. The active row is always included.
     pub(in crate::pages::keys) fn rows(self) -> Vec<KeyRow> {
         self.changed.get();
         let Some(inner) = self.inner() else {
@@ -125,7 +125,7 @@ impl Keys {
         self.touch();
     }
 
-    /// Moves to the folder that a row lies in.
+    /// Moves to the row's parent folder.
     pub(in crate::pages::keys) fn go_up(self, row: &KeyRow) {
         let Some(inner) = self.inner() else { return };
         let parent = inner.borrow().tree.parent(row);
@@ -148,7 +148,7 @@ impl Keys {
         route.replace(route.current().with("open", open));
     }
 
-    /// Resumes loading a large level.
+    /// Resumes loading a folder that paused at its entry limit.
     pub(in crate::pages::keys) fn read_on(self, level: &str) {
         self.change(|inner| inner.tree.read_on(level));
     }
@@ -165,7 +165,7 @@ impl Keys {
                     .ok()
                     .flatten();
                 if let Some(row) = row.and_then(|row| row.dyn_into::<HtmlElement>().ok()) {
-                    // Fails only without an element.
+                    // A failure to focus is harmless.
                     drop(row.focus());
                 }
             });
@@ -188,7 +188,7 @@ impl KeysInner {
         self.scroll(top);
     }
 
-    /// Scrolls, and gives the list the height that it needs for that.
+    /// Updates the list's full height, then scrolls to offset `top`.
     pub(super) fn scroll(&mut self, top: f64) {
         let Some(list) = self.list.clone() else {
             return;

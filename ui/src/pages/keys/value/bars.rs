@@ -97,7 +97,7 @@ fn failed(work: KeyEditor) -> View {
     bar("danger", "value-refused", text).child(look).into()
 }
 
-/// Who changed the key, without when: `n3 wrote revision 48,219`.
+/// Describes who changed the key: `n3 wrote revision 48,219`.
 fn who(work: KeyEditor) -> String {
     work.state.with(|state| {
         let Some(change) = &state.change else {

@@ -20,9 +20,9 @@ use crate::{
 
 /// Maximum chunks rendered. Above this, the user can only choose a whole text.
 const MOST_CHUNKS: usize = 300;
-/// Lines of one chunk that are drawn.
+/// Maximum lines rendered per chunk.
 const MOST_LINES: usize = 300;
-/// Lines of an equal chunk that are drawn at each of its ends.
+/// Unchanged lines shown before and after a change.
 const CONTEXT: usize = 2;
 
 const SIDES: [Side; 3] = [Side::Opened, Side::Theirs, Side::Yours];
@@ -136,7 +136,7 @@ const fn describe(kind: MergeKind) -> &'static str {
     }
 }
 
-/// An equal chunk, of which only the lines next to a change are of interest.
+/// Shows an unchanged chunk, collapsed to the lines next to a change.
 fn same(chunk: &Chunk, is_first: bool, is_last: bool) -> El {
     let all = lines(&chunk.opened);
     let head = if is_first { 0 } else { CONTEXT.min(all.len()) };

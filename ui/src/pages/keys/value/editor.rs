@@ -24,8 +24,9 @@ use crate::{
 const WHOLE_WITHIN: usize = 256 << 10;
 /// Bytes shown of a truncated value.
 const PART: usize = 64 << 10;
-/// Maximum bytes read from a chosen file. This only bounds memory; the node enforces the value limit.
-const FILE_BYTES: u32 = 4 << 20;
+/// Maximum bytes read from a chosen file. This only bounds memory; the node enforces the value
+/// limit.
+pub(super) const FILE_BYTES: u32 = 4 << 20;
 
 /// A value's display mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,7 +131,7 @@ pub(super) fn position(fault: &JsonError) -> String {
     )
 }
 
-/// Bytes of what the editor holds.
+/// Returns the size in bytes of the draft, or else of the opened value.
 fn length(state: &EditState) -> usize {
     match (&state.draft, state.opened()) {
         (Some(Draft::Text(text)), _) => text.len(),

@@ -1,5 +1,5 @@
-//! Editing state per key. Drafts and in-flight writes outlive the pane, so they survive a visit to another key or
-//! screen.
+//! Editing state per key. Drafts and in-flight writes outlive the pane, so they survive a visit to
+//! another key or screen.
 
 use std::{cell::RefCell, collections::BTreeMap};
 
@@ -38,11 +38,12 @@ thread_local! {
 pub(super) struct KeyEditor {
     key: StoredValue<String>,
     pub(super) state: RwSignal<EditState>,
-    /// Who holds the lock of the key's name, and the token.
+    /// Holder and fencing token of the lock that has the same name as the key.
     pub(super) lock: RwSignal<Option<(String, u64)>>,
 }
 
-/// Opens a key. Its state is kept until the current owner is cleaned up and nothing would be lost.
+/// Opens a key. Its state is dropped with the current reactive scope, unless it has a draft, a
+/// write in flight or an undoable deletion.
 pub(super) fn open(key: String) -> KeyEditor {
     guard();
     clear(&key);

@@ -17,7 +17,7 @@ use crate::{
     route::link,
 };
 
-/// Shows the metadata of what was opened.
+/// Shows the opened record's metadata.
 pub(super) fn facts(work: KeyEditor) -> View {
     let of = move |say: fn(&KeyRecord) -> String| {
         move || {

@@ -25,7 +25,7 @@ struct VersionList {
     /// Revisions of the two versions that are compared.
     older: RwSignal<u64>,
     newer: RwSignal<u64>,
-    /// First revision that is kept; 0 while that is not known.
+    /// The oldest retained revision; 0 if unknown.
     oldest: RwSignal<u64>,
 }
 
@@ -60,7 +60,7 @@ fn opened(work: KeyEditor) -> View {
     // Reload whenever the key's revision changes.
     let known_revision = Memo::new(move |_| work.state.with(|state| state.known_revision()));
     effect(move || {
-        // A memo that nobody reads is not computed.
+        // Read the memo only to subscribe this effect to it.
         known_revision.get();
         version_list.load(None);
     });
@@ -288,7 +288,7 @@ impl VersionList {
     }
 }
 
-/// A version's text: empty where the key was gone, none where it is binary.
+/// Returns a version's text: empty for a deletion, `None` for a binary value.
 fn text(version: &KeyVersion) -> Option<&str> {
     match &version.record {
         None => Some(""),
@@ -296,7 +296,7 @@ fn text(version: &KeyVersion) -> Option<&str> {
     }
 }
 
-/// Bytes of a version's value.
+/// Returns the size of a version's value in bytes.
 fn length(record: &Envelope) -> u64 {
     match (&record.value, &record.value_base64) {
         (Some(text), _) => text.len() as u64,

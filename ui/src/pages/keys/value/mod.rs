@@ -1,7 +1,7 @@
 //! The value pane: one key's value, history and editor.
 //!
-//! `editors` keeps unsaved state and `write` changes the key. The rest are views: `facts` (metadata), `bars` (notices),
-//! `editor`, `compare` (conflicts) and `history`.
+//! `editors` keeps unsaved state and `write` changes the key. The rest are views: `facts`
+//! (metadata), `bars` (notices), `editor`, `compare` (conflicts) and `history`.
 
 mod bars;
 mod compare;
@@ -273,8 +273,8 @@ impl Pane {
             .child(confirm.testid("confirm"))
     }
 
-    /// A write button. It is disabled, with a reason, while writes are off, a write is in flight, or `no` returns
-    /// one.
+    /// A write button. It is disabled while writes are off, a write is in flight, or `no` returns a
+    /// reason. The tooltip shows the reason.
     fn action(
         self,
         text: &str,

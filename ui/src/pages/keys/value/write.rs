@@ -1,5 +1,5 @@
-//! The value pane's writes. Each is conditional on the revision that the user saw, and is reported as applied or
-//! refused only when that is certain.
+//! The value pane's writes. Each is conditional on the revision that the user saw, and is reported
+//! as applied or refused only when that is certain.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use conclave_shared::{ErrorCode, limits};
 use gloo_net::http::Method;
 use leptos::prelude::WithUntracked;
 
-use super::editors::KeyEditor;
+use super::{editor::FILE_BYTES, editors::KeyEditor};
 use crate::{
     api::{
         http::HttpReply,
@@ -18,7 +18,7 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
-        text::{grouped, size},
+        text::{above_limit, grouped, size},
         value::{
             editing::{Deletion, Draft, SaveState},
             json,
@@ -73,7 +73,7 @@ pub(super) fn save_over(work: KeyEditor, over: u64) {
         .cas(over)
         .content_type(&content_type)
         .body_bytes(&bytes);
-    // A write without a TTL would make the key stay for ever.
+    // Resend the remaining TTL: a write without one would remove the key's expiry.
     let ttl_ms = base.and_then(|base| base.ttl_left_ms(clock()));
     let ttl_ms = ttl_ms.filter(|_| over != 0);
     if let Some(ttl_ms) = ttl_ms {
@@ -211,7 +211,7 @@ pub(super) fn undo(work: KeyEditor) {
     });
 }
 
-/// Writes an old version back over what is shown.
+/// Restores the version at `revision`, unless the key has changed since it was opened.
 pub(super) fn restore(work: KeyEditor, revision: u64) {
     let known_revision = work.state.with_untracked(|state| state.known_revision());
     let target = format!("/api/keys?key={}&restore={revision}", escape(&work.key()));
@@ -287,17 +287,25 @@ async fn run(work: KeyEditor, write: ApiWrite, undone: &str) -> SaveOutcome {
 }
 
 fn refusal(undone: &str, why: &ApiError) -> String {
-    let limit = match why {
-        ApiError::Refused { problem, .. } => problem.as_ref().and_then(|problem| problem.limit),
-        _ => None,
+    let (limit, count) = match why {
+        ApiError::Refused {
+            problem: Some(problem),
+            ..
+        } => (problem.limit, problem.count),
+        _ => (None, None),
     };
     match (why.code(), limit) {
         (Some(ErrorCode::DiskFull), _) => {
             format!("{undone}: the cluster's disks are full. Reads still work.")
         }
-        (Some(ErrorCode::TooLarge), Some(limit)) => {
-            format!("{undone}: too large, the limit is {}.", size(limit))
-        }
+        (Some(ErrorCode::TooLarge), Some(limit)) => match count {
+            Some(bytes) => {
+                // Only the first `FILE_BYTES` of a larger file were read and sent.
+                let is_truncated = bytes == u64::from(FILE_BYTES);
+                format!("{undone}: {}.", above_limit(bytes, limit, is_truncated))
+            }
+            None => format!("{undone}: too large, the limit is {}.", size(limit)),
+        },
         (_, Some(limit)) => format!("{undone}. {} The limit is {}.", why.sentence(), size(limit)),
         (_, None) => format!("{undone}. {}", why.sentence()),
     }
