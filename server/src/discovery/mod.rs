@@ -1,11 +1,12 @@
-//! Finds other nodes through multicast DNS. Results are only hints, which the peer protocol verifies.
+//! Finds other nodes through multicast DNS. Results are only hints, which the peer protocol
+//! verifies.
 //!
-//! Each node advertises `_conclave._tcp.local.` with the TXT entries `id`, `env`, `cluster`, `haddr` and `raddr`. It
-//! uses every interface, including loopback, so that nodes on one machine find each other too. The instance name is
-//! random at each start, which avoids conflicts.
+//! Each node advertises `_conclave._tcp.local.` with the TXT entries `id`, `env`, `cluster`,
+//! `haddr` and `raddr`. It uses every interface, including loopback, so that nodes on one machine
+//! find each other too. The instance name is random at each start, which avoids conflicts.
 //!
-//! Only a bootstrapping node sends queries, at growing intervals (RFC 6762 §5.2). The backoff delays nothing,
-//! because a new node announces itself and sends its own queries.
+//! Only a bootstrapping node sends queries, at growing intervals (RFC 6762 §5.2). The backoff does
+//! not slow discovery down, because a new node announces itself and sends its own queries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +62,7 @@ pub struct Discovery {
     /// The mDNS instance name of this process.
     instance: String,
     found: Arc<Mutex<BTreeMap<String, Advert>>>,
-    /// Whether the search for other nodes is enabled.
+    /// Turns the search for other nodes on and off.
     searches: watch::Sender<bool>,
     search: tokio::task::JoinHandle<()>,
 }
@@ -128,7 +129,8 @@ impl Discovery {
         Ok(self.daemon.register(service)?)
     }
 
-    /// Returns the other nodes found in this environment, without duplicates. The first call starts the search.
+    /// Returns the other nodes found in this environment, without duplicates. The first call starts
+    /// the search.
     #[must_use]
     pub fn found(&self) -> Vec<Advert> {
         self.search(true);
@@ -140,7 +142,8 @@ impl Discovery {
         adverts
     }
 
-    /// Ends the search, until the next call of [`found`](Self::found). This node stays discoverable.
+    /// Ends the search, until the next call of [`found`](Self::found). This node stays
+    /// discoverable.
     pub fn rest(&self) {
         self.search(false);
     }
@@ -165,7 +168,7 @@ impl Discovery {
     }
 }
 
-/// Searches while searching is enabled. Runs until dropped.
+/// Keeps `found` up to date while `wanted` is true, and clears it when `wanted` turns false.
 async fn search(
     daemon: ServiceDaemon,
     own: (String, String),
@@ -184,8 +187,8 @@ async fn search(
     }
 }
 
-/// Collects results until dropped. A new search would reset the library's query backoff, so the search is restarted
-/// only if the library ends it.
+/// Collects results until dropped. A new search would reset the library's query backoff, so the
+/// search is restarted only if the library ends it.
 async fn follow(
     daemon: &ServiceDaemon,
     own: &(String, String),
@@ -264,7 +267,7 @@ mod tests {
         counted.get("browse").copied().unwrap_or(0)
     }
 
-    /// Waits until the node has sent `times` queries, and returns the time.
+    /// Waits until the node has sent `times` queries, and returns the time at that point.
     async fn wait_for_queries(discovery: &Discovery, times: i64) -> Instant {
         let begin = clock::now();
         loop {

@@ -1,10 +1,14 @@
-//! Cluster bootstrap: the pure rules and the messages by which empty nodes form exactly one cluster.
+//! Cluster bootstrap: the rules and messages by which nodes with empty data directories form
+//! exactly one cluster. This module does no I/O of its own.
 //!
-//! An empty directory persists a random id before it sends any message. It is *pledged* to one directory at a time,
-//! initially itself: only that directory may count it as a founding member. A directory pledged to itself *leads* an
-//! attempt to form a cluster and counts the pledges for that attempt. A pledge is persisted before it is sent, and is
-//! released only when its recipient replies that the attempt is over. So no directory is ever counted in two clusters
-//! (see `docs/architecture.md`).
+//! A node is identified by its data directory's random id, which it persists before it sends any
+//! message. Each directory is *pledged* to exactly one directory, initially itself. A pledge is
+//! like a vote: only its recipient may count the sender as a founding member. A directory pledged
+//! to itself *leads* an attempt to form a cluster and collects pledges for that attempt.
+//!
+//! A pledge is persisted before it is sent, and is released only when its recipient replies that
+//! the attempt is over. So no directory is ever counted in two clusters (see
+//! `docs/architecture.md`).
 //!
 //! This module does not find the other nodes. The caller does, from a list or through mDNS.
 
@@ -25,7 +29,7 @@ pub use seeker::{PledgeStore, Seeker, SeekerStep};
 pub struct DirectoryId(pub [u8; 16]);
 
 impl DirectoryId {
-    /// Makes a new id.
+    /// Generates a random directory id.
     #[must_use]
     pub fn random() -> Self {
         Self(rand::random())
@@ -57,7 +61,8 @@ impl std::str::FromStr for DirectoryId {
     }
 }
 
-/// What a directory is pledged to: one attempt of one directory, which may be itself.
+/// A promise to become a founding member only in one bootstrap attempt, led by the directory
+/// `leader`. A node that leads an attempt is pledged to itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pledge {
     pub leader: DirectoryId,
@@ -82,7 +87,8 @@ impl SeekerState {
         Self::again(DirectoryId::random(), me)
     }
 
-    /// Starts a new attempt under an existing directory id, which releases nodes pledged to its earlier attempts.
+    /// Starts a new attempt under an existing directory id, which releases nodes pledged to its
+    /// earlier attempts.
     #[must_use]
     pub fn again(directory: DirectoryId, me: &Member) -> Self {
         Self {
@@ -157,7 +163,7 @@ pub struct Founding {
     pub cluster: ClusterId,
     /// The attempt that formed the cluster.
     pub attempt: u64,
-    /// The first founder led the attempt.
+    /// The founding members, starting with the node that led the attempt.
     pub founders: Vec<Founder>,
 }
 
@@ -198,7 +204,8 @@ impl FormRequest {
 /// A bootstrap reply: the node's identity and state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// `None` for a member whose cluster was not formed by this bootstrap protocol.
+    /// The replying node's directory id; `None` for a member whose cluster was not formed by this
+    /// bootstrap protocol.
     pub from: Option<DirectoryId>,
     pub member: Member,
     pub state: FormationState,

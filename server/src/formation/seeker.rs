@@ -12,7 +12,8 @@ use super::{
 };
 use crate::raft::{ClusterId, Member, NodeId};
 
-/// A pledge counts for this long after the last contact, so that the new cluster starts with a live quorum.
+/// A pledge counts for only this long after the last contact with its sender, so that the new
+/// cluster starts with a live quorum.
 const FRESH: Duration = Duration::from_secs(3);
 /// Raft id of the first founder. The other founders get consecutive ids.
 const FIRST_ID: NodeId = 1;
@@ -143,7 +144,8 @@ impl<L: PledgeStore> Seeker<L> {
     }
 
     fn hold(&mut self, question: &FormRequest, now: Instant) {
-        // A node's new directory replaces its old one. Dropping a pledge is always safe.
+        // If a node returns with a new data directory, drop the pledge of its old directory.
+        // Dropping a pledge is always safe.
         let member = &question.member;
         let same = |other: &Member| other.name == member.name || other.http == member.http;
         if same(&self.me) {
@@ -213,7 +215,8 @@ impl<L: PledgeStore> Seeker<L> {
             pledge,
             ..self.kept.clone()
         };
-        // Stop counting the pledges before any reply can release them.
+        // Drop the received pledges first: once a reply shows that the attempt is over, their
+        // senders may pledge to another node.
         self.held.clear();
         self.ledger.keep(&next)?;
         self.kept = next;
@@ -242,7 +245,8 @@ impl<L: PledgeStore> Seeker<L> {
         })
     }
 
-    /// Only a reply from the pledge's recipient can release the pledge.
+    /// Returns whether the attempt that this node is pledged to has ended without this node. Only a
+    /// reply from the pledge's recipient can prove that.
     fn is_released(&self, replies: &[Reply]) -> bool {
         let pledge = &self.kept.pledge;
         replies
@@ -274,8 +278,8 @@ impl<L: PledgeStore> Seeker<L> {
             .collect()
     }
 
-    /// Returns true if enough nodes replied to form a cluster. Pledging earlier could tie this directory to one that is
-    /// later abandoned.
+    /// Returns true if enough nodes replied to form a cluster. A node that pledged earlier could
+    /// wait forever for a recipient that has been shut down for good.
     fn could_form(&self, replies: &[Reply]) -> bool {
         let here = replies.iter().filter(|reply| {
             matches!(&reply.state, FormationState::Seeking { group, .. } if *group == self.group)
@@ -287,7 +291,8 @@ impl<L: PledgeStore> Seeker<L> {
         here.count() + 1 >= needed
     }
 
-    /// Returns a pledge to the lowest-sorting node that leads an attempt, if it sorts before this node.
+    /// Returns a pledge to the lowest-sorting node that leads an attempt, if it sorts before this
+    /// node.
     fn better_leader(&self, replies: &[Reply]) -> Option<Pledge> {
         if !self.could_form(replies) {
             return None;
@@ -304,7 +309,7 @@ impl<L: PledgeStore> Seeker<L> {
             };
             let directory = reply.from.filter(|_| *group == self.group)?;
             let key = self.key(directory, &reply.member);
-            // With a list, only the first node may receive pledges.
+            // With a fixed address list, only the first node in the list may receive pledges.
             let may_lead = match &self.group {
                 Group::List(list) => list.first() == Some(&normalised(&reply.member.http)),
                 Group::Environment { .. } => true,

@@ -30,10 +30,10 @@ impl SharedDisk {
     fn write(&self, write: impl FnOnce(&mut SeekerDisk)) -> io::Result<()> {
         let mut disk = self.0.lock().unwrap();
         match std::mem::take(&mut disk.fault) {
-            1 => return Err(io::Error::other("cut off before")),
+            1 => return Err(io::Error::other("crashed before the write")),
             2 => {
                 write(&mut disk);
-                return Err(io::Error::other("cut off after"));
+                return Err(io::Error::other("crashed after the write"));
             }
             _ => write(&mut disk),
         }
@@ -289,7 +289,8 @@ impl FormationSim {
     }
 }
 
-/// Runs with up to `2 × expect - 1` directories, so that there must be one cluster.
+/// Simulates a bootstrap with at most `2 × expect - 1` data directories, too few for two clusters,
+/// and checks that no second cluster forms.
 fn one_cluster(seed: u64) {
     let mut random = Xorshift::new(seed.rotate_left(32));
     let expect = 2 + random.below(3);
@@ -392,10 +393,10 @@ fn a_pledge_counts_only_in_its_attempt_and_its_group() {
     let step = a.decide(&[], late).unwrap();
     assert!(
         matches!(step, SeekerStep::Wait(_)),
-        "{step:?}: heard too long ago"
+        "{step:?}: the pledge is too old to count"
     );
     let SeekerStep::Found(founding) = a.decide(&[], now).unwrap() else {
-        panic!("two of two");
+        panic!("both expected nodes are ready, but no cluster was formed");
     };
     let ids: Vec<_> = founding
         .founders

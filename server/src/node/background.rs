@@ -1,5 +1,5 @@
-//! Background tasks of every node: log state changes, maintain the membership, build snapshots, advance log time
-//! and renew lock sessions.
+//! Background tasks of every node: log state changes, maintain the membership, build snapshots,
+//! advance log time and renew lock sessions.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -52,9 +52,9 @@ impl BackgroundTasks {
     }
 }
 
-/// Sends the leader's heartbeats and samples follower and apply progress. This is a separate task because a
-/// membership change can block the others. openraft's own heartbeats are too rare: their interval is also their
-/// timeout.
+/// Sends the leader's heartbeats and samples follower and apply progress. This is a separate task
+/// because a membership change can block the `duties` task. openraft's own heartbeats are too rare,
+/// because it uses one setting for both their interval and their timeout.
 async fn keep_beating(node: Node) {
     let consensus = &node.0.consensus;
     loop {
@@ -162,7 +162,8 @@ struct LoggedStatus {
 /// Log retention limits.
 struct LogRetention {
     near: LogReach,
-    /// Applies while a member needs older entries. Still bounded, because the member may never catch up.
+    /// The larger limit, used instead of `near` while a member needs older entries. It is still
+    /// finite, because the member may never catch up.
     far: LogReach,
 }
 
@@ -279,7 +280,8 @@ impl Node {
         let far = reach.far.note(index, bytes, PATIENCE * keep);
         let progress = self.0.consensus.progress();
         let mut upto = near.min(progress.snapshot);
-        // Raft would defer the purge, and would not accept a lower index afterwards.
+        // Purge less while a reachable follower still needs these entries. openraft would only
+        // postpone the purge, and a requested purge index cannot be lowered later.
         let consensus = &self.0.consensus;
         let is_wanted = consensus.followers().iter().any(|follower| {
             let id = follower.id;

@@ -12,13 +12,15 @@ use crate::clock;
 use crate::runtime;
 use crate::storage::SnapshotFile;
 
-/// Maximum concurrent backups. Each keeps its snapshot file open, even after a newer snapshot replaces it.
+/// Maximum concurrent backups. Each keeps its snapshot file open, even after a newer snapshot
+/// replaces it.
 pub(super) const AT_ONCE: usize = 4;
-/// Bytes of each backup held in memory.
+/// Size of the chunks in which a backup is read, which bounds its memory use.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Longest wait for the snapshot.
 const BUILD: Duration = Duration::from_secs(60);
-/// Raft ignores a snapshot request while it is building one, so the request is repeated at this interval.
+/// Raft ignores a snapshot request while it is building one, so the request is repeated at this
+/// interval.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -84,7 +86,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `DiskFull` if the snapshot does not fit. Also fails if Raft has stopped or the build takes over 60 s.
+    /// `DiskFull` if the snapshot does not fit. Also fails if Raft has stopped or the build takes
+    /// over 60 s.
     pub async fn snapshot(&self) -> Result<u64, ServiceError> {
         let consensus = &self.0.consensus;
         let wanted = consensus.published().position().applied_index;

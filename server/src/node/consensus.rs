@@ -1,5 +1,5 @@
-//! The service's interface to Raft: proposals, read indexes, leadership and membership. The rest of `node` never sees
-//! openraft's types or errors.
+//! The service's interface to Raft: proposals, read indexes, leadership and membership. The rest of
+//! `node` never sees openraft's types or errors.
 
 mod changes;
 mod facts;
@@ -72,7 +72,7 @@ pub(super) enum ProposeError {
     Refused(String),
 }
 
-/// Why no read index was obtained. Reads have no effect, so all can be retried.
+/// Why no read index was obtained. Reads have no effect, so a retry is always safe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadError {
     NotLeader,
@@ -96,7 +96,7 @@ pub struct Consensus {
     round_trips: RoundTrips,
     first_quorum: Arc<Mutex<silence::FirstQuorum>>,
     facts: Arc<ArcSwap<Facts>>,
-    /// Held while the facts are replaced, so that older ones never replace newer ones.
+    /// Held while `facts` is rebuilt, so that an older value never overwrites a newer one.
     refreshing: Arc<Mutex<()>>,
     /// Raft's metrics channel has closed, possibly because Raft panicked.
     ended: Arc<AtomicBool>,
@@ -139,14 +139,15 @@ impl Consensus {
         this
     }
 
-    /// Limits the lease to what the voters grant, derived from `round_trips`.
+    /// Sets the members' `-round-trip` values, from which each voter's lease is computed.
     #[must_use]
     pub fn among(mut self, round_trips: RoundTrips) -> Self {
         self.round_trips = round_trips;
         self
     }
 
-    /// Returns the shortest lease among the voters: for this long, all of them refuse to elect another leader.
+    /// Returns the shortest lease among the voters: for this long, all of them refuse to elect
+    /// another leader.
     pub(super) fn common_lease(&self) -> Duration {
         self.fold_leases(Duration::min)
     }
@@ -178,7 +179,8 @@ impl Consensus {
         &self.disk
     }
 
-    /// Returns whether a member has disk space for entries, according to its last report to this leader.
+    /// Returns whether a member has disk space for entries, according to its last report to this
+    /// leader.
     pub(super) fn has_room(&self, id: NodeId) -> bool {
         if id == self.id {
             return self.disk.state() == DiskState::Ok;
@@ -208,13 +210,13 @@ impl Consensus {
         self.facts.load().role
     }
 
-    /// Returns the published state.
+    /// Returns the applied state that the state machine publishes to readers.
     #[must_use]
     pub fn published(&self) -> &PublishedState {
         &self.published
     }
 
-    /// Waits for leadership, term or membership to change, then refreshes the facts.
+    /// Waits for leadership, term or membership to change, then rebuilds `Facts`.
     ///
     /// Returns false when Raft has stopped.
     pub(super) async fn next_facts(&self, changes: &mut FactChanges) -> bool {
@@ -231,7 +233,7 @@ impl Consensus {
         self.raft.server_metrics()
     }
 
-    /// Rebuilds the facts from Raft's current metrics.
+    /// Rebuilds the cached `Facts` from Raft's current metrics.
     pub(super) fn refresh_facts(&self) {
         let _order = self.refreshing.lock();
         let metrics = self.raft.server_metrics().borrow_watched().clone();
@@ -319,10 +321,10 @@ impl Consensus {
             .collect()
     }
 
-    /// Returns the time since the last quorum-acknowledged round started.
+    /// Returns the time since the start of the last heartbeat round that a quorum acknowledged.
     ///
-    /// `None` unless this node is the leader and has committed an entry of its own term. Until then its commit
-    /// index may lag behind a previous leader's (Raft §5.4.2, §8).
+    /// `None` unless this node is the leader and has committed an entry of its own term. Until then
+    /// its commit index may lag behind a previous leader's (Raft §5.4.2, §8).
     #[must_use]
     pub fn quorum_age(&self) -> Option<Duration> {
         self.quorum().map(|(_, age)| age)
@@ -412,11 +414,12 @@ impl Consensus {
         }
     }
 
-    /// Returns the log index that a state must have applied to satisfy `level` as of this call. This node has
-    /// applied the index on return.
+    /// Returns the log index that a state must have applied to satisfy `level` as of this call.
+    /// This node has applied the index on return.
     ///
-    /// Read index: Raft dissertation §6.4. At `default`, a quorum acknowledgement younger than half a lease
-    /// replaces the round. The other half is the margin for clock drift.
+    /// Read index: Raft dissertation §6.4. At `default`, a quorum acknowledgement younger than half
+    /// a lease makes a new heartbeat round unnecessary. The other half of the lease is the margin
+    /// for clock drift.
     pub async fn read_index(&self, level: ReadLevel) -> Result<u64, ReadError> {
         let policy: LinearizerOption = match level {
             ReadLevel::Stale => return Ok(0),

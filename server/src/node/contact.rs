@@ -1,15 +1,17 @@
 //! Bounds the staleness of a follower's state (`Conclave-Last-Contact`).
 //!
-//! Each heartbeat carries the age of the leader's latest quorum round and the leader's applied index. A state that
-//! includes this index was current when the round began, because no newer leader can have committed anything by
-//! then. The newest heartbeat whose index is applied therefore bounds the staleness.
+//! Each heartbeat carries the age of the leader's latest quorum round and the leader's applied
+//! index. A state that includes this index was current when the round began, because no newer
+//! leader can have committed anything by then. The newest heartbeat whose index is applied
+//! therefore bounds the staleness.
 //!
-//! A frozen process or a partition can delay a heartbeat indefinitely, so its arrival time proves nothing. Instead,
-//! the heartbeat carries the time since the leader received the previous reply. The follower adds that to the time
-//! it sent the reply, which gives the earliest possible send time. The bound thus includes the network delay.
+//! A frozen process or a partition can delay a heartbeat indefinitely, so its arrival time proves
+//! nothing. Instead, the heartbeat carries the time since the leader received the previous reply.
+//! The follower adds that to the time it sent the reply, which gives the earliest possible send
+//! time. The bound thus includes the network delay.
 //!
-//! A leader records its own rounds too: once deposed, it may serve `stale` reads before any contact with its
-//! successor.
+//! A leader records its own rounds too: once deposed, it may serve `stale` reads before any contact
+//! with its successor.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock;
 
-/// Maximum heartbeats kept whose index is not yet known to be applied.
+/// Maximum number of heartbeats kept while this node has yet to apply their `covers` index.
 const REMEMBERED: usize = 128;
 
 /// A leader's guarantee of how fresh its state is.
@@ -28,7 +30,7 @@ const REMEMBERED: usize = 128;
 pub struct Freshness {
     /// Time since the start of the last round that a quorum answered.
     pub quorum_age: Duration,
-    /// Everything acknowledged before that round began is at or below this log index.
+    /// Every write acknowledged before that round began is at or below this log index.
     pub covers: u64,
 }
 
@@ -51,7 +53,8 @@ pub struct BeatSender {
 impl BeatSender {
     /// Builds the data for the next heartbeat.
     pub fn next(&self, freshness: impl FnOnce() -> Option<Freshness>) -> Beat {
-        // Read the clock first, so that the guarantee is not older than the reported send time.
+        // Read the clock first. The follower subtracts `quorum_age` from the send time, so a later
+        // send time would make its state look fresher than it is.
         let since_reply = self.replied.map(clock::since);
         Beat {
             since_reply,
@@ -102,7 +105,7 @@ struct ContactInner {
     commit_index: u64,
     /// Start of the newest round whose index is known to be applied.
     covered: Option<Instant>,
-    /// Later rounds, oldest first.
+    /// Rounds whose index is not yet known to be applied, oldest first.
     ahead: VecDeque<ReceivedBeat>,
 }
 
@@ -124,8 +127,9 @@ impl Contact {
         let Some(round_began) = sent.checked_sub(freshness.quorum_age) else {
             return;
         };
-        // Keep the oldest heartbeat, so that a lagging state eventually reaches a recorded index. Keep the newest for a
-        // state that is up to date but has not been read for a long time.
+        // Evict the second oldest heartbeat. A lagging node needs the oldest, or it might never
+        // reach a recorded index. An up-to-date node needs the newest; its queue also fills up when
+        // it serves no reads for a long time.
         if inner.ahead.len() == REMEMBERED {
             inner.ahead.remove(1);
         }
@@ -135,8 +139,9 @@ impl Contact {
         });
     }
 
-    /// Records this leader's last quorum round, whose age was read at `asked` or later. After a leader change, the
-    /// round bounds this node's staleness until the first contact with the new leader.
+    /// Records this leader's last quorum round, whose age was read at `asked` or later. After a
+    /// leader change, the round bounds this node's staleness until the first contact with the new
+    /// leader.
     pub(super) fn led(&self, asked: Instant, freshness: Freshness) {
         // The covered index came from this node's state, so it is already applied.
         let round_began = asked.checked_sub(freshness.quorum_age);
@@ -217,7 +222,7 @@ mod tests {
         let (mut leader, mut follower) = (BeatSender::default(), BeatReceiver::default());
         let contact = Contact::default();
         follower.received(leader.next(|| Some(freshness(0, 10))), &contact);
-        assert_eq!(contact.age(10), None, "it may have been sent at any time");
+        assert_eq!(contact.age(10), None, "the send time is unknown");
         follower.replying();
         leader.replied();
         follower.received(leader.next(|| Some(freshness(0, 10))), &contact);
@@ -255,6 +260,9 @@ mod tests {
         assert_eq!(contact.0.lock().ahead.len(), REMEMBERED);
         let age = |applied| contact.age(applied).expect("the oldest is remembered");
         assert!(age(1_500) >= Duration::from_secs(1_000));
-        assert!(age(1_999) < Duration::from_secs(2), "and so are the newest");
+        assert!(
+            age(1_999) < Duration::from_secs(2),
+            "the newest is kept too"
+        );
     }
 }

@@ -1,9 +1,9 @@
-//! How the leader handles full disks. A write needs space on the leader and on a majority. A leader with a full
-//! disk transfers leadership to a voter with space. If that is impossible, nothing is proposed and TTLs pause until
-//! space is freed.
+//! How the leader handles full disks. A write needs space on the leader and on a majority. A leader
+//! with a full disk transfers leadership to a voter with space. If that is impossible, nothing is
+//! proposed and TTLs pause until space is freed.
 //!
-//! Followers report low disk space in heartbeat replies, long before they refuse entries. So the leader refuses
-//! writes first, and entries that it has already proposed still replicate.
+//! Followers report low disk space in heartbeat replies, long before they refuse entries. So the
+//! leader refuses writes first, and entries that it has already proposed still replicate.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

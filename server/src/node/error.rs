@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::RequestId;
 
-/// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2). This type crosses
-/// the peer protocol, so variants are only appended.
+/// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2).
+/// This type crosses the peer protocol, so new variants must be added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ServiceError {
     #[error("{0}")]
@@ -23,7 +23,7 @@ pub enum ServiceError {
         request_id: RequestId,
         reason: String,
     },
-    /// The node did not reach `requested` within the request's wait.
+    /// The node did not apply log index `requested` before the request timed out.
     #[error(
         "this node has not caught up: its applied index is {applied}, the request needs {requested}"
     )]

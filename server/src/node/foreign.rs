@@ -1,5 +1,5 @@
-//! Tracks nodes of other clusters that dial this node. This means that an address was reused, so the status lists
-//! them.
+//! Tracks nodes of other clusters that dial this node. This means that an address was reused, so
+//! the status lists them.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

@@ -19,12 +19,13 @@ const TRANSFER_WAIT: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Transfers leadership to the named voter, or to the most up-to-date one. Returns the new leader's name.
+    /// Transfers leadership to the named voter, or to the most up-to-date one. Returns the new
+    /// leader's name.
     ///
     /// # Errors
     ///
-    /// `MemberNotFound`, or `MembershipConflict` when no voter can take over. `NoLeader` when the transfer times
-    /// out: writes are then refused until the next election.
+    /// `MemberNotFound`, or `MembershipConflict` when no voter can take over. `NoLeader` when the
+    /// transfer times out: writes are then refused until the next election.
     pub async fn transfer_leader(&self, to: Option<String>) -> Result<String, ServiceError> {
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
@@ -64,7 +65,7 @@ impl Node {
                 false => Ok(voter),
             };
         }
-        // An unreachable voter may have the highest match index too.
+        // Skip unreachable voters, even if they have the highest match index.
         let answers = |ack: Option<Duration>| ack.is_some_and(|age| age < lease);
         let voters = self.0.consensus.followers().into_iter();
         voters
@@ -114,7 +115,8 @@ impl Node {
         self.hand_over(facts, target).await
     }
 
-    /// Transfers leadership before shutdown, unless no other voter is running, as when the whole cluster stops.
+    /// Transfers leadership before shutdown, unless no other voter is running, as when the whole
+    /// cluster stops.
     pub async fn hand_over_to_stop(&self) {
         let facts = self.facts();
         if !self.is_leader(&facts) || facts.voters.len() < 2 {

@@ -25,8 +25,8 @@ pub struct ClusterSample {
 }
 
 impl Node {
-    /// Returns the cluster status. A separate task collects it: a watcher whose client does not read is not polled,
-    /// and would block the other watchers.
+    /// Returns the cluster status. A separate task collects it: a watcher whose client does not
+    /// read is not polled, and would block the other watchers.
     pub(super) fn heartbeat(&self) -> BoxFuture<'static, Arc<ClusterSample>> {
         let (sender, heartbeat) = oneshot::channel();
         let node = self.clone();

@@ -1,7 +1,7 @@
 //! History reads: a key's earlier versions, and its value at a revision or time.
 //!
-//! History is local to each node (`history`). The read level decides how fresh a result is; the node's retention
-//! decides how far back it goes.
+//! History is local to each node (`history`). The read level decides how fresh a result is; the
+//! node's retention decides how far back it goes.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -65,12 +65,13 @@ impl Node {
         drop(self.0.history.history.set(history));
     }
 
-    /// Returns a key's changes, newest first, optionally only those before revision `before`. `None` for a key that
-    /// neither exists nor has history.
+    /// Returns a key's changes, newest first, optionally only those before revision `before`.
+    /// `None` for a key that neither exists nor has history.
     ///
     /// # Errors
     ///
-    /// As [`Self::get`]; `RevisionGone` when this node keeps no history; `Overloaded`; `TooFarBack`. Cancel safe.
+    /// As [`Self::get`]; `RevisionGone` when this node keeps no history; `Overloaded`;
+    /// `TooFarBack`. Cancel safe.
     pub async fn versions(
         &self,
         options: &ReadOptions,
@@ -96,8 +97,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// As [`Self::get`]; `RevisionGone` when this node no longer has that version; `NotCaughtUp` for a future revision;
-    /// `Overloaded`; `TooFarBack`. Cancel safe.
+    /// As [`Self::get`]; `RevisionGone` when this node no longer has that version; `NotCaughtUp`
+    /// for a future revision; `Overloaded`; `TooFarBack`. Cancel safe.
     pub async fn get_historical(
         &self,
         options: &ReadOptions,

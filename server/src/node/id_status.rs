@@ -1,8 +1,8 @@
-//! Detects that this node was removed. A removed node may never receive the entry that removed it, so a node
-//! without leader contact queries its peers.
+//! Detects that this node was removed. A removed node may never receive the entry that removed it,
+//! so a node without leader contact queries its peers.
 //!
-//! Only a leader with a quorum confirms a removal, and only while no member is being added. Ids are never reused
-//! (invariant 10), so the answer is final.
+//! Only a leader with a quorum confirms a removal, and only while no member is being added. Ids are
+//! never reused (invariant 10), so the answer is final.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -35,7 +35,8 @@ impl Node {
         self.0.removed.load(Ordering::SeqCst)
     }
 
-    /// Asks the peers whether this node is still a member. `confirmations` counts consecutive `Removed` results.
+    /// Asks the peers whether this node is still a member. `confirmations` counts consecutive
+    /// `Removed` results.
     pub(super) async fn query_own_membership(&self, confirmations: &mut u8) {
         let (me, facts) = (self.0.consensus.id(), self.0.consensus.facts());
         let others = facts.members.keys().copied().filter(|id| *id != me);
@@ -79,8 +80,8 @@ impl Node {
         }
     }
 
-    /// Marks this node as removed: it stops campaigning and serves only `stale` reads. Returns false if already
-    /// marked.
+    /// Marks this node as removed: it stops campaigning and serves only `stale` reads. Returns
+    /// false if already marked.
     fn retire(&self) -> bool {
         if self.0.removed.swap(true, Ordering::SeqCst) {
             return false;
@@ -117,7 +118,8 @@ impl Node {
     }
 
     async fn local_member_state(&self, id: NodeId) -> IdStatus {
-        // A member that is being added has its id before it is in the membership.
+        // While a membership change is running, `id` may belong to a joining node that is not in
+        // the membership yet. That node must not be reported as removed.
         let Ok(_turn) = self.0.membership.try_lock() else {
             return IdStatus::Unsure;
         };

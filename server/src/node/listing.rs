@@ -1,7 +1,7 @@
 //! Pinned state views, so that all pages of a listing come from the same revision.
 //!
-//! Defines the page cursor and which revisions stay pinned. Pins are local and in memory: a restart loses them, and
-//! another node accepts a cursor only while it is at the same revision.
+//! Defines the page cursor and which revisions stay pinned. Pins are local and in memory: a restart
+//! loses them, and another node accepts a cursor only while it is at the same revision.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use super::{Answer, AnswerMeta, StateView};
 
 /// Maximum views kept; the least recently used is evicted.
 pub const PINS: usize = 64;
-/// Time after its last use that a view is kept.
+/// How long a view stays pinned after its last use.
 pub const PIN_TTL: Duration = Duration::from_secs(60);
 
 const CURSOR_FORMAT: u8 = 1;
@@ -70,7 +70,8 @@ struct Pin {
 }
 
 impl Pins {
-    /// Keeps the view of a listing's first page, which was read after `now`.
+    /// Pins the view that a listing's first page was read from. `now` must be taken before that
+    /// read, so that later pages never understate the view's age.
     pub fn keep(&self, answer: &Answer<Arc<StateView>>, now: Instant) {
         let revision = answer.value.state.revision();
         let mut pins = self.lock();
@@ -106,8 +107,8 @@ impl Pins {
         })
     }
 
-    /// Drops the views that have not been used for [`PIN_TTL`]. May block: dropping the last reference to a view frees
-    /// all data overwritten since the view was taken.
+    /// Drops the views that have not been used for [`PIN_TTL`]. May block: dropping the last
+    /// reference to a view frees all data overwritten since the view was taken.
     pub fn sweep(&self, now: Instant) {
         let is_unused = |pin: &mut Pin| now.saturating_duration_since(pin.used_at) >= PIN_TTL;
         let unused: Vec<_> = self.lock().extract_if(.., is_unused).collect();
@@ -210,7 +211,7 @@ mod tests {
         assert_eq!(pins.len(), PINS);
         assert!(
             pins.find(0, start + Duration::from_secs(2)).is_some(),
-            "it was used"
+            "a recently used view is not evicted"
         );
         assert!(pins.find(1, start + Duration::from_secs(2)).is_none());
     }

@@ -1,8 +1,9 @@
-//! Locks as this node serves them: waiting for a grant, and claims that live as long as a connection.
+//! Serves lock requests: waits for grants and renews lock sessions for connected clients.
 //!
-//! A claim is a holder's or waiter's session. The queue is replicated state, and waiters watch it for changes. The
-//! serving node renews the claims of its open connections in batches, through the leader. If the node dies, they
-//! expire by TTL. A partitioned node reports a claim as lost as soon as it may have expired.
+//! A claim is a holder's or waiter's session. The queue is replicated state, and waiters watch it
+//! for changes. The serving node renews the claims of its open connections in batches, through the
+//! leader. If the node dies, they expire by TTL. A partitioned node reports a claim as lost as soon
+//! as it may have expired.
 
 mod hold;
 
@@ -29,7 +30,7 @@ const IDLE: Duration = Duration::from_secs(1);
 const TOGETHER: Duration = Duration::from_millis(50);
 /// Pause before a renewal or a release that found no leader is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
-/// Changes read per batch when tracking claims.
+/// Maximum number and total size of the changes that `follow_claims` reads at once.
 const TAKE: usize = 256;
 const TAKE_BYTES: usize = 256 << 10;
 
@@ -60,7 +61,8 @@ struct RenewedClaim {
     ttl: Duration,
     /// When the next renewal is due.
     due: Instant,
-    /// The claim cannot expire earlier than one TTL after this time.
+    /// When the last successful acquire or renewal was sent. The claim lasts at least one TTL from
+    /// then.
     confirmed: Instant,
     claim_state: watch::Sender<ClaimState>,
 }
@@ -90,8 +92,8 @@ impl RenewalGuard {
         self.claim_state.has_changed().is_err()
     }
 
-    /// Returns the time from which the claim is guaranteed to last one TTL, or `None` if a later request has taken over
-    /// renewing it.
+    /// Returns the time from which the claim is guaranteed to last one TTL, or `None` if a later
+    /// request has taken over renewing it.
     fn confirmed(&self) -> Option<Instant> {
         let claims = self.keeper.claims.lock();
         let kept = claims.get(&self.session);
@@ -119,7 +121,7 @@ pub struct ClaimRequest {
     pub lock: LockName,
     pub owner: Arc<str>,
     pub ttl_ms: u64,
-    /// An earlier claim, which keeps its queue position or fencing token.
+    /// The session of an existing claim to resume, keeping its queue position or fencing token.
     pub session: Option<SessionId>,
     /// How long to wait in the queue; zero never queues.
     pub wait: Duration,
@@ -128,9 +130,9 @@ pub struct ClaimRequest {
 impl Node {
     /// Claims a lock and waits for the grant.
     ///
-    /// Returns `LockGranted`, or `LockQueued` on timeout, in which case the claim stays in the queue for its TTL.
-    /// `frame` carries the request id, the client's label and the routing; its operation is not used. A dropped future
-    /// leaves the claim in the queue until its TTL expires.
+    /// Returns `LockGranted`, or `LockQueued` on timeout, in which case the claim stays in the
+    /// queue for its TTL. `frame` carries the request id, the client's label and the routing; its
+    /// operation is not used. A dropped future leaves the claim in the queue until its TTL expires.
     ///
     /// # Errors
     ///
@@ -163,7 +165,8 @@ impl Node {
             if is_fresh {
                 let mut keeping =
                     self.keep(lock.clone(), session, ttl, confirmed, ClaimState::Waiting);
-                // The local view may be stale. The renewal below returns the real state and restarts the TTL.
+                // The local view may be stale. The renewal below returns the real state and
+                // restarts the TTL.
                 let (Ok(_) | Err(runtime::Elapsed)) =
                     runtime::timeout(left, keeping.changed(ClaimState::Waiting)).await;
                 is_last = keeping.is_superseded();
@@ -173,8 +176,8 @@ impl Node {
             match self.as_it_stands(&lock, session, &answer.meta).await {
                 Ok(now) if is_last => return Ok(now),
                 Ok(now) => (answer, confirmed) = (now, asked),
-                // Retry, then report the claim as queued: the client needs its session, even if it may have
-                // expired.
+                // The renewal failed. Retry for up to one TTL, then return `LockQueued` anyway: the
+                // client needs the session id, even if the claim may have expired.
                 Err(error) if matches!(answer.value, Outcome::LockQueued { .. }) => {
                     let is_removed = matches!(error, ServiceError::Removed);
                     if is_last || is_removed || clock::since(confirmed) >= ttl {
@@ -211,7 +214,8 @@ impl Node {
         Ok(now)
     }
 
-    /// Starts renewing a claim. `first` is its initial state, which this node may not have applied yet.
+    /// Starts renewing a claim. `first` is its initial state, which this node may not have applied
+    /// yet.
     fn keep(
         &self,
         lock: LockName,
@@ -314,7 +318,8 @@ pub(super) async fn follow_claims(node: Node) {
     }
 }
 
-/// Ignores `Queued`: a claim is registered only after it was queued or granted, so that change is always outdated.
+/// Returns a claim's state after a change. Ignores `Queued`: this node tracks a claim only after it
+/// was queued or granted, so that change is always outdated.
 fn claim_state_after(change: &ClaimChange) -> Option<ClaimState> {
     match change.kind {
         LockChangeKind::Queued => None,
@@ -331,7 +336,8 @@ pub(super) async fn keep_claims(node: Node) {
     loop {
         let (due, next) = node.0.keeper.take_due();
         for batch in due.chunks(limits::CLAIMS_PER_RENEWAL) {
-            // Detached, so that a slow renewal does not delay the others. The write timeout bounds it.
+            // Detached, so that a slow renewal does not delay the others. The write timeout bounds
+            // it.
             runtime::detach(renew(node.clone(), batch.to_vec()));
         }
         let wait = next.clamp(TOGETHER, IDLE);
@@ -346,7 +352,8 @@ impl ClaimRenewer {
         let now = clock::now();
         let (mut due, mut next) = (Vec::new(), IDLE);
         for (session, kept) in self.claims.lock().iter_mut() {
-            // Notify the client before the claim expires, allowing for a late next check.
+            // Report the claim as lost slightly early, so that the client is notified before the
+            // claim expires even if the next check runs late.
             let lost_at = kept.confirmed + kept.ttl.saturating_sub(2 * TOGETHER);
             if lost_at <= now {
                 kept.note(ClaimState::Lost);
@@ -395,7 +402,7 @@ async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
         Ok(answer) => {
             tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal");
         }
-        // The renewal is retried before the TTL ends; after that the claims count as lost.
+        // `keep_claims` retries. A claim counts as lost if no renewal succeeds within its TTL.
         Err(error) => tracing::debug!(%error, "lock sessions were not renewed: {error}"),
     }
 }

@@ -6,14 +6,16 @@ use parking_lot::Mutex;
 
 use crate::clock;
 
-/// A leader's log time: the last applied log time plus the monotonic time since. Wall clock jumps have no effect,
-/// and a new leader continues from the log.
+/// A leader's log time: the last applied log time plus the monotonic time since. Wall clock jumps
+/// have no effect, and a new leader continues from the log.
 ///
-/// The clock pauses while nothing can be committed (no quorum, full disks), because clients cannot renew TTLs then.
+/// The clock pauses while nothing can be committed (no quorum, full disks), because clients cannot
+/// renew TTLs then.
 #[derive(Debug, Default)]
 pub(super) struct LogClock(Mutex<Option<Base>>);
 
-/// How far log time may run ahead of the last applied log time, in milliseconds: twice the tick interval.
+/// How far log time may run ahead of the last applied log time, in milliseconds: twice the tick
+/// interval.
 const MOST_AHEAD_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -24,8 +26,8 @@ struct Base {
 }
 
 impl LogClock {
-    /// Returns the log time for a proposal in `term`; the result never decreases. `applied_ms` returns the latest
-    /// applied log time.
+    /// Returns the log time for a proposal in `term`; the result never decreases. `applied_ms`
+    /// returns the latest applied log time.
     pub(super) fn now_ms(&self, term: u64, applied_ms: impl FnOnce() -> u64) -> u64 {
         let mut base = self.0.lock();
         // Read under the lock: an older reading would set the clock back.
@@ -39,7 +41,8 @@ impl LogClock {
             }),
         };
         let own = base.log_time_ms + clock::millis(now.saturating_duration_since(base.since));
-        // This node may have been elected before applying all entries committed by the previous leader.
+        // This node may have been elected before applying all entries committed by the previous
+        // leader.
         let allowed = own.clamp(applied_ms, applied_ms + MOST_AHEAD_MS);
         if allowed != own {
             (base.log_time_ms, base.since) = (allowed, now);
@@ -57,7 +60,7 @@ mod tests {
         let clock = LogClock::default();
         let first = clock.now_ms(1, || 1_000);
         assert!((1_000..1_500).contains(&first), "{first}");
-        assert!(clock.now_ms(1, || 900) < 2_000, "its own time goes on");
+        assert!(clock.now_ms(1, || 900) < 2_000, "the clock does not jump");
         let behind = clock.now_ms(1, || 9_000);
         assert!((9_000..9_500).contains(&behind), "{behind}");
         assert!((9_000..9_500).contains(&clock.now_ms(1, || 8_900)));

@@ -1,5 +1,6 @@
-//! Log retention below a snapshot, for members that are behind. openraft limits the number of entries; this module
-//! limits their bytes, because one entry can be megabytes long.
+//! Decides how much of the log to keep after a snapshot covers it, so that lagging members can
+//! catch up. openraft limits the number of entries; this module limits their total size, because
+//! one entry can be megabytes long.
 
 use std::collections::VecDeque;
 
@@ -8,7 +9,8 @@ use std::collections::VecDeque;
 pub(super) struct LogReach {
     /// Samples as (log index, total bytes applied up to that index), oldest first.
     marks: VecDeque<(u64, u64)>,
-    /// The newest index that is followed by enough retained bytes.
+    /// The highest sampled index up to which the log can be purged while still retaining `keep`
+    /// bytes.
     upto: u64,
 }
 
@@ -21,7 +23,8 @@ impl LogReach {
         }
     }
 
-    /// Records that `bytes` were applied up to `index`. Returns a purge index that retains at least `keep` bytes.
+    /// Records that `bytes` were applied up to `index`. Returns a purge index that retains at least
+    /// `keep` bytes.
     pub(super) fn note(&mut self, index: u64, bytes: u64, keep: u64) -> u64 {
         let step = keep / 8;
         if self.marks.back().is_none_or(|(_, at)| bytes > at + step) {

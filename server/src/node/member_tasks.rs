@@ -1,5 +1,5 @@
-//! The leader's background membership tasks: finish interrupted changes, promote learners, report dead members and,
-//! if configured, remove them.
+//! The leader's background membership tasks: finish interrupted changes, promote learners, report
+//! dead members and, if configured, remove them.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -24,7 +24,8 @@ const EVEN_FOR: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(super) struct LoggedMembers {
     dead: BTreeSet<NodeId>,
-    /// The even number of voters, when it began, and whether the warning was logged.
+    /// Set while the number of voters is even: that number, since when it has applied, and whether
+    /// the warning was logged.
     even: Option<(usize, Instant, bool)>,
 }
 
@@ -102,7 +103,8 @@ impl Node {
         }
     }
 
-    /// Plans the promotion of a learner that has caught up. It replaces older members with the same name.
+    /// Plans the promotion of a learner that has caught up. It replaces older members with the same
+    /// name.
     fn next_promotion(&self, facts: &Facts) -> Option<Swap> {
         let caught_up = |id: &NodeId| self.is_caught_up(*id);
         let mut learners = facts.learners().filter(|(id, _)| caught_up(id));
@@ -117,15 +119,15 @@ impl Node {
         })
     }
 
-    /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new voter would then
-    /// be one more node that must not fail.
+    /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new
+    /// voter would then be one more node that must not fail.
     fn spends_the_margin(&self, facts: &Facts, voters: &[NodeId]) -> bool {
         let needs_more = voters.len() / 2 > facts.voters.len() / 2;
         needs_more && facts.voters.iter().any(|id| !self.is_healthy(*id))
     }
 
-    /// Plans the removal of a member that has been dead for `-remove-dead-after`. An up-to-date learner replaces a
-    /// dead voter.
+    /// Plans the removal of a member that has been dead for `-remove-dead-after`. An up-to-date
+    /// learner replaces a dead voter.
     fn next_dead_removal(&self, facts: &Facts) -> Option<Swap> {
         let after = self.0.options.raft.remove_dead_after?;
         let is_dead = |id: &NodeId| self.dead_for(*id) > after;

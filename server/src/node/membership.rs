@@ -23,8 +23,8 @@ const TURN_WAIT: Duration = Duration::from_secs(10);
 const JOIN_WAIT: Duration = Duration::from_secs(25);
 
 impl Node {
-    /// Adds a member, locally or through the leader. It starts as a learner and is promoted automatically once it has
-    /// caught up.
+    /// Adds a member, locally or through the leader. It starts as a learner and is promoted
+    /// automatically once it has caught up.
     ///
     /// # Errors
     ///
@@ -110,7 +110,8 @@ impl Node {
             leader: self.0.name.to_string(),
         };
         if let Some(known) = facts.members.get(&id) {
-            // A previous leader already added the node, which has not noticed yet. Its address may have changed.
+            // A previous leader already added the node, which has not noticed yet. Its address may
+            // have changed.
             if *known != member {
                 let changed = self.0.consensus.update_member(&facts, id, member).await;
                 changed.map_err(|error| self.change_error(error))?;
@@ -145,9 +146,9 @@ impl Node {
         }
     }
 
-    /// Returns `refusal` only after confirming that this node is still the leader of the same membership: a deposed
-    /// leader's view may be outdated. A `MembershipConflict` needs no confirmation, as its cause may be a lost
-    /// quorum.
+    /// Returns `refusal` only after confirming that this node is still the leader of the same
+    /// membership: a deposed leader's view may be outdated. A `MembershipConflict` needs no
+    /// confirmation, as its cause may be a lost quorum.
     pub(super) async fn refused(&self, facts: &Facts, refusal: ServiceError) -> ServiceError {
         if matches!(refusal, ServiceError::MembershipConflict(_)) {
             return refusal;
@@ -191,7 +192,8 @@ impl Node {
         Ok(taken)
     }
 
-    /// Returns a callback that checks the dialled node's name and allocates an id, unless the node already has one.
+    /// Returns a callback that checks the dialled node's name and allocates an id, unless the node
+    /// already has one.
     fn invitation_for(&self, name: String) -> MakeInvitation {
         let this = self.clone();
         Box::new(move |member: Member, has: Option<NodeId>| {
@@ -216,7 +218,8 @@ impl Node {
         })
     }
 
-    /// Commits an unused id. Ids up to the maximum number of voters are reserved for founding members.
+    /// Allocates a new Raft id through the log. Skips ids up to the maximum number of voters, which
+    /// are reserved for founding members.
     async fn allocate_id(&self, name: &str) -> Result<NodeId, ServiceError> {
         loop {
             let proposal = self.own_proposal(Op::AllocateNode { name: name.into() });
@@ -258,9 +261,11 @@ impl Node {
         }
     }
 
-    /// Updates this node's addresses in the membership if they are outdated. Returns true once they match.
+    /// Updates this node's addresses in the membership if they are outdated. Returns true once they
+    /// match.
     ///
-    /// A leader elected while this node was down cannot reach its new address, so every member is tried in turn.
+    /// A leader elected while this node was down cannot reach its new address, so every member is
+    /// tried in turn.
     pub(super) async fn announce_addresses(&self) -> bool {
         let (id, own) = (self.0.consensus.id(), &self.0.options.member);
         let facts = self.0.consensus.facts();
@@ -279,8 +284,8 @@ impl Node {
             };
             match self.0.peers.call(*other, update, TURN_WAIT).await {
                 Ok(Ok(_)) => return true,
-                Ok(Err(error)) => tracing::debug!(%error, "addresses not announced"),
-                Err(error) => tracing::debug!(%error, "addresses not announced"),
+                Ok(Err(error)) => tracing::debug!(%error, "cannot announce the new addresses"),
+                Err(error) => tracing::debug!(%error, "cannot announce the new addresses"),
             }
         }
         false

@@ -1,5 +1,5 @@
-//! The transport-independent service behind every API: validates requests, enforces read levels, forwards to the
-//! leader.
+//! The transport-independent service behind every API: validates requests, enforces read levels,
+//! forwards to the leader.
 //!
 //! | level | waits for | served by |
 //! |---|---|---|
@@ -7,8 +7,8 @@
 //! | `default` | a quorum's answer to the leader younger than half a lease | the leader |
 //! | `consistent` | a quorum round that began after the request came, then apply | this node |
 //!
-//! A follower forwards a `default` read of one key. A `default` listing may be large, so the follower serves it
-//! locally after applying the leader's lease-based read index.
+//! A follower forwards a `default` read of one key. A `default` listing may be large, so the
+//! follower serves it locally after applying the leader's lease-based read index.
 
 mod background;
 pub mod backup;
@@ -106,9 +106,9 @@ pub struct NodeOptions {
     /// The configured name and addresses. The membership is updated to match them.
     pub member: Member,
     pub raft: RaftOptions,
-    /// Build of the dashboard, shown in the status.
+    /// Build id of the dashboard, shown in the status.
     pub ui_build: &'static str,
-    /// Only shown in the status; the HTTP layer enforces it.
+    /// The `-read-only` flag. Used here only for the status; the HTTP layer enforces it.
     pub read_only: bool,
     pub metrics: Metrics,
 }
@@ -131,13 +131,13 @@ struct NodeInner {
     proposals: Proposals,
     /// Serializes membership changes.
     membership: Mutex<()>,
-    /// The term in which this leader started a leadership transfer, or 0. The lease cannot be trusted for the rest of
-    /// that term.
+    /// The term in which this leader started a leadership transfer, or 0. The lease cannot be
+    /// trusted for the rest of that term.
     handing_over: AtomicU64,
     /// This node was removed from the cluster, which is permanent.
     removed: AtomicBool,
     foreign_peers: foreign::ForeignPeers,
-    /// Term and moment of this node's last election.
+    /// The term and time at which this node became leader; `None` while it is not the leader.
     elected: parking_lot::Mutex<Option<(u64, Instant)>>,
     /// The leader's view of its members.
     attention: parking_lot::Mutex<quorum::QuorumMonitor>,
@@ -145,7 +145,8 @@ struct NodeInner {
     commits: stalled_commits::Commits,
     started: Instant,
     request_ids: RequestIds,
-    /// The cached cluster status for stream heartbeats. The lock is held while collecting a new status.
+    /// The cached cluster status for stream heartbeats. The lock is held while collecting a new
+    /// status.
     heartbeat: Mutex<Option<Arc<heartbeat::ClusterSample>>>,
     keeper: Arc<locks::ClaimRenewer>,
     /// Limits concurrent backups.
@@ -166,7 +167,8 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Creates the service. `peers` sends requests to other members; `contact` records received heartbeats.
+    /// Creates the service. `peers` sends requests to other members; `contact` records received
+    /// heartbeats.
     #[must_use]
     pub fn new(
         options: NodeOptions,
@@ -228,8 +230,8 @@ impl Node {
         self.0.contact.clone()
     }
 
-    /// Returns the view of leadership and membership. Omits a leader after two election timeouts without contact;
-    /// openraft would report it until the next election.
+    /// Returns the view of leadership and membership. Omits a leader after two election timeouts
+    /// without contact; openraft would report it until the next election.
     fn facts(&self) -> Arc<Facts> {
         let facts = self.0.consensus.facts();
         if self.is_removed() {
@@ -263,8 +265,8 @@ impl Node {
             .is_some_and(|leader| leader.id == self.0.consensus.id())
     }
 
-    /// Longest time a request waits for a leader, or for this node to catch up. Long enough for the failover after
-    /// a leader's process has died.
+    /// Longest time a request waits for a leader, or for this node to catch up. Long enough for the
+    /// failover after a leader's process has died.
     fn leader_wait(&self) -> Duration {
         self.0.options.raft.lease() + self.0.options.raft.election_min
     }
@@ -279,11 +281,12 @@ impl Node {
         }
     }
 
-    /// Reads this node's state with a bound on its age. A leader uses its latest quorum round; other nodes use the
-    /// last recorded freshness guarantee.
+    /// Reads this node's state with a bound on its age. A leader uses its latest quorum round;
+    /// other nodes use the last recorded freshness guarantee.
     fn dated<T>(&self, read: impl FnOnce(&StateView) -> T) -> DatedRead<T> {
-        // Read the round before the state: a later round proves nothing about an earlier state. Read the clock before
-        // both, so that any pause in between adds to the age.
+        // Read the quorum round before the state: a later round does not prove that an earlier
+        // state was current. Read the clock before both, so that any pause in between adds to the
+        // age.
         let asked = clock::now();
         let leads = self.0.consensus.last_known_role() == Role::Leader;
         let round = leads.then(|| self.0.consensus.quorum()).flatten();
@@ -299,7 +302,8 @@ impl Node {
         }
     }
 
-    /// Records the latest quorum round, to bound staleness after losing leadership. Call frequently.
+    /// Records the latest quorum round, to bound staleness after losing leadership. Call
+    /// frequently.
     fn note_own_round(&self) {
         let asked = clock::now();
         if let Some(freshness) = self.0.consensus.freshness() {

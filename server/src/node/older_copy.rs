@@ -1,9 +1,9 @@
-//! Detects that this node's data directory is an older copy, for example after a virtual machine was set back to a
-//! snapshot.
+//! Detects that this node's data directory is an older copy, for example after a virtual machine
+//! was rolled back to a snapshot.
 //!
-//! The leader remembers which entries this node has confirmed. While some of them are missing here, it sends no others.
-//! The votes and confirmations that this node has given since the copy are unknown, so the node is treated like one that
-//! has lost its disk.
+//! The leader tracks which entries this node has acknowledged. If this node has lost some of them,
+//! replication to it stalls. It has also lost any votes that it cast after the copy was made, so it
+//! is treated like a node that has lost its disk.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::runtime;
 /// Interval between checks.
 const LOOK: Duration = Duration::from_secs(2);
 
-/// Entries that this node has confirmed to the leader, and that its log does not have.
+/// Entries that this node acknowledged to the leader but that are missing from its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MissingEntries {
-    /// Last log index that this node has confirmed.
+    /// The leader's match index for this node.
     pub(crate) confirmed: u64,
     /// Last index in this node's log.
     pub(crate) last: u64,
@@ -32,13 +32,15 @@ struct LeaderSample {
 }
 
 impl Node {
-    /// Waits until this node's log is found to lack entries that it has already confirmed to the leader.
+    /// Waits until this node's log is found to lack entries that it has already acknowledged to the
+    /// leader.
     pub(crate) async fn older_copy(&self) -> MissingEntries {
         let mut before: Option<LeaderSample> = None;
         loop {
             runtime::sleep(LOOK).await;
             let now = self.look().await;
-            // The index in the status may lag behind the log for a moment, but not for the whole pause.
+            // `last_log_index` may briefly lag behind the log, so compare it with the match index
+            // from the previous check.
             let last = self.status().last_log_index;
             if let (Some(before), Some(now)) = (before, now)
                 && (before.leader, before.term) == (now.leader, now.term)
@@ -52,7 +54,8 @@ impl Node {
         }
     }
 
-    /// Asks the leader which entries this node has confirmed; `None` on the leader itself.
+    /// Asks the leader for this node's match index. Returns `None` on the leader itself, or if the
+    /// query fails.
     async fn look(&self) -> Option<LeaderSample> {
         let leader = self.facts().leader.as_ref()?.id;
         let id = self.0.consensus.id();

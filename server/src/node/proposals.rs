@@ -1,7 +1,8 @@
-//! Batches proposals, so that the cost of a quorum round, its disk syncs and its task wake-ups is paid once per batch.
+//! Batches proposals, so that the cost of a quorum round, its disk syncs and its task wake-ups is
+//! paid once per batch.
 //!
-//! One batch is in flight at a time, and proposals that arrive meanwhile form the next. A single writer is never
-//! delayed, and batches grow with the number of writers.
+//! One batch is in flight at a time, and proposals that arrive meanwhile form the next. A single
+//! writer is never delayed, and batches grow with the number of writers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -16,7 +17,7 @@ use super::consensus::{AppliedProposal, ProposeError};
 use crate::runtime::{self, Elapsed, Task};
 use crate::state::Command;
 
-/// Maximum proposals queued for the next batch. Each node separately limits the total size of its own proposals.
+/// Maximum proposals queued for the next batch. `WRITE_KIB` limits their total size.
 const WAITING: usize = 65_536;
 /// Maximum proposals per batch.
 const BATCH: usize = 512;
@@ -37,7 +38,8 @@ struct QueuedProposal {
     stage: Arc<AtomicU8>,
 }
 
-/// A command's share of the memory budget for proposals. It stays reserved even if the writer gives up.
+/// A command's share of the memory budget for proposals. It stays reserved even if the writer gives
+/// up.
 pub(super) type MemoryPermit = Arc<OwnedSemaphorePermit>;
 
 /// The caller waiting for an outcome, and the memory reserved until then.
@@ -65,7 +67,8 @@ impl Proposals {
         }
     }
 
-    /// Proposes a command and waits at most `limit` for the outcome. Holds `room` until the outcome is known.
+    /// Proposes a command and waits at most `limit` for the outcome. Holds `room` until the outcome
+    /// is known.
     ///
     /// Dropping the future does not withdraw the proposal.
     pub(super) async fn propose(
@@ -278,6 +281,6 @@ mod tests {
         let limit = Duration::from_millis(1);
         let outcome = proposals.propose(command(), Some(Arc::new(room)), limit);
         assert!(outcome.await.is_err());
-        assert_eq!(all.available_permits(), 0, "the command is still there");
+        assert_eq!(all.available_permits(), 0, "the proposal is still pending");
     }
 }

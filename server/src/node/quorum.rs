@@ -11,11 +11,12 @@ use super::without_entries::StallDetector;
 use crate::clock;
 use crate::raft::NodeId;
 
-/// A member that has not responded to the leader for this long is reported as dead, and a new node with the same name
-/// may replace it.
+/// A member that has not responded to the leader for this long is reported as dead, and a new node
+/// with the same name may replace it.
 pub(super) const SILENT: Duration = Duration::from_secs(10);
 
-/// A longer gap between checks means that the leader was frozen, so its observations start over.
+/// A longer gap between checks means that the leader was frozen, so the time for which it has had a
+/// quorum restarts from zero.
 const LOOKED_AWAY: Duration = Duration::from_secs(2);
 
 /// Time after an election during which the followers' health and progress may be unknown.
@@ -83,16 +84,16 @@ impl Node {
         }
     }
 
-    /// Returns how long a member has been unreachable while this leader had a quorum. Removal and replacement use
-    /// this, so that the leader's own isolation does not count against a member.
+    /// Returns how long a member has been unreachable while this leader had a quorum. Removal and
+    /// replacement use this, so that the leader's own isolation does not count against a member.
     pub(super) fn dead_for(&self, id: NodeId) -> Duration {
         let quorum = self.0.attention.lock().quorum;
         let quorum_for = quorum.map_or(Duration::ZERO, clock::since);
         self.silence(id).min(quorum_for)
     }
 
-    /// Returns the time since a member's last response, this leader's election or the member's joining, whichever
-    /// is latest. Zero on a non-leader and for this node itself.
+    /// Returns the time since a member's last response, this leader's election or the member's
+    /// joining, whichever is latest. Zero on a non-leader and for this node itself.
     pub(super) fn silence(&self, id: NodeId) -> Duration {
         let led_for = self.led_for();
         if id == self.0.consensus.id() {
@@ -137,8 +138,8 @@ impl Node {
         self.0.recent_log.lock().note(bytes, index, clock::now());
     }
 
-    /// Returns whether a follower is nearly up to date and needs no snapshot. The size of its lag is unknown until
-    /// this leader has applied an entry of its own term.
+    /// Returns whether a follower is nearly up to date and needs no snapshot. The size of its lag
+    /// is unknown until this leader has applied an entry of its own term.
     fn has_the_log(&self, follower: &Follower) -> bool {
         let (consensus, matched) = (&self.0.consensus, follower.match_index);
         let progress = consensus.progress();
@@ -149,8 +150,8 @@ impl Node {
         matched >= progress.last_log || matched >= progress.purged && lacks_little
     }
 
-    /// Returns whether a follower lags too far to help commit soon, or receives no entries. A new leader does not
-    /// count followers of unknown progress as behind.
+    /// Returns whether a follower lags too far to help commit soon, or receives no entries. A new
+    /// leader does not count followers of unknown progress as behind.
     pub(super) fn is_behind(&self, follower: &Follower) -> bool {
         let is_known = follower.match_index > 0 && self.has_applied_own();
         (is_known || !self.is_new()) && !self.has_the_log(follower)
@@ -176,7 +177,8 @@ impl Node {
             .any(|f| f.id == id && f.last_ack.is_some_and(|age| age < lease) && self.has_the_log(f))
     }
 
-    /// Returns whether a majority of `voters` is reachable and up to date, so that writes would commit at once.
+    /// Returns whether a majority of `voters` is reachable and up to date, so that writes would
+    /// commit at once.
     pub(super) fn can_commit(&self, voters: &[NodeId]) -> bool {
         let me = self.0.consensus.id();
         let able = voters
@@ -256,7 +258,7 @@ mod tests {
         attention.look(&facts, true, at(11));
         assert_eq!(attention.quorum, Some(at(11)));
         attention.look(&facts, true, at(20));
-        assert_eq!(attention.quorum, Some(at(20)), "it was frozen");
+        assert_eq!(attention.quorum, Some(at(20)), "leader was frozen");
         let next = Facts { term: 4, ..facts };
         attention.look(&next, true, at(21));
         assert_eq!(attention.quorum, Some(at(21)), "another term");

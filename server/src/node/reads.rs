@@ -18,13 +18,14 @@ use crate::runtime::{self, Elapsed};
 use crate::state::{Key, Record, StateView};
 
 impl Node {
-    /// Reads one key. A follower forwards `default` reads to the leader. With a full disk it also forwards
-    /// `consistent` reads, because it cannot catch up to the read index.
+    /// Reads one key. A follower forwards `default` reads to the leader. With a full disk it also
+    /// forwards `consistent` reads, because it cannot catch up to the read index.
     ///
     /// # Errors
     ///
-    /// `NoLeader` when the level needs a leader with a quorum and none was found in time, `Redirect` when the
-    /// caller asked for redirects, `NotCaughtUp` when `min_revision` was not reached. Cancel safe.
+    /// `NoLeader` when the level needs a leader with a quorum and none was found in time,
+    /// `Redirect` when the caller asked for redirects, `NotCaughtUp` when `min_revision` was not
+    /// reached. Cancel safe.
     pub async fn get(
         &self,
         options: &ReadOptions,
@@ -72,7 +73,8 @@ impl Node {
         }
     }
 
-    /// Returns an immutable view of this node's state once it satisfies the read level; never forwarded.
+    /// Returns an immutable view of this node's state once it satisfies the read level; never
+    /// forwarded.
     ///
     /// # Errors
     ///
@@ -84,8 +86,8 @@ impl Node {
         self.bounded(options, self.take_view(options)).await
     }
 
-    /// Applies the read timeout: the wait for a leader, one lease for its quorum, and the client's wait for
-    /// `min_revision`.
+    /// Runs `read` with a timeout. The timeout is the sum of the wait for a leader, one lease for
+    /// reaching a quorum, and the client's wait for `min_revision`.
     async fn bounded<T>(
         &self,
         options: &ReadOptions,
@@ -220,7 +222,8 @@ impl Node {
         if let Some(requested) = options.min_revision {
             self.reach(requested, options.wait).await?;
         }
-        // Read first, then check the lease: if the lease is still valid, the state was current when read.
+        // Read first, then check the lease: if the lease is still valid, the state was current when
+        // read.
         let dated = self.dated(&read);
         if self.lease_holds(facts, dated.position.applied_term) {
             return Ok(self.answer(ReadLevel::Default, dated));
@@ -233,8 +236,8 @@ impl Node {
         Ok(answer)
     }
 
-    /// Returns true if no other leader can have been elected yet. The check is local: a quorum responded within half a
-    /// lease, and no leadership transfer has started.
+    /// Returns true if no other leader can have been elected yet. The check is local: a quorum
+    /// responded within half a lease, and no leadership transfer has started.
     fn lease_holds(&self, facts: &Facts, applied_term: u64) -> bool {
         let half = self.0.consensus.common_lease() / 2;
         self.is_leader(facts)
@@ -252,7 +255,8 @@ impl Node {
     }
 
     pub(super) async fn next_round(&self, level: ReadLevel) -> Result<u64, ServiceError> {
-        // A read-index round sends heartbeats, which would keep the other voters from electing a leader.
+        // A read-index round sends heartbeats, which would keep the other voters from electing a
+        // leader.
         self.check_not_silent()?;
         let rounds = match level {
             ReadLevel::Stale => return Ok(0),
@@ -324,7 +328,8 @@ impl Node {
         }
     }
 
-    /// Sleeps briefly before a retry. Returns the error instead if it is not retryable or the deadline has passed.
+    /// Sleeps briefly before a retry. Returns the error instead if it is not retryable or the
+    /// deadline has passed.
     pub(super) async fn pause(
         &self,
         deadline: Instant,
@@ -339,7 +344,8 @@ impl Node {
     }
 }
 
-/// Runs one read-index round within `limit`. The leader uses Raft directly; other nodes query the leader.
+/// Runs one read-index round within `limit`. The leader uses Raft directly; other nodes query the
+/// leader.
 pub(super) async fn round(
     consensus: Consensus,
     peers: Arc<dyn PeerClient>,

@@ -1,24 +1,24 @@
 //! Measures a member's replication lag in entries, bytes and time.
 //!
-//! Every node keeps these samples, so that a new leader can judge its followers at once. Counting entries is not
-//! enough: a few large entries take as long to replicate as thousands of small ones.
+//! Every node keeps these samples, so that a new leader can judge its followers at once. Counting
+//! entries is not enough: a few large entries take as long to replicate as thousands of small ones.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use crate::raft::CAUGHT_UP_ENTRIES;
 
-/// Bytes of the log that a member can lack and still count as up to date.
+/// A member that lags by fewer log bytes than this can still count as up to date.
 const LITTLE_BYTES: u64 = 1 << 20;
-/// Entries applied within this time count as in flight rather than as lag, whatever their size. Extended on
-/// high-latency networks.
+/// Entries applied within this time count as in flight rather than as lag, whatever their size.
+/// Extended on high-latency networks.
 const ON_ITS_WAY: Duration = Duration::from_secs(1);
 
-/// A log index that this node had applied at some moment.
+/// A sample of this node's applied index.
 #[derive(Debug, Clone, Copy)]
 struct LogMark {
     index: u64,
-    /// Bytes of the log that were applied up to this index, or a little less.
+    /// A lower bound on the total size of the entries applied from startup up to `index`.
     bytes: u64,
     at: Instant,
 }
@@ -26,7 +26,8 @@ struct LogMark {
 /// Recent apply progress, covering the largest lag that still counts as up to date.
 #[derive(Debug)]
 pub(super) struct RecentLog {
-    /// Oldest first. Spans at most [`CAUGHT_UP_ENTRIES`] entries plus those applied within [`ON_ITS_WAY`].
+    /// Oldest first. Spans at most [`CAUGHT_UP_ENTRIES`] entries plus those applied within
+    /// [`ON_ITS_WAY`].
     marks: VecDeque<LogMark>,
     /// Bytes applied since startup, as of the last sample.
     bytes: u64,
@@ -43,10 +44,12 @@ impl RecentLog {
         }
     }
 
-    /// Records the bytes applied since startup and the applied index. The caller must read them in this order.
+    /// Records the bytes applied since startup and the applied index. The caller must read them in
+    /// this order.
     pub(super) fn note(&mut self, bytes: u64, index: u64, now: Instant) {
-        // The byte count may include a batch that the index does not yet. The previous sample's count is safe: its
-        // batch finished before the index advanced.
+        // `bytes` may already include a batch that `index` does not cover yet, which would
+        // understate a member's lag. Store the previous sample's count instead: its batch finished
+        // before the index advanced.
         let before = std::mem::replace(&mut self.bytes, bytes);
         if self
             .marks
@@ -68,15 +71,16 @@ impl RecentLog {
         }
     }
 
-    /// Returns whether a member at index `matched` lacks only a few small entries, or only recent ones. Entries
-    /// before the membership change at `changed` never count as recent, because a new member may have none of them.
+    /// Returns whether a member at index `matched` lacks only a few small entries, or only recent
+    /// ones. Entries before the membership change at `changed` never count as recent, because a new
+    /// member may have none of them.
     pub(super) fn lacks_little(&self, matched: u64, changed: u64, now: Instant) -> bool {
         let Some(newest) = self.marks.back() else {
             return false;
         };
         let mut older = self.marks.iter().rev();
         let has = older.find(|mark| mark.index <= matched);
-        // A member behind every mark has an unknown but large lag.
+        // A member behind the oldest sample has an unknown but large lag.
         let lacks_few = has.is_some_and(|mark| self.is_little(mark, newest.index));
         let mut settled = self.marks.iter().rev();
         let settled = settled.find(|mark| !self.is_on_its_way(mark, now));
@@ -101,8 +105,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// Simulates one sample every 50 ms from `entries`, given as (index, bytes). Returns the tracker and the time of
-    /// the last sample.
+    /// Simulates one sample every 50 ms from `entries`, given as (index, bytes). Returns the
+    /// tracker and the time of the last sample.
     fn log(entries: impl IntoIterator<Item = (u64, u64)>) -> (RecentLog, Instant) {
         let (mut log, mut now, mut bytes) = (RecentLog::new(Duration::ZERO), clock::now(), 0);
         for (index, size) in entries {
@@ -145,11 +149,11 @@ mod tests {
         // 100,000 entries and 100 MiB a second.
         let (log, now) = log((1..=100).map(|look| (look * 5_000, 5 * MIB)));
         let behind = |entries: u64| log.lacks_little(500_000 - entries, 0, now);
-        assert!(behind(90_000), "0.9 s of it");
-        assert!(!behind(110_000), "1.1 s of it");
+        assert!(behind(90_000), "0.9 s behind");
+        assert!(!behind(110_000), "1.1 s behind");
         assert!(log.marks.len() <= 22, "{}", log.marks.len());
         let after = now + ON_ITS_WAY;
-        assert!(!log.lacks_little(410_000, 0, after), "it got nothing since");
+        assert!(!log.lacks_little(410_000, 0, after), "no progress for 1 s");
     }
 
     #[test]
@@ -159,8 +163,8 @@ mod tests {
         log.note(50 * MIB, 60, now);
         log.note(50 * MIB + 100, 62, now + Duration::from_millis(50));
         let soon = now + ON_ITS_WAY / 2;
-        assert!(log.lacks_little(20, 5, soon), "it was there before");
-        assert!(!log.lacks_little(20, 62, soon), "it was added after that");
+        assert!(log.lacks_little(20, 5, soon), "joined before the burst");
+        assert!(!log.lacks_little(20, 62, soon), "joined after the burst");
         assert!(log.lacks_little(62, 62, soon));
     }
 

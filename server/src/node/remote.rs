@@ -1,7 +1,9 @@
-//! Requests between nodes other than Raft's own, and the two traits that connect them to the peer protocol.
+//! Requests between nodes other than Raft's own, and the two traits that connect them to the peer
+//! protocol.
 //!
-//! `network` implements [`PeerClient`] and calls a [`PeerHandler`]; neither side knows the other. The messages are
-//! positional on the wire: variants are only appended, and anything else requires a new protocol version.
+//! `network` implements [`PeerClient`] and calls a [`PeerHandler`]; neither side depends on the
+//! other's implementation. The wire format identifies fields and variants by position. New variants
+//! must be added at the end; any other change requires a new protocol version.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -98,14 +100,14 @@ pub enum CallError {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
     pub cluster: ClusterId,
-    /// The Raft id made for the invited data directory.
+    /// The Raft id allocated to the invited node's data directory.
     pub id: NodeId,
     /// Name of the inviting leader.
     pub leader: String,
 }
 
-/// Builds the invitation for a waiting node, reusing the id from an unfinished earlier join if there is one. Runs
-/// on the leader.
+/// Builds the invitation for a waiting node, reusing the id from an unfinished earlier join if
+/// there is one. Runs on the leader.
 pub type MakeInvitation = Box<
     dyn FnOnce(Member, Option<NodeId>) -> BoxFuture<'static, Result<Invitation, ServiceError>>
         + Send
@@ -122,8 +124,8 @@ pub trait PeerClient: Send + Sync {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Result<PeerReply, ServiceError>, CallError>>;
 
-    /// Invites the node at an address, and returns the node and its id. The node must be empty and waiting to join,
-    /// or invited earlier but never added.
+    /// Invites the node at an address, and returns the node and its id. The node must be empty and
+    /// waiting to join, or invited earlier but never added.
     fn invite(
         &self,
         raft_address: String,
@@ -146,7 +148,8 @@ pub trait PeerHandler: Send + Sync {
         request: JoinRequest,
     ) -> BoxFuture<'_, Result<JoinOutcome, ServiceError>>;
 
-    /// Called when the heartbeat connection from `leader` closes. May wait out the lease and start an election.
+    /// Called when the heartbeat connection from `leader` closes. May wait out the lease and start
+    /// an election.
     fn heartbeats_ended(&self, leader: NodeId) -> BoxFuture<'_, ()>;
 
     /// Returns true while this node is neither in a committed membership nor known to be removed.

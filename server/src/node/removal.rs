@@ -1,7 +1,7 @@
 //! Removing and promoting members, leaving the cluster, and dry runs.
 //!
-//! The leader applies a change only if the membership is unchanged since planning. A leader that is being removed
-//! first transfers leadership, and its successor removes it.
+//! The leader applies a change only if the membership is unchanged since planning. A leader that is
+//! being removed first transfers leadership, and its successor removes it.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ const SEARCH: Duration = Duration::from_secs(8);
 /// Identifies the target member of a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberRef {
-    /// During a replacement two members share a name. Promotion selects the newer one; removal selects the older
-    /// one until the newer one is a voter.
+    /// During a replacement two members share a name. Promotion selects the newer one; removal
+    /// selects the older one until the newer one is a voter.
     Name(String),
     Id(NodeId),
 }
@@ -53,8 +53,9 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `MemberNotFound`, `LastVoter`, `WouldLoseQuorum`, `AlreadyVoter`, `TooManyVoters`, `MembershipConflict`,
-    /// `NoLeader`: nothing has changed. `ChangeUnfinished`: the outcome is unknown.
+    /// `MemberNotFound`, `LastVoter`, `WouldLoseQuorum`, `AlreadyVoter`, `TooManyVoters`,
+    /// `MembershipConflict`, `NoLeader`: nothing has changed. `ChangeUnfinished`: the outcome is
+    /// unknown.
     pub async fn change_member(
         &self,
         mut request: ChangeRequest,
@@ -99,8 +100,9 @@ impl Node {
         Ok(plan)
     }
 
-    /// Resolves the target to an id. A name needs a `consistent` read, because the local membership may be
-    /// outdated, even on a leader. Returns `None` without a quorum; the leader then resolves the name.
+    /// Resolves the target to an id. A name needs a `consistent` read, because the local membership
+    /// may be outdated, even on a leader. Returns `None` without a quorum; the leader then resolves
+    /// the name.
     async fn meant_by(&self, request: &ChangeRequest) -> Option<NodeId> {
         if matches!(request.target, MemberRef::Name(_)) {
             let fresh = ReadOptions::level(ReadLevel::Consistent);
@@ -358,9 +360,9 @@ mod tests {
             };
             find(&facts, &request).unwrap()
         };
-        assert_eq!(meant(&[1, 3]), 3, "the new one learns yet");
-        assert_eq!(meant(&[1, 3, 20]), 20, "the old one is going");
-        assert_eq!(meant(&[1]), 3, "both learn");
+        assert_eq!(meant(&[1, 3]), 3, "the new member is still a learner");
+        assert_eq!(meant(&[1, 3, 20]), 20, "the old member is being removed");
+        assert_eq!(meant(&[1]), 3, "both members are learners");
     }
 
     #[test]

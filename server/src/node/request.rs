@@ -1,4 +1,4 @@
-//! Validated inputs of the service and the answers it gives. Transport-free.
+//! The service's validated requests and its responses, independent of the transport.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Returns a read of the given level without bounds.
+    /// Returns the options for a read at `level`, without `max_stale` or `min_revision`.
     #[must_use]
     pub const fn level(level: ReadLevel) -> Self {
         Self {
@@ -85,7 +85,8 @@ pub struct Answer<T> {
 pub struct AnswerMeta {
     /// State revision that the answer reflects.
     pub revision: u64,
-    /// Read level that was really applied; a write is `consistent`.
+    /// The read level actually used, which may be different from the requested one; `consistent`
+    /// for a write.
     pub level: ReadLevel,
     pub term: u64,
     pub applied_index: u64,
@@ -93,9 +94,9 @@ pub struct AnswerMeta {
     pub log_time_ms: u64,
     /// Name of the node whose state was read, or that proposed the write.
     pub served_by: SmolStr,
-    /// Name of the leader that the serving node knows.
+    /// Name of the current leader, according to the serving node.
     pub leader: Option<SmolStr>,
-    /// Upper bound, plus one message delay, on the age of the state; `None` when nothing is known.
+    /// Upper bound on the staleness of the state, including network delay; `None` if unknown.
     pub last_contact: Option<Duration>,
     /// The request was forwarded to another node.
     pub forwarded: bool,
@@ -122,9 +123,9 @@ pub struct Timing {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {
     pub name: String,
-    /// Address of its client API, `host:port`.
+    /// Address of the joining node's client API, `host:port`.
     pub http: String,
-    /// Address of its peer protocol, `host:port`; the leader dials it.
+    /// Address of the joining node's peer protocol, `host:port`; the leader dials it.
     pub raft: String,
     /// Replaces a live member of the same name.
     pub replace: bool,

@@ -8,8 +8,8 @@ use crate::state::{Op, Outcome, RequestId, SettledRequest};
 impl Node {
     /// Looks up a request's outcome with a `consistent` read.
     ///
-    /// `None` means that the request may still be in flight or that its outcome has expired; [`Self::settle`] gives
-    /// a final answer.
+    /// `None` means that the request may still be in flight or that its outcome has expired;
+    /// [`Self::settle`] gives a final answer.
     ///
     /// # Errors
     ///
@@ -26,8 +26,8 @@ impl Node {
         })
     }
 
-    /// Returns a request's outcome, or withdraws the request so that no pending attempt can ever be applied.
-    /// Idempotent.
+    /// Returns a request's outcome, or withdraws the request so that no pending attempt can ever be
+    /// applied. Idempotent.
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
-//! Writes whose condition is a list of revisions, as `If-Match: "2", "7"`.
+//! Writes whose condition is a list of revisions, such as `If-Match: "2", "7"`.
 //!
-//! A log entry can require only one revision. A consistent read picks it from the list, and the state machine checks
-//! it again when it applies the write.
+//! A log entry can require only one revision. A consistent read picks it from the list, and the
+//! state machine checks it again when it applies the write.
 
 use conclave_shared::ReadLevel;
 
@@ -15,7 +15,7 @@ const NO_REVISION: u64 = 0;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RevisionList {
     OneOf(Vec<u64>),
-    /// Also holds for an absent key.
+    /// The key has none of these revisions, or does not exist.
     NoneOf(Vec<u64>),
 }
 
@@ -25,7 +25,8 @@ impl RevisionList {
         let listed = |list: &[u64]| current.filter(|revision| list.contains(revision));
         match self {
             Self::OneOf(list) => listed(list).or(Some(NO_REVISION)),
-            // Revisions only grow: a key never returns to a revision that a client has seen.
+            // An unlisted revision needs no check at apply time: revisions only grow, so the key
+            // cannot return to a revision that the client has seen.
             Self::NoneOf(list) => listed(list).map(|_| NO_REVISION),
         }
     }
@@ -39,7 +40,8 @@ impl RevisionList {
 }
 
 impl Node {
-    /// As [`Self::write`], for a put or a delete that may have a list of revisions as a further condition.
+    /// As [`Self::write`], for a put or a delete that may have a list of revisions as a further
+    /// condition.
     ///
     /// # Errors
     ///
@@ -82,7 +84,8 @@ impl Node {
             ..ReadOptions::level(ReadLevel::Consistent)
         };
         let current = self.get(&options, key).await?.value;
-        // A repeated request must become the same entry as its first attempt, although the key has changed since.
+        // A retry must produce the same operation as its first attempt, even if the key has changed
+        // since. Otherwise it would be rejected for reusing the request id.
         if let Some(id) = &request.request_id
             && let Some(first) = self.request_outcome(id).await?.value
             && let Some(op) = revisions

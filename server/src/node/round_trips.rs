@@ -1,5 +1,5 @@
-//! Each member's `-round-trip` setting. It determines the member's election timeouts and the lease it grants. A
-//! leader relies only on the shortest lease.
+//! Each member's `-round-trip` setting. It determines the member's election timeouts and the lease
+//! it grants. A leader relies only on the shortest lease.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::raft::{NodeId, RaftOptions};
 pub struct RoundTrips(Arc<RwLock<BTreeMap<NodeId, Duration>>>);
 
 impl RoundTrips {
-    /// Records a member's value; `None` for an older version that reports none. Returns whether the value changed.
+    /// Records a member's value; `None` for an older version that reports none. Returns whether the
+    /// value changed.
     pub fn note(&self, id: NodeId, value: Option<Duration>) -> bool {
         if self.0.read().get(&id).copied() == value {
             return false;

@@ -1,7 +1,7 @@
 //! Read-index rounds shared by all reads that wait at the same time.
 //!
-//! A read may only use a round that started after the read arrived, or it could be stale (etcd #20418). One round
-//! runs at a time, and reads that arrive meanwhile share the next.
+//! A read may only use a round that started after the read arrived, or it could be stale (etcd
+//! #20418). One round runs at a time, and reads that arrive meanwhile share the next.
 
 use tokio::sync::{mpsc, oneshot};
 
@@ -101,7 +101,7 @@ mod tests {
         gate.add_permits(2);
         assert_eq!(first.await.unwrap(), 1);
         for reader in later {
-            assert_eq!(reader.await.unwrap(), 2, "one round serves all who waited");
+            assert_eq!(reader.await.unwrap(), 2, "waiting reads share one round");
         }
         assert_eq!(started.load(Ordering::SeqCst), 2);
     }

@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// The changes of one slot are sent during the next, so that all watchers get the same batch.
+/// Divides time into slots of equal length. The changes made in one slot are sent during the next,
+/// so that all watchers get the same batch.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slots {
     pub(super) origin: Instant,

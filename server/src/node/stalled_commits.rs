@@ -1,10 +1,10 @@
-//! Detects a leader that cannot commit although a majority responds to heartbeats. This happens when the leader's
-//! links drop large packets, for example in a tunnel.
+//! Detects a leader that cannot commit although a majority responds to heartbeats. This happens
+//! when the leader's links drop large packets, for example in a tunnel.
 //!
-//! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats, and refuses
-//! writes and reads that need a leader. When its lease expires, the other voters elect a new leader. A leadership
-//! transfer would not work, because openraft requires the successor to have the whole log. The leader resumes if no
-//! voter takes over or an entry commits.
+//! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats,
+//! and refuses writes and reads that need a leader. When its lease expires, the other voters elect
+//! a new leader. A leadership transfer would not work, because openraft requires the successor to
+//! have the whole log. The leader resumes if no voter takes over or an entry commits.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,18 +17,21 @@ use super::quorum::{has_majority, quorum};
 use super::{Node, ServiceError};
 use crate::clock;
 
-/// Commits count as stalled after this long without progress, while entries are pending and a majority responds.
+/// Commits count as stalled after this long without progress, while entries are pending and a
+/// majority responds.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
-/// Minimum time between the starts of two silences; raised to four times the length of a silence if that is longer.
+/// Minimum time between the starts of two heartbeat pauses; raised to four times the length of a
+/// pause if that is longer.
 const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
-/// Length of a silence in election timeouts: time for two elections, of which the first one may fail.
+/// Length of a heartbeat pause, in election timeouts. Allows for two elections, in case the first
+/// fails.
 const SILENT_FOR: u32 = 6;
 /// Grace period for a majority to respond after heartbeats resume.
 const ANSWERS_AFTER: Duration = Duration::from_secs(3);
 /// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
 const LOOKED_AWAY: Duration = Duration::from_secs(1);
 
-/// The log as its leader sees it.
+/// A sample of the leader's replication progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct LeadersLog {
     term: u64,
@@ -47,7 +50,8 @@ struct SilentPeriod {
 #[derive(Debug, Default)]
 pub(super) struct Commits {
     watch: Mutex<CommitWatch>,
-    /// A copy of the state in `watch` that requests can read without locking.
+    /// Whether heartbeats are paused. Mirrors `watch`, so that requests can check it without
+    /// locking.
     is_silent: AtomicBool,
 }
 
@@ -64,7 +68,8 @@ struct CommitWatch {
 }
 
 impl CommitWatch {
-    /// Samples the log. `last` is its last index; `has_quorum_contact` is true while a majority responds.
+    /// Samples the log. `last` is its last index; `has_quorum_contact` is true while a majority
+    /// responds.
     fn look(&mut self, log: LeadersLog, last: u64, has_quorum_contact: bool, now: Instant) {
         let looked = self.looked.replace(now);
         let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
@@ -120,7 +125,8 @@ impl CommitWatch {
 }
 
 impl Node {
-    /// Checks for stalled commits and returns whether this node should send heartbeats. Call frequently.
+    /// Checks for stalled commits and returns whether this node should send heartbeats. Call
+    /// frequently.
     pub(super) fn mind_commits(&self, facts: &Facts) -> bool {
         let now = clock::now();
         let mut watch = self.0.commits.watch.lock();
@@ -170,7 +176,8 @@ impl Node {
         self.0.consensus.send_heartbeats(!is_silent);
     }
 
-    /// Fails while this leader is silent, so that another voter can take over.
+    /// Fails with `NoLeader` while this leader has paused its heartbeats to let another voter take
+    /// over.
     pub(super) fn check_not_silent(&self) -> Result<(), ServiceError> {
         match self.0.commits.is_silent.load(Ordering::SeqCst) {
             true => Err(self.no_leader(
@@ -203,7 +210,8 @@ impl Node {
         (log, progress.last_log)
     }
 
-    /// Returns whether the other voters are a majority without this leader, and could write.
+    /// Returns whether enough other voters are reachable and have disk space to form a majority
+    /// without this leader.
     fn can_be_followed(&self, facts: &Facts) -> bool {
         let consensus = &self.0.consensus;
         let others = facts.voters.iter().filter(|id| **id != consensus.id());
@@ -266,13 +274,13 @@ mod tests {
         });
         assert_eq!(commits.stalled_for(now), None, "a majority catches up");
         let now = watch(&mut commits, now, ten, |_| (log(100, 100), true));
-        assert_eq!(commits.stalled_for(now), None, "nothing waits");
+        assert_eq!(commits.stalled_for(now), None, "no entries are pending");
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), false));
-        assert_eq!(commits.stalled_for(now), None, "nobody answers");
+        assert_eq!(commits.stalled_for(now), None, "no majority responds");
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), true));
         assert!(commits.stalled_for(now).unwrap() > STALLED_AFTER);
         commits.look(log(99, 99), 100, true, now + ten);
-        assert_eq!(commits.stalled_for(now + ten), None, "it was frozen");
+        assert_eq!(commits.stalled_for(now + ten), None, "leader was frozen");
     }
 
     #[test]

@@ -1,11 +1,12 @@
 //! Fast failover when the leader's heartbeat connection closes.
 //!
-//! When a process dies, the kernel closes its connections long before an election timeout. The voters must still
-//! wait out the lease (Raft dissertation, section 6.4.1), but no longer. They campaign in turn, ordered by id, to
-//! avoid split votes.
+//! When a process dies, the kernel closes its connections long before an election timeout. The
+//! voters must still wait out the lease (Raft dissertation, section 6.4.1), but no longer. They
+//! campaign in turn, ordered by id, to avoid split votes.
 //!
-//! This only makes the election earlier: voters with leader contact within the lease refuse the pre-vote. A
-//! partitioned or frozen leader keeps its connections, and is replaced after the normal election timeout.
+//! This only makes the election earlier: voters with leader contact within the lease refuse the
+//! pre-vote. A partitioned or frozen leader keeps its connections, and is replaced after the normal
+//! election timeout.
 
 use std::time::Duration;
 
@@ -18,8 +19,9 @@ use crate::runtime;
 const TURN: Duration = Duration::from_millis(50);
 
 impl Node {
-    /// Campaigns after the connection from `leader` has closed. Stops on any leader contact or new vote. Gives up
-    /// two election timeouts after the lease, when Raft's own timer takes over. Cancel safe.
+    /// Campaigns after the connection from `leader` has closed. Stops on any leader contact or new
+    /// vote. Gives up two election timeouts after the lease expires, when Raft's own timer takes
+    /// over. Cancel safe.
     pub(super) async fn succeed(&self, leader: NodeId) {
         let (consensus, raft) = (&self.0.consensus, self.0.options.raft);
         let ended = clock::now();
@@ -85,6 +87,6 @@ mod tests {
         assert_eq!(turn(7), Some((1, 3)));
         assert_eq!(turn(9), Some((2, 3)));
         assert_eq!(turn(5), None, "the leader");
-        assert_eq!(turn(4), None, "no voter");
+        assert_eq!(turn(4), None, "not a voter");
     }
 }

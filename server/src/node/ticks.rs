@@ -1,8 +1,9 @@
 //! The leader's tick: advances log time and expires keys and lock sessions.
 //!
-//! Deadlines are log time, which only commands carry (invariant 1). So while a key or a claim has a deadline, the
-//! leader commits a tick at least every [`INTERVAL`], and at once when something is due by its own clock. Without a
-//! leader log time stands still: nothing expires, and all TTLs are extended by the outage.
+//! Deadlines are in log time, which advances only when a command is applied (invariant 1). So while
+//! a key or a claim has a deadline, the leader commits a tick at least every [`INTERVAL`], and at
+//! once when something is due by its own clock. Without a leader log time stands still: nothing
+//! expires, and all TTLs are extended by the outage.
 
 use std::time::Duration;
 
@@ -13,10 +14,10 @@ use crate::state::{Op, Outcome};
 
 /// Longest interval between commands while any key or claim has a deadline.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Interval between expiry checks. A TTL can expire this much late.
+/// Interval between expiry checks, and so the longest delay before an expired TTL is noticed.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Runs until it is dropped; does nothing on a node that does not lead.
+/// Proposes ticks when they are due, while this node is the leader. Runs until dropped.
 pub(super) async fn keep_ticking(node: Node) {
     loop {
         runtime::sleep(LOOK).await;
@@ -36,7 +37,8 @@ pub(super) async fn keep_ticking(node: Node) {
 }
 
 impl Node {
-    /// Returns true if a deadline has passed on this leader's clock, or log time has not advanced for a tick interval.
+    /// Returns true if a deadline has passed on this leader's clock, or log time has not advanced
+    /// for a tick interval.
     fn must_tick(&self) -> bool {
         let facts = self.facts();
         if !self.is_leader(&facts) {

@@ -1,9 +1,10 @@
 //! Change streams: the events that a watcher receives, their order and their cost.
 //!
-//! A watcher is a resume point in the revision order. It reads later changes from `events` and sends them as fast
-//! as its client reads. It never blocks writes and buffers only one small batch (`TAKE_BYTES`). Its guarantees are
-//! etcd's: ordered, unique, reliable, atomic, resumable, bookmarkable (etcd, "API guarantees", watch APIs).
-//! [`WatchEvent::Reset`] or [`WatchEvent::Lagged`] reports every gap.
+//! Each watcher tracks the last revision that it has sent, its resume point. It reads later changes
+//! from `events` and sends them as fast as its client reads. It never blocks writes and buffers
+//! only one small batch (`TAKE_BYTES`). Its guarantees are etcd's: ordered, unique, reliable,
+//! atomic, resumable, bookmarkable (etcd, "API guarantees", watch APIs). [`WatchEvent::Reset`] or
+//! [`WatchEvent::Lagged`] reports every gap.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,15 +29,16 @@ const WATCHERS: u64 = 2_048;
 /// Changes per batch. Small, because the batch of a stalled client stays in memory.
 const TAKE: usize = 64;
 const TAKE_BYTES: usize = 16 << 10;
-/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one system call per
-/// watcher.
+/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one
+/// system call per watcher.
 const GATHER_EACH: Duration = Duration::from_micros(20);
 const GATHER_MOST: Duration = Duration::from_millis(20);
 /// Delays below the timer resolution are skipped.
 const GATHER_LEAST: Duration = Duration::from_millis(1);
-/// Keys or locks per part when sending the state.
+/// Maximum keys or locks in one `StatePart`.
 const STATE: usize = 64;
-/// Time limit for sending the state, which pins its memory. A slower client gets `Lagged`.
+/// Time limit for sending the full state after a `Reset`, because the view being sent keeps old
+/// data in memory. A slower client gets `Lagged`.
 const STATE_LIMIT: Duration = Duration::from_secs(120);
 /// A client that has received no event id for this long is sent a progress event as a resume point.
 const PROGRESS: Duration = Duration::from_secs(5);
@@ -76,8 +78,8 @@ pub enum WatchEvent {
     Leader { leader: Option<SmolStr>, term: u64 },
     /// This node's current status and the most recently collected cluster status.
     Heartbeat(Box<NodeStatus>, Arc<ClusterSample>),
-    /// The last event: the changes after `resume` were compacted before the client read them, or `resume` is ahead
-    /// of the cluster.
+    /// The last event: the changes after `resume` were compacted before the client read them, or
+    /// `resume` is ahead of the cluster.
     Lagged { resume: u64, oldest: u64 },
 }
 
@@ -117,7 +119,8 @@ pub struct Watch {
     /// The client is up to date; new changes are batched until this time.
     gathers_until: Option<Instant>,
     heartbeat_due: Instant,
-    /// The cluster status query in progress. An unreachable member makes it slow, so changes do not wait for it.
+    /// The cluster status query in progress. An unreachable member makes it slow, so changes do not
+    /// wait for it.
     sampling: Option<BoxFuture<'static, Arc<ClusterSample>>>,
     /// The result of the cluster status query, to be sent next.
     sample: Option<Arc<ClusterSample>>,
@@ -129,7 +132,7 @@ pub struct Watch {
 
 enum WatchStage {
     Hello(WatchStart),
-    /// The gap must be reported first.
+    /// The resume point is unavailable, so the next event is `Reset`.
     Reset,
     State(Box<StateCursor>),
     Follow,
@@ -159,9 +162,10 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `RevisionGone` if the changes after `since` were compacted, or `RevisionAhead` if `since` is ahead of the
-    /// cluster, unless the client requested a reset instead. `TooManyStreams` at the stream limit. `Removed` on a
-    /// removed node, unless the client requested heartbeats. Cancel safe.
+    /// `RevisionGone` if the changes after `since` were compacted, or `RevisionAhead` if `since` is
+    /// ahead of the cluster, unless the client requested a reset instead. `TooManyStreams` at the
+    /// stream limit. `Removed` on a removed node, unless the client requested heartbeats. Cancel
+    /// safe.
     pub async fn watch(&self, request: WatchRequest) -> Result<Watch, ServiceError> {
         if self.is_removed() && request.heartbeat.is_none() {
             return Err(ServiceError::Removed);
@@ -219,8 +223,8 @@ impl Node {
         })
     }
 
-    /// Returns whether a revision is ahead of the cluster, as after a restore. Waiting for such a revision would
-    /// silently skip changes. `None` without a quorum.
+    /// Returns whether a revision is ahead of the cluster, as after a restore. Waiting for such a
+    /// revision would silently skip changes. `None` without a quorum.
     async fn is_ahead_of_all(&self, since: Option<u64>) -> Option<bool> {
         let applied = self.0.consensus.published().position().applied_index;
         let Some(since) = since.filter(|since| *since > applied) else {
@@ -431,7 +435,8 @@ impl Watch {
         None
     }
 
-    /// Returns the time slots for batching changes; `None` when there are too few watchers to batch.
+    /// Returns the time slots for batching changes; `None` when there are too few watchers to
+    /// batch.
     fn slots(&self) -> Option<Slots> {
         let watchers = self.node.0.options.metrics.watchers();
         let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);

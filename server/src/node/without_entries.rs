@@ -1,4 +1,5 @@
-//! Detects followers that respond to heartbeats but receive no entries, for example because large packets are dropped.
+//! Detects followers that respond to heartbeats but receive no entries, for example because large
+//! packets are dropped.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,8 +22,8 @@ struct MatchProgress {
 }
 
 impl StallDetector {
-    /// Samples a follower. `last` is the leader's last index; `answers` is true if the follower responds to
-    /// heartbeats. Returns true when a stall is first detected.
+    /// Samples a follower. `last` is the leader's last index; `answers` is true if the follower
+    /// responds to heartbeats. Returns true when a stall is first detected.
     pub(super) fn look(
         &mut self,
         follower: &Follower,
@@ -69,15 +70,15 @@ mod tests {
         };
         let mut without = StallDetector::default();
         assert!(!without.look(&follower(5), true, 5, at(0)));
-        assert!(!without.look(&follower(5), true, 5, at(20)), "has it all");
+        assert!(!without.look(&follower(5), true, 5, at(20)), "up to date");
         assert!(!without.look(&follower(5), true, 6, at(29)));
         assert!(!without.has(2));
         assert!(without.look(&follower(5), true, 7, at(30)));
-        assert!(!without.look(&follower(5), true, 7, at(31)), "told once");
+        assert!(!without.look(&follower(5), true, 7, at(31)), "logged once");
         assert!(without.has(2));
-        assert!(!without.look(&follower(6), true, 7, at(32)), "it moves");
+        assert!(!without.look(&follower(6), true, 7, at(32)), "progress");
         assert!(!without.has(2));
-        assert!(!without.look(&follower(6), false, 9, at(60)), "it is dead");
+        assert!(!without.look(&follower(6), false, 9, at(60)), "no response");
         assert!(!without.look(&follower(6), true, 9, at(61)));
     }
 }

@@ -1,4 +1,5 @@
-//! Writes: proposed locally or forwarded to the leader. A write with an unknown outcome is never resent.
+//! Writes: proposed locally or forwarded to the leader. A write with an unknown outcome is never
+//! resent.
 
 use std::sync::Arc;
 
@@ -22,8 +23,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `NoLeader`, `Overloaded`, `DiskFull`, `Redirect`: certainly not applied. `OutcomeUnknown`: may have been
-    /// applied (invariant 9). Dropping the future does not cancel a proposal.
+    /// `NoLeader`, `Overloaded`, `DiskFull`, `Redirect`: certainly not applied. `OutcomeUnknown`:
+    /// may have been applied (invariant 9). Dropping the future does not cancel a proposal.
     pub async fn write(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
         let room = self.room(&request.op)?;
         let mut proposal = self.own_proposal(request.op);
@@ -53,7 +54,7 @@ impl Node {
         }
     }
 
-    /// Returns the outcome of a dry run against a `consistent` view. Nothing is proposed.
+    /// Evaluates a write as a dry run against a `consistent` view. Nothing is proposed.
     ///
     /// # Errors
     ///
@@ -101,8 +102,8 @@ impl Node {
         self.0.log_clock.now_ms(term, applied)
     }
 
-    /// Proposes on this node. Fails with `NoLeader` unless this node is a leader with a quorum, and with `DiskFull` if
-    /// there is no disk space for the entry.
+    /// Proposes on this node. Fails with `NoLeader` unless this node is a leader with a quorum, and
+    /// with `DiskFull` if there is no disk space for the entry.
     pub(super) async fn propose(
         &self,
         proposal: Proposal,

@@ -1,7 +1,7 @@
-//! Our instantiation of openraft: the type configuration and the aliases everybody else uses.
+//! The openraft type configuration, and the type aliases that the other modules use.
 //!
-//! openraft's own types stay in `raft`, `storage`, `network` and `node::consensus`; they are never sent to clients. Its
-//! errors are never sent to clients or peers.
+//! openraft's own types stay in `raft`, `storage`, `network` and `node::consensus`; they are never
+//! sent to clients. Its errors are never sent to clients or peers.
 
 mod options;
 
@@ -35,7 +35,8 @@ impl fmt::Display for Member {
 }
 
 openraft::declare_raft_types!(
-    /// One leader per term, so that a log id is (term, index) as in the Raft paper.
+    /// The openraft types. Each term has at most one leader, so a log id is (term, index) as in the
+    /// Raft paper.
     pub TypeConfig:
         // An `Arc`, because the log cache, replication and the state machine all share each entry.
         D = Arc<Command>,

@@ -11,20 +11,22 @@ pub struct RaftOptions {
     pub round_trip: Duration,
     /// Longest time between heartbeats.
     pub heartbeat: Duration,
-    /// Heartbeat timeout; a reply counts if it arrives within three quarters of this time. Only the first reply to
-    /// a new leader waits for the follower's disk.
+    /// Heartbeat timeout; a reply counts if it arrives within three quarters of this time. Only the
+    /// first reply to a new leader waits for the follower's disk.
     pub heartbeat_wait: Duration,
     /// Shortest randomised election timeout.
     pub election_min: Duration,
     /// Longest election timeout; also the leader's lease.
     pub election_max: Duration,
-    /// A snapshot is triggered once this many log bytes were applied since the last snapshot, or twice that snapshot's
-    /// size if that is larger.
+    /// A snapshot is triggered once this many log bytes were applied since the last snapshot, or
+    /// twice that snapshot's size if that is larger.
     pub snapshot_log_bytes: u64,
-    /// Entries kept below a snapshot, so that a briefly absent follower can catch up from the log. Their size is
-    /// limited to the larger of the snapshot's size and `snapshot_log_bytes`.
+    /// Number of log entries kept although a snapshot covers them, so that a briefly absent
+    /// follower can catch up from the log. Their size is limited to the larger of the snapshot's
+    /// size and `snapshot_log_bytes`.
     pub snapshot_log_keep: u64,
-    /// The leader removes a member that is unreachable for this long. `None` disables automatic removal.
+    /// The leader removes a member that is unreachable for this long. `None` disables automatic
+    /// removal.
     pub remove_dead_after: Option<Duration>,
 }
 
@@ -44,9 +46,9 @@ impl Default for RaftOptions {
 }
 
 impl RaftOptions {
-    /// The default and minimum, also assumed for a node that reports no value.
+    /// The default and minimum `round_trip`, also assumed for a node that reports no value.
     pub const ROUND_TRIP: Duration = Duration::from_millis(50);
-    /// The maximum. Failover then takes about a minute.
+    /// The maximum `round_trip`. At this value, failover takes about a minute.
     pub const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(2);
 
     /// Returns the defaults for the given round-trip time.

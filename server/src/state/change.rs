@@ -1,6 +1,6 @@
 //! What applying a command changed: the source of events and of the history.
 //!
-//! The encoding is positional and stored; see [`super::command`].
+//! These types are stored on disk, so the format rules in [`super::command`] apply.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::locks::Claim;
 use super::{Key, LockName, Record, SessionId};
 
-/// One change.
+/// A change to a key, a lock or the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Put {
@@ -44,9 +44,9 @@ pub struct ClaimChange {
     pub owner: Arc<str>,
     /// Name of the node that received the claim from the client.
     pub node: Arc<str>,
-    /// The fencing token that was given, or that has ended; `None` for a waiter.
+    /// The fencing token of the holder that gained or lost the lock; `None` for a waiter.
     pub token: Option<u64>,
-    /// Claims that wait in the queue after the change.
+    /// Number of waiters after the change.
     pub waiters: u64,
 }
 
@@ -98,13 +98,13 @@ pub struct ChangeSet {
     pub wall_time_ms: u64,
     /// Name of the node that received the write from the client.
     pub origin: Arc<str>,
-    /// The client's own label.
+    /// The label that the client sent in `Conclave-Client`.
     pub client: Option<Arc<str>>,
     pub changes: Vec<Change>,
 }
 
 impl ChangeSet {
-    /// Estimates the size in memory and on disk, bytes.
+    /// Estimates the size in memory and on disk, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         let record = |record: &Record| 64 + record.value.len() + record.content_type.len();

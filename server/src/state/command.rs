@@ -1,7 +1,8 @@
-//! The log format: what a client's write becomes before it is replicated.
+//! Commands: the form in which writes are stored in the Raft log.
 //!
-//! The encoding is positional. Enum variants are only ever appended; any other change requires a new format version in
-//! `storage::codec`, whose golden tests detect such changes.
+//! The encoding identifies fields and variants by position. New variants must be added at the end;
+//! any other change requires a new format version in `storage::codec`, whose golden tests detect
+//! such changes.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -83,7 +84,8 @@ impl RequestId {
         (fits && text.bytes().all(|b| b.is_ascii_graphic())).then(|| Self(text.into()))
     }
 
-    /// Builds an id from two numbers in base 36. The id is stored inline while `second` is below 36^9.
+    /// Builds an id from two numbers in base 36. The id is stored inline while `second` is below
+    /// 36^9.
     #[must_use]
     pub fn of(first: u64, second: u64) -> Self {
         let mut text = [0; 2 * DIGITS + 1];
@@ -182,7 +184,8 @@ impl fmt::Display for LockName {
     }
 }
 
-/// The id of one claim on one lock: the log index of the entry that made the claim, so it is never reused.
+/// The id of a claim, which is one client's hold on a lock or position in its queue. The id is the
+/// log index of the entry that made the claim, so it is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
@@ -257,7 +260,8 @@ pub enum Op {
     },
     /// Removes every key that starts with `prefix`, or none if their number exceeds the limit.
     DeletePrefix { prefix: String },
-    /// Allocates a Raft id for a new data directory. The id is this entry's index, so it is never reused.
+    /// Allocates a Raft id for a new data directory. The id is this entry's index, so it is never
+    /// reused.
     AllocateNode { name: Arc<str> },
     /// Settles a request id: returns its outcome, or withdraws it so that it can never be applied.
     SettleRequest { id: RequestId },
@@ -282,10 +286,11 @@ pub enum Op {
     Tick,
 }
 
-/// Whose claim a release ends.
+/// Selects the claim to release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Release {
-    /// The claim with this session, this token, or both; the holder's or a waiter's.
+    /// The claim that matches every given field. A waiter has no token, so only `session` can
+    /// select it.
     Claim {
         session: Option<SessionId>,
         token: Option<u64>,
@@ -317,18 +322,19 @@ impl Op {
 /// Payload of one log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Time of the proposal on the cluster's own clock, milliseconds: the last applied log time
-    /// when this leader was elected plus its monotonic time since. All deadlines use it.
+    /// Log time of the proposal, in milliseconds. Log time is the cluster's clock for all
+    /// deadlines: each leader continues from the last applied log time, using its monotonic clock.
     pub log_time_ms: u64,
     /// The leader's wall clock, milliseconds since 1970. For display and retention only.
     pub wall_time_ms: u64,
     pub request_id: RequestId,
-    /// Log index that the origin had applied when it received the write from the client.
+    /// The origin node's applied index when it received the write. Used to refuse a possible retry
+    /// whose first outcome may have been evicted from the request table.
     pub taken_at: u64,
     /// Name of the node that received the write from the client.
     #[serde(deserialize_with = "texts::decode")]
     pub origin: Arc<str>,
-    /// The client's own label, at most 64 bytes.
+    /// The label that the client sent in `Conclave-Client`, at most 64 bytes.
     pub client: Option<Arc<str>>,
     /// The lock that must be held for the command to be applied.
     pub guard: Option<Guard>,

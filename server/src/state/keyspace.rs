@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{ContentType, Key, KeyCondition, Put, texts};
 
-/// A key's value with the stamps of its writes.
+/// A key's value and metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub value: Bytes,
@@ -20,28 +20,28 @@ pub struct Record {
     pub create_revision: u64,
     /// Revision of the last write.
     pub mod_revision: u64,
-    /// Writes since the key was created; the creation is 1.
+    /// Number of writes to the key, starting at 1 when it is created.
     pub version: u64,
     /// Name of the node that received the last write from the client.
     #[serde(deserialize_with = "texts::decode")]
     pub origin: Arc<str>,
-    /// Log time at which the key expires; `None`: never.
+    /// Log time at which the key expires; `None` if it has no TTL.
     pub deadline_ms: Option<u64>,
 }
 
-/// What identifies one version of a key.
+/// The revisions and version number that identify one version of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamps {
     /// Revision of the write that created the key.
     pub create_revision: u64,
     /// Revision of the last write.
     pub mod_revision: u64,
-    /// Writes since the key was created; the creation is 1.
+    /// Number of writes to the key, starting at 1 when it is created.
     pub version: u64,
 }
 
 impl Record {
-    /// Returns what identifies this version.
+    /// Returns this record's revisions and version number.
     #[must_use]
     pub const fn stamps(&self) -> Stamps {
         Stamps {
@@ -51,7 +51,8 @@ impl Record {
         }
     }
 
-    /// Returns the time until the key expires at a log time, milliseconds; `None`: never.
+    /// Returns the remaining TTL in milliseconds at log time `now_ms`; `None` if the key has no
+    /// TTL.
     #[must_use]
     pub fn ttl_ms(&self, now_ms: u64) -> Option<u64> {
         self.deadline_ms.map(|at| at.saturating_sub(now_ms))
@@ -76,7 +77,7 @@ impl HashedRecord {
 #[derive(Debug, Clone, Default)]
 pub(super) struct KeySpace {
     keys: OrdMap<Key, HashedRecord>,
-    /// Keys that expire, by the log time at which they do.
+    /// Keys with a TTL, ordered by deadline in log time.
     deadlines: OrdSet<(u64, Key)>,
     bytes: u64,
     hash: u64,
@@ -105,7 +106,8 @@ impl KeySpace {
         let record = Arc::new(next_record(context, put, Some(&slot.record)));
         let new = HashedRecord::new(&put.key, record.clone());
         let previous = std::mem::replace(slot, new.clone());
-        // Remove first: both records may have the same deadline entry, which must survive.
+        // `forget` must come first: if both records have the same deadline, it would otherwise
+        // remove the new record's entry from `deadlines`.
         self.forget(&put.key, &previous);
         self.count(&put.key, &new);
         (record, Some(previous.record))
@@ -123,7 +125,7 @@ impl KeySpace {
         Some(old.record)
     }
 
-    /// Returns the first key that has expired at a log time.
+    /// Returns the key with the earliest deadline, if it has expired at log time `now_ms`.
     pub(super) fn due(&self, now_ms: u64) -> Option<Key> {
         let (at, key) = self.deadlines.get_min()?;
         (*at <= now_ms).then(|| key.clone())

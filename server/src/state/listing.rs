@@ -1,7 +1,8 @@
-//! One page of an ordered listing: keys and folders of one frozen state, in byte order.
+//! One page of an ordered listing: keys and folders of one revision, in byte order.
 //!
-//! Pure, and bounded in entries, in bytes of values and in keys walked for folder counts. This module is independent of
-//! cursors and pins: a page's end is just a string, [`Page::next`].
+//! Each page limits its number of entries, its size, and the keys scanned for folder counts. Page
+//! cursors and pinned revisions belong to `node::listing`; here the start of the next page is just
+//! a string, [`Page::next`].
 
 use std::sync::Arc;
 
@@ -19,11 +20,13 @@ pub struct Listing<'a> {
     pub prefix: &'a str,
     /// Keys with this text after the prefix are grouped into a folder that ends with it.
     pub delimiter: Option<&'a str>,
-    /// First key or folder of the page. A start within a folder shows that folder.
+    /// First key or folder of the page. If it lies inside a folder, the page begins with that
+    /// folder.
     pub start: &'a str,
     /// Maximum number of keys and folders combined; at least one is returned.
     pub limit: usize,
-    /// Maximum bytes of keys and values; one entry may exceed it.
+    /// Maximum total size of the page's keys and values. The first entry is returned even if it is
+    /// larger.
     pub bytes: usize,
 }
 
@@ -34,7 +37,7 @@ pub enum ListEntry {
     Folder {
         /// The listing's prefix, the folder's name and the delimiter.
         prefix: String,
-        /// Keys in the folder; when `capped`, there are more.
+        /// Number of keys in the folder; a lower bound if `capped` is set.
         count: u64,
         capped: bool,
     },
@@ -91,10 +94,10 @@ pub fn count(state: &State, prefix: &str) -> u64 {
     state.with_prefix(prefix).count() as u64
 }
 
-/// Returns the smallest text above every text that starts with `prefix`.
+/// Returns the smallest string that sorts after every string that starts with `prefix`.
 ///
-/// UTF-8 sorts by code point, so this increments the last code point that can be incremented. Returns `None` if there
-/// is no such code point.
+/// UTF-8 sorts by code point, so this increments the last code point that can be incremented.
+/// Returns `None` if there is no such code point.
 #[must_use]
 pub fn after_prefix(prefix: &str) -> Option<String> {
     let mut text = prefix.to_owned();

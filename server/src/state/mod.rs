@@ -1,8 +1,9 @@
 //! The replicated state machine: pure, synchronous, no IO, no clock, no randomness, no logging.
 //!
-//! [`apply`] is a function of (state, requests, index, command) and nothing else (invariant 1). The maps of a [`State`]
-//! are persistent: cloning it freezes it in constant time, which is how listings and snapshots see one revision while
-//! applying continues. [`Requests`], which only a look-up and a snapshot read, is an ordinary table.
+//! [`apply`] is a function of (state, requests, index, command) and nothing else (invariant 1). The
+//! maps of a [`State`] are copy-on-write, so a clone takes constant time. Listings and snapshots
+//! use a clone to read one revision while later commands are applied. [`Requests`] is an ordinary
+//! table, because its only other readers are outcome lookups and snapshots.
 
 mod change;
 mod command;
@@ -42,8 +43,8 @@ pub struct ApplyResult {
 
 /// Applies one command at a log index, at most once per request id, and returns what it did.
 ///
-/// Deterministic, and called exactly once per index for a recovered state: after a crash it is
-/// called again only for indexes above the snapshot that the state came from.
+/// Deterministic. Each index is applied to a given state exactly once. After a crash, the state is
+/// restored from a snapshot and only later entries are applied again.
 pub fn apply(
     state: &mut State,
     requests: &mut Requests,
@@ -61,7 +62,8 @@ pub fn apply(
     if let Some(outcome) = requests.refuse(command) {
         return unchanged(outcome);
     }
-    // Most commands change one thing, and the changes are kept for a while.
+    // Avoid spare capacity: most commands make one change, and this vector stays in memory for
+    // watchers.
     let mut changes = Vec::with_capacity(1);
     let outcome = state.execute(index, command, &mut changes);
     requests.keep(index, state.log_time_ms(), command, &outcome);

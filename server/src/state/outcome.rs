@@ -8,12 +8,12 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{HolderInfo, LockName, Record, SessionId, SettledRequest, Stamps, TxnResult};
 
-/// What a command did. Every replica computes the same one.
+/// The result of a command, identical on every replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The entry carried no command.
     Nothing,
-    /// One key was written; its revision is that of the stamps' last write.
+    /// One key was written, at revision `stamps.mod_revision`.
     Put {
         stamps: Stamps,
         previous: Option<Arc<Record>>,
@@ -33,7 +33,7 @@ pub enum Outcome {
     Rejected(Rejection),
     /// The final outcome of a request id.
     Settlement(SettledRequest),
-    /// The request id was already settled: this is the original outcome, without records.
+    /// The request is a retry: this is the outcome of its first attempt, without any records.
     Replayed(#[serde(deserialize_with = "first_outcome")] Box<Self>),
     /// A transaction ran; `results` are those of the chosen branch, in order.
     Transaction {
@@ -59,11 +59,11 @@ pub enum Outcome {
         /// The lock's holder; `None` in a replayed outcome.
         holder: Option<HolderInfo>,
     },
-    /// A claim has ended.
+    /// The lock was released, or a waiter left the queue.
     LockReleased { revision: u64 },
     /// Claims were renewed, except the `lost` ones.
     ClaimsKept { lost: Vec<(LockName, SessionId)> },
-    /// Log time advanced. `more`: further expiries are due beyond the limit per tick.
+    /// Log time advanced. `more` is set if expired keys or claims remain for the next tick.
     Ticked { more: bool },
 }
 
@@ -93,12 +93,14 @@ pub enum Rejection {
     KeyReused,
     /// The request id was withdrawn.
     Withdrawn,
-    /// The request was received before log index `requested`, up to which outcomes were evicted. Its id may already
-    /// have been settled.
+    /// The request may be a retry that can no longer be detected. Outcomes up to log index
+    /// `requested` were evicted, and the origin node received the request before it had applied
+    /// that index.
     Forgotten { requested: u64 },
-    /// Condition `at` of the transaction, from 0, does not hold, and it has no `else`.
+    /// The condition at zero-based index `at` failed, and the transaction has no `else` branch.
     ConditionFailed { at: u64 },
-    /// The lock is held by another session, and the caller does not wait. `holder` is `None` in a replayed outcome.
+    /// The lock is held by another session, and the caller does not wait. `holder` is `None` in a
+    /// replayed outcome.
     LockHeld {
         holder: Option<HolderInfo>,
         /// The queue position that the caller would have.
@@ -106,11 +108,12 @@ pub enum Rejection {
     },
     /// The lock has the maximum number of waiters.
     LockQueueFull,
-    /// The claim is gone; `token` is the newer one, while somebody else holds the lock.
+    /// The claim no longer exists. `token` is the current holder's fencing token, if the lock is
+    /// held.
     LockLost { token: Option<u64> },
-    /// The guard's lock was granted again since, under `token`.
+    /// The lock that guards the write is now held under a newer fencing token, `token`.
     TokenSuperseded { token: u64 },
-    /// The guard's lock is not held under its token.
+    /// The lock that guards the write is not held under the fencing token that the client sent.
     LockNotHeld,
     /// The values that the transaction would return exceed the size limit.
     ResultsTooLong { bytes: u64 },

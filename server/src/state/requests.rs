@@ -1,11 +1,12 @@
 //! The outcome of each request id: the table that deduplicates retried writes.
 //!
-//! Part of the replicated state: every replica keeps and forgets the same ids at the same log
-//! index (Raft dissertation §6.3). The last [`KEPT`] ids are always there, and more of them up to
-//! [`LONGEST_MS`] of log time while the table is below [`BYTES`].
+//! The table is replicated state: every replica evicts the same ids at the same log index (Raft
+//! dissertation §6.3). The newest [`KEPT`] ids are always retained. Older ids are retained for up
+//! to [`LONGEST_MS`] of log time, while the table is smaller than [`BYTES`].
 //!
-//! Eviction is safe for in-flight writes (invariant 13). Each command carries the applied index at which its origin
-//! received it. If a later outcome was evicted, the command might be a duplicate, and is refused.
+//! Eviction is safe for in-flight writes (invariant 13). Each command carries the applied index at
+//! which its origin received it. If a later outcome was evicted, the command might be a duplicate,
+//! and is refused.
 
 use std::collections::VecDeque;
 
@@ -22,12 +23,14 @@ const KEPT: usize = 100_000;
 const LONGEST_MS: u64 = 10 * 60 * 1_000;
 /// Once the table reaches this size, at most [`KEPT`] ids are retained.
 const BYTES: u64 = 16 << 20;
-/// Room for three `u64`s and an outcome: a variant tag and up to four numbers, at most ten bytes each.
+/// Size of the buffer for hashing an entry: three `u64`s and an encoded outcome. An outcome is a
+/// variant tag and up to four numbers, at most ten bytes each.
 const HASHED_BYTES: usize = 3 * 8 + 5 * 10;
-/// Overhead of one entry, bytes.
+/// Bytes counted for each entry in addition to the length of its id.
 const ENTRY_BYTES: u64 = 96;
 
-/// The first outcome of a request: status and revision, never a record.
+/// The outcome of a request's first attempt, as stored for retries. It never includes a key's
+/// value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StoredOutcome {
     Put(Stamps),
@@ -88,7 +91,8 @@ pub enum StoredOutcome {
 }
 
 impl StoredOutcome {
-    /// Returns the stored form of an outcome; `None` for outcomes that are not stored by request id.
+    /// Returns the stored form of an outcome; `None` for outcomes that are not stored by request
+    /// id.
     fn of(outcome: &Outcome) -> Option<Self> {
         Some(match outcome {
             Outcome::Put { stamps, .. } => Self::Put(*stamps),
@@ -221,7 +225,7 @@ impl StoredOutcome {
     }
 }
 
-/// One id with its first outcome.
+/// A request id and its final outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettledRequest {
     pub id: RequestId,
@@ -241,11 +245,12 @@ impl SettledRequest {
     }
 }
 
-/// The table, oldest id first.
+/// The table of request outcomes, oldest first.
 #[derive(Debug, Clone, Default)]
 pub struct Requests {
     entries: VecDeque<SettledRequest>,
-    /// Numbers of the entries by the hash of their id; the front entry has number `first`.
+    /// Maps a request id's hash to its entry's sequence number. `entries[0]` has the number
+    /// `first`.
     index: HashTable<u32>,
     first: u32,
     bytes: u64,
@@ -354,7 +359,6 @@ impl Requests {
     }
 }
 
-/// Reading.
 impl Requests {
     /// Returns an id's outcome; `None` if the id is unknown or was evicted.
     #[must_use]
@@ -583,7 +587,7 @@ mod tests {
         assert_eq!(
             machine.requests.len(),
             KEPT + 1,
-            "young enough and small enough"
+            "nothing is evicted within the age and size limits"
         );
         machine.apply("z", u64::MAX, LONGEST_MS + 1, withdraw("old"));
         assert_eq!(machine.requests.len(), KEPT);
@@ -632,7 +636,7 @@ mod tests {
         let in_time = machine.apply("late", forgotten, 0, op());
         assert!(
             matches!(in_time, Outcome::Put { .. }),
-            "the refusal settled nothing"
+            "a `Forgotten` rejection leaves the request id unused"
         );
     }
 

@@ -1,6 +1,7 @@
 //! Interns strings that many commands and records share: content types and node names.
 //!
-//! Decoding reuses an equal string from a per-thread cache. This saves memory and has no other effect.
+//! Decoding reuses an equal string from a per-thread cache. This saves memory and has no other
+//! effect.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -36,7 +37,7 @@ pub fn shared(text: &str) -> Arc<str> {
     })
 }
 
-/// Decodes a text as [`shared`] does, for `#[serde(deserialize_with)]`.
+/// Deserializes a string and interns it with [`shared`]. For `#[serde(deserialize_with)]`.
 pub(crate) fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
     from.deserialize_str(TextVisitor)
 }

@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{Key, KeyCondition, LockName, Put, Record, Stamps};
 
-/// Does `then` when all conditions hold, else `or_else`; atomically, at one revision.
+/// Runs `then` if all conditions hold, and `or_else` otherwise. The branch is applied atomically,
+/// at one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnCommand {
     pub conditions: Vec<TxnCondition>,
     pub then: Vec<TxnOp>,
-    /// `None`: a failed condition refuses the transaction.
+    /// If `None`, a failed condition rejects the transaction.
     pub or_else: Option<Vec<TxnOp>>,
 }
 

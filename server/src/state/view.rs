@@ -1,9 +1,9 @@
-//! What readers get: one revision of the state.
+//! A read-only view of the state at one revision.
 
 use super::State;
 
-/// One revision of the key space, with the log index it was taken at. A clone freezes it in constant
-/// time, and makes the next writes copy what they change.
+/// One revision of the key space, with the log index it was taken at. Cloning takes constant time.
+/// Later writes copy the parts that they change, so a clone is unaffected.
 #[derive(Debug, Clone, Default)]
 pub struct StateView {
     pub state: State,
@@ -17,7 +17,7 @@ pub struct StateView {
     pub oldest_outcome: Option<u64>,
 }
 
-/// Where in the log a view is.
+/// A view's position in the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Position {
     pub revision: u64,
@@ -38,7 +38,8 @@ impl StateView {
         }
     }
 
-    /// Returns the digest of the whole replicated state; equal on nodes that have applied the same entries.
+    /// Returns the digest of the whole replicated state; equal on nodes that have applied the same
+    /// entries.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.state.hash().wrapping_add(self.requests_hash)

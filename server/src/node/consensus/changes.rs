@@ -1,5 +1,5 @@
-//! Membership and leadership changes. A membership change is one log entry, or a joint configuration followed by
-//! the final one. It fails if the membership changed concurrently.
+//! Membership and leadership changes. A membership change is one log entry, or a joint
+//! configuration followed by the final one. It fails if the membership changed concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -57,7 +57,8 @@ impl Facts {
 
 /// Operations on membership, elections and snapshots.
 impl Consensus {
-    /// Initializes a new cluster. Every founding node calls this with the same members; repeating it has no effect.
+    /// Initializes a new cluster. Every founding node calls this with the same members; repeating
+    /// it has no effect.
     ///
     /// # Errors
     ///
@@ -130,7 +131,8 @@ impl Consensus {
                     .log_id();
                 match now == on.0 {
                     true => Err(propose_error(error)),
-                    // The joint configuration may already be in the log, in which case the change will complete.
+                    // The joint configuration may already be in the log, in which case the change
+                    // will complete.
                     false => Err(ProposeError::Unknown(format!(
                         "the membership has changed, possibly as a result of this request: \
                          {error}"
@@ -139,7 +141,8 @@ impl Consensus {
             }
             Ok(Ok(changed)) => {
                 let shown = self.shows(changed.log_id);
-                // Outdated facts are harmless: the precondition rejects any change based on them.
+                // A timeout is harmless: the precondition rejects any later change that is planned
+                // from outdated `Facts`.
                 if runtime::timeout(SHOWN_WAIT, shown).await.is_err() {
                     tracing::debug!(
                         "the membership change is committed but not yet visible on this node"
@@ -183,8 +186,8 @@ impl Consensus {
 
     /// Starts an election with pre-vote, without waiting for the result.
     ///
-    /// Returns false and does nothing unless this node still follows `leader`. Raft ignores the trigger on a
-    /// non-voter, and within one lease of the last leader contact.
+    /// Returns false and does nothing unless this node still follows `leader`. Raft ignores the
+    /// trigger on a non-voter, and within one lease of the last leader contact.
     pub(in crate::node) async fn stand_for_election_after(
         &self,
         leader: NodeId,
@@ -208,13 +211,14 @@ impl Consensus {
         sent.map_err(|error| error.to_string())
     }
 
-    /// Enables or disables Raft's own heartbeats. If a leader sends no heartbeats at all, its lease expires and another
-    /// voter is elected.
+    /// Enables or disables Raft's own heartbeats. If a leader sends no heartbeats at all, its lease
+    /// expires and another voter is elected.
     pub(in crate::node) fn send_heartbeats(&self, enabled: bool) {
         self.raft.runtime_config().heartbeat(enabled);
     }
 
-    /// Returns the time since the last quorum acknowledgement, even if this leader has committed nothing yet.
+    /// Returns the time since the last quorum acknowledgement, even if this leader has committed
+    /// nothing yet.
     pub(in crate::node) fn last_quorum_answer(&self) -> Option<Duration> {
         let metrics = self.raft.data_metrics();
         let answered = metrics.borrow_watched().last_quorum_acked;
@@ -233,7 +237,8 @@ impl Consensus {
         self.raft.runtime_config().elect(false);
     }
 
-    /// Starts purging the log up to an index that a snapshot covers. Replication of those entries delays the purge.
+    /// Starts purging the log up to an index that a snapshot covers. Replication of those entries
+    /// delays the purge.
     pub(in crate::node) async fn purge_log(&self, upto: u64) -> Result<(), String> {
         let trigger = self.raft.trigger();
         trigger

@@ -15,7 +15,7 @@ pub struct Facts {
     pub leader: Option<Leader>,
     pub members: BTreeMap<NodeId, Member>,
     pub voters: Vec<NodeId>,
-    /// A membership change has begun and is not finished.
+    /// The membership is a joint configuration: a change has begun and is not finished.
     pub joint: bool,
     pub(in crate::node) version: MembershipVersion,
 }
@@ -32,7 +32,7 @@ impl MembershipVersion {
 }
 
 impl Facts {
-    /// Returns the facts before Raft's first report.
+    /// Returns the placeholder that is used until Raft first reports its state.
     pub(in crate::node) const fn unknown() -> Self {
         Self {
             role: Role::Follower,
@@ -45,7 +45,8 @@ impl Facts {
         }
     }
 
-    /// Finds a member by name. During a replacement two members share the name; returns the older one.
+    /// Finds a member by name. During a replacement two members share the name; returns the older
+    /// one.
     #[must_use]
     pub fn member_named(&self, name: &str) -> Option<(NodeId, &Member)> {
         self.members_named(name).next()

@@ -1,4 +1,5 @@
-//! Claims tied to a connection: the serving node acquires them, and releases them when the connection closes.
+//! Claims tied to a connection: the serving node acquires them, and releases them when the
+//! connection closes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,8 @@ enum NoLeaderPolicy {
 }
 
 impl Node {
-    /// Acquires or queues for a lock until the result is dropped. Dropping the future also releases the claim.
+    /// Acquires a lock or joins its queue. The claim lasts until the returned `Hold` is dropped.
+    /// Dropping the future also releases the claim.
     ///
     /// # Errors
     ///
@@ -31,7 +33,8 @@ impl Node {
         self.claim(lock, owner, NoLeaderPolicy::Fail).await
     }
 
-    /// As [`Self::hold`], but retries until a leader accepts the claim. Retries never create a duplicate claim.
+    /// As [`Self::hold`], but retries until a leader accepts the claim. Retries never create a
+    /// duplicate claim.
     ///
     /// # Errors
     ///
@@ -81,8 +84,8 @@ impl Node {
         }
     }
 
-    /// Creates a claim, or finds the claim created by an earlier attempt with the same request id. Returns `None` if
-    /// that earlier claim has since ended.
+    /// Creates a claim, or finds the claim created by an earlier attempt with the same request id.
+    /// Returns `None` if that earlier claim has since ended.
     async fn claim_to_hold(
         &self,
         lock: &LockName,

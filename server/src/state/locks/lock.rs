@@ -1,4 +1,4 @@
-//! One lock: who holds it, and who waits, in the order of their claims.
+//! A single lock: its holder and its queue of waiters.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::SessionId;
 
-/// One session's claim on one lock. Times are log time.
+/// A session that holds or waits for a lock. All times are in log time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     pub session: SessionId,
@@ -27,7 +27,8 @@ pub struct Lock {
     pub holder: Claim,
     /// The fencing token: log index of the holder's grant.
     pub token: u64,
-    /// In the order in which they are granted, at most [`conclave_shared::limits::LOCK_WAITERS`].
+    /// The queue, next holder first. Its length is at most
+    /// [`conclave_shared::limits::LOCK_WAITERS`].
     pub waiters: Vec<Claim>,
 }
 

@@ -1,8 +1,9 @@
 //! The lock table: holders, waiters and deadlines.
 //!
-//! First come, first served. A claim is one session on one lock, and both the holder's claim and a waiter's end unless
-//! they are renewed. The fencing token is the log index of the grant, so tokens strictly increase per lock and never
-//! decrease across locks (Kleppmann, "How to do distributed locking", 2016; Chubby §2.4 calls it a sequencer).
+//! Locks are granted in request order. A claim is a session that holds or waits for one lock. Every
+//! claim expires unless it is renewed. The fencing token is the log index of the grant, so tokens
+//! strictly increase per lock and never decrease across locks (Kleppmann, "How to do distributed
+//! locking", 2016; Chubby §2.4 calls it a sequencer).
 
 mod lock;
 #[cfg(test)]
@@ -27,8 +28,8 @@ pub struct Locks {
     ledger: ClaimIndex,
 }
 
-/// The deadline index and digest of all claims. Updated per claim, because queues may be long and renewals are
-/// frequent.
+/// The deadline index and digest of all claims. Updated per claim, because queues may be long and
+/// renewals are frequent.
 #[derive(Debug, Clone, Default)]
 struct ClaimIndex {
     deadlines: OrdSet<(u64, LockName, SessionId)>,
@@ -50,7 +51,7 @@ impl ClaimIndex {
     }
 }
 
-/// The log index and log time of the command that is applied, and where its changes go.
+/// The log index and log time of the command being applied, and the list that collects its changes.
 pub(super) struct LockContext<'a> {
     pub(super) index: u64,
     pub(super) now_ms: u64,
@@ -239,7 +240,7 @@ impl Locks {
         }
     }
 
-    /// Ends at most `most` claims that are due, and returns how many.
+    /// Removes up to `most` expired claims, and returns their number.
     pub(super) fn expire(&mut self, moment: &mut LockContext<'_>, most: usize) -> usize {
         let mut ended = 0;
         while ended < most {
@@ -328,9 +329,8 @@ impl Locks {
     }
 }
 
-/// Reading.
 impl Locks {
-    /// Returns a lock that is held.
+    /// Returns the named lock, or `None` if it is free.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Lock> {
         self.locks.get(name)
@@ -361,7 +361,7 @@ impl Locks {
         self.ledger.hash
     }
 
-    /// Returns the log time at which the first claim ends unless it is renewed.
+    /// Returns the earliest deadline of any claim, in log time.
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.ledger.deadlines.get_min().map(|(at, ..)| *at)

@@ -1,4 +1,5 @@
-//! The table of locks: order, tokens, deadlines, and what a stale claim may do.
+//! Tests of the lock table: grant order, fencing tokens, expiry, and requests from expired
+//! sessions.
 
 use super::*;
 
@@ -143,7 +144,7 @@ fn a_claim_ends_unless_it_is_renewed_and_the_next_gets_a_whole_ttl() {
         locks.keep(moment, &[(name(), SessionId(2)), (name(), SessionId(77))])
     });
     assert_eq!(machine.expire(1_899), 0);
-    assert_eq!(machine.expire(1_900), 1, "a's time is over");
+    assert_eq!(machine.expire(1_900), 1, "the claim of `a` has expired");
     let token = machine.index;
     assert_eq!(machine.holder(), Some(("b".to_owned(), token)));
     assert_eq!(machine.locks.next_deadline_ms(), Some(2_900));
@@ -189,7 +190,7 @@ fn asking_again_keeps_place_and_token() {
     machine.acquire(0, "b", true);
     machine.acquire(0, "c", true);
     let Outcome::LockQueued { position, .. } = machine.ask(500, "b", Some(2), true) else {
-        panic!("b lost its place");
+        panic!("`b` lost its queue position");
     };
     assert_eq!(position, 1);
     assert_eq!(

@@ -272,7 +272,6 @@ fn moment<'a>(now_ms: u64, step: &'a mut ApplyContext<'_>) -> LockContext<'a> {
     }
 }
 
-/// Reading.
 impl State {
     /// Returns the log index of the last change.
     #[must_use]
@@ -304,14 +303,14 @@ impl State {
         self.len() == 0
     }
 
-    /// Returns the bytes of all keys and values.
+    /// Returns the total size of all keys and values, in bytes.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.keys.bytes()
     }
 
-    /// Returns a digest of all keys, records, locks and claims, kept incrementally: the wrapping sum
-    /// of one XXH3 hash for each, so that it does not depend on the order of the writes.
+    /// Returns a digest of all keys, records, locks and claims, kept incrementally: the wrapping
+    /// sum of one XXH3 hash for each, so that it does not depend on the order of the writes.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.keys.hash().wrapping_add(self.locks.hash())
@@ -343,7 +342,7 @@ impl State {
         &self.locks
     }
 
-    /// Returns the log time at which the first key or claim ends; `None` when none has a deadline.
+    /// Returns the earliest deadline of any key or claim, in log time; `None` if nothing has a TTL.
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<u64> {
         let both = [self.keys.next_deadline_ms(), self.locks.next_deadline_ms()];
@@ -364,7 +363,7 @@ impl State {
 
 /// Rebuilding from a snapshot.
 impl State {
-    /// Returns an empty state that carries a snapshot's stamps.
+    /// Returns an empty state with a snapshot's revision, log time and wall time.
     #[must_use]
     pub fn restore(revision: u64, log_time_ms: u64, wall_time_ms: u64) -> Self {
         Self {

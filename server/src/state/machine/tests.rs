@@ -192,7 +192,7 @@ fn a_prefix_is_deleted_whole_or_not_at_all() {
             keys: 1
         }
     );
-    assert!(state.get("fewer").is_some(), "a prefix ends where it says");
+    assert!(state.get("fewer").is_some(), "`fewer` is not under `few/`");
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn a_key_expires_in_log_time_and_not_before_a_tick() {
         (outcome, none),
         (Outcome::Ticked { more: false }, Vec::new())
     );
-    assert_eq!(state.revision(), 2, "a tick that ends nothing is no change");
+    assert_eq!(state.revision(), 2, "an idle tick keeps the revision");
     let (_, ended) = changes(&mut state, 4, &at(3_000, Op::Tick));
     assert!(
         matches!(&ended[..], [Change::Expire { key, previous }] if &**key == "b" && previous.mod_revision == 2),
@@ -440,7 +440,7 @@ fn all_prefixes_of_a_transaction_share_one_limit() {
     let both = transaction(vec![], vec![delete("a/"), delete("b/")], None);
     let refused = Outcome::Rejected(Rejection::TooManyKeys { keys: 10_002 });
     assert_eq!(state.run(3, &command(both)), refused);
-    assert_eq!(state.len(), 10_002, "whole or not at all");
+    assert_eq!(state.len(), 10_002, "no key was deleted");
     let one = transaction(vec![], vec![delete("a/")], None);
     assert!(matches!(
         state.run(4, &command(one)),
@@ -472,7 +472,8 @@ fn a_transaction_answers_with_at_most_8_mib_of_values() {
         state.run(2, &command(fits)),
         Outcome::Transaction { .. }
     ));
-    // Values that the transaction itself puts also count, and none of its operations is applied.
+    // Reading back a value that the same transaction puts also counts towards the limit. The
+    // rejected transaction changes nothing.
     let b = TxnOp::Get {
         key: Key::try_from("b").unwrap(),
     };

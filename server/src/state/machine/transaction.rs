@@ -44,7 +44,8 @@ impl State {
         }
     }
 
-    /// Returns an upper bound on the value bytes that `op`, one of `ops`, returns.
+    /// Returns an upper bound on the size of the value that `op` returns. `ops` is the branch that
+    /// contains `op`.
     fn returned_bytes(&self, ops: &[TxnOp], op: &TxnOp) -> u64 {
         let stored = |key| self.get(key).map_or(0, |record| record.value.len());
         let bytes = match op {
