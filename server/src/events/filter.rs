@@ -1,4 +1,4 @@
-//! Which changes a reader wants.
+//! Filters that select the changes a watcher receives.
 
 use crate::state::Change;
 
@@ -34,7 +34,7 @@ impl ChangeKind {
         }
     }
 
-    /// Returns the word used on the wire.
+    /// Returns the kind's name in the API.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -67,8 +67,8 @@ enum Names {
 }
 
 impl Filter {
-    /// Matches the given kinds for names that start with any of `prefixes`, or for all names if there is no prefix.
-    /// Membership changes match any prefix.
+    /// Matches the given kinds for names that start with any of `prefixes`, or for all names if
+    /// there is no prefix. Membership changes match any prefix.
     #[must_use]
     pub fn prefixes(kinds: impl IntoIterator<Item = ChangeKind>, prefixes: Vec<String>) -> Self {
         Self {

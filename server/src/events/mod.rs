@@ -5,10 +5,10 @@
 //!                                   └─► archive (history) ─► readers that are behind
 //! ```
 //!
-//! Readers pull. Each keeps a resume point and reads the changes after it: from the ring, or from the archive once
-//! the ring has evicted them. A stalled reader therefore holds no buffer, and publishing never waits for it
-//! (invariant 17). The ring evicts only archived changes. If neither has a reader's resume point any more, the
-//! reader gets [`EventBatch::Gone`].
+//! Readers pull. Each keeps a resume point and reads the changes after it: from the ring, or from
+//! the archive once the ring has evicted them. A stalled reader therefore holds no buffer, and
+//! publishing never waits for it (invariant 17). The ring evicts only archived changes. If neither
+//! has a reader's resume point any more, the reader gets [`EventBatch::Gone`].
 
 mod filter;
 mod ring;
@@ -36,7 +36,7 @@ use selection::Selections;
 
 /// Maximum size of the changes included in a snapshot, in bytes.
 pub(crate) const TAIL_BYTES: usize = 8 << 20;
-/// Longest time that applying waits for an archive that cannot keep up.
+/// Longest time that the state machine waits for a slow archive before disabling it.
 const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 /// Maximum concurrent archive reads; further readers wait.
 const ARCHIVE_READS: usize = 4;
@@ -46,11 +46,12 @@ pub trait Archive: Send + Sync {
     /// Returns the revision after which every change is kept, here or in the ring.
     fn floor(&self) -> u64;
 
-    /// Returns the revision up to which every change is archived; `None` if the archive is disabled.
+    /// Returns the revision up to which every change is archived; `None` if the archive is
+    /// disabled.
     fn taken(&self) -> Option<u64>;
 
-    /// Returns the changes after a revision, oldest first: as many as fit into `bytes`, and at least
-    /// one unless there is none. Blocks.
+    /// Returns the changes after a revision, oldest first, up to `bytes` in total. The first change
+    /// set is returned whatever its size. Blocks.
     ///
     /// # Errors
     ///
@@ -68,7 +69,7 @@ pub trait Archive: Send + Sync {
     fn give_up(&self, reason: &str);
 }
 
-/// What a reader gets.
+/// The result of reading the changes after a resume point.
 #[derive(Debug)]
 pub enum EventBatch<C = Vec<Arc<RingEntry>>> {
     /// Changes after the resume point, oldest first; never empty.
@@ -123,7 +124,7 @@ impl std::fmt::Debug for Events {
 /// For the simulation.
 #[cfg(feature = "simulation")]
 impl Events {
-    /// Returns an empty ring of `most` entries, so that resume points expire within a short run.
+    /// Limits the ring to `most` entries, so that resume points expire within a short run.
     #[must_use]
     pub fn keeping(most: usize) -> Self {
         Self(Arc::new(EventsInner {
@@ -137,7 +138,8 @@ impl Events {
 impl Events {
     /// Publishes a batch's changes, and advances the applied index to `applied`.
     ///
-    /// Returns true when the archive must catch up before more changes are published: see [`Self::wait_for_archive`].
+    /// Returns true when the archive must catch up before more changes are published: see
+    /// [`Self::wait_for_archive`].
     pub fn publish(&self, changes: Vec<ChangeSet>, applied: u64) -> bool {
         let is_empty = changes.is_empty();
         let is_full = {
@@ -193,8 +195,9 @@ impl Events {
         self.0.published.notify_waiters();
     }
 
-    /// Returns the newest `TAIL_BYTES` of changes, and any older ones not yet archived. Stops at a single revision
-    /// larger than `TAIL_BYTES`, which a snapshot does not store; after a crash, history may then report a gap.
+    /// Returns the newest `TAIL_BYTES` of changes, and any older ones not yet archived. Stops at a
+    /// single revision larger than `TAIL_BYTES`, which a snapshot does not store; after a crash,
+    /// history may then report a gap.
     #[must_use]
     pub fn tail(&self) -> Tail {
         // Without a working archive, only the size limit applies.
@@ -207,7 +210,7 @@ impl Events {
         let mut bytes = 0;
         for entry in ring.iter().rev() {
             bytes += entry.bytes();
-            // Unarchived changes could not be recovered from anywhere else.
+            // Keep unarchived changes even above the limit: they are stored nowhere else.
             let is_elsewhere = entry.revision() <= taken;
             if entry.bytes() > TAIL_BYTES || (bytes > TAIL_BYTES && is_elsewhere) {
                 tail.floor = entry.revision();
@@ -236,10 +239,12 @@ impl Events {
         drop(self.0.archive.set(archive));
     }
 
-    /// Waits until there are changes after a revision, and returns those still in the ring, up to `bytes`. Cancel safe.
+    /// Waits until there are changes after a revision, and returns those still in the ring, up to
+    /// `bytes`. Cancel safe.
     ///
-    /// Also returns the ring's floor. After a reset from a snapshot the floor may be above `revision`: then there
-    /// is a gap, and the list may be empty.
+    /// Also returns the ring's floor, the revision after which it has every change. After a reset
+    /// from a snapshot the floor may be above `revision`: then there is a gap, and the list may be
+    /// empty.
     pub async fn wait_after(&self, revision: u64, bytes: usize) -> (u64, Vec<Arc<RingEntry>>) {
         loop {
             let published = self.0.published.notified();
@@ -286,8 +291,8 @@ impl Events {
         self.0.ring.read().applied()
     }
 
-    /// Returns changes after a resume point, limited by `most` and `bytes`, but at least one whole revision. Older
-    /// changes are read from disk.
+    /// Returns changes after a resume point, limited by `most` and `bytes`, but at least one whole
+    /// revision. Older changes are read from disk.
     ///
     /// # Errors
     ///
@@ -306,8 +311,8 @@ impl Events {
         self.take_archived(after, bytes).await
     }
 
-    /// As [`Self::take`], but filtered, and limited to changes published before `before` if given. Readers with the
-    /// same resume point and filter share the result.
+    /// As [`Self::take`], but filtered, and limited to changes published before `before` if given.
+    /// Readers with the same resume point and filter share the result.
     ///
     /// # Errors
     ///
@@ -367,7 +372,8 @@ impl Events {
         };
         let mut read = runtime::blocking(read).await??;
         if read.first().is_some_and(|set| set.revision > applied) {
-            // After a restart the archive may be ahead of log replay. Unapplied changes must stay hidden.
+            // After a restart the archive may be ahead of log replay. Unapplied changes must stay
+            // hidden.
             return Ok(EventBatch::UpTo(applied.max(after)));
         }
         read.retain(|set| set.revision <= applied);

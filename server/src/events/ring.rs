@@ -12,10 +12,10 @@ use crate::state::ChangeSet;
 const BYTES: usize = 8 << 20;
 /// Maximum number of entries in the ring.
 const ENTRIES: usize = 16_384;
-/// Ring size above which applying waits for the archive, bytes.
+/// Ring size in bytes above which the state machine waits for the archive.
 const OVERFULL_BYTES: usize = 64 << 20;
 
-/// The ways in which streams render an entry. Streams with the same rendering share its bytes.
+/// The wire formats of an entry. Streams that use the same format share the encoded bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rendering {
     WithValues,
@@ -135,14 +135,15 @@ impl Ring {
         self.entries.len() > 1 && (self.bytes > BYTES || self.entries.len() > self.most)
     }
 
-    /// Returns true when applying must wait for the archive. An archived entry that stays only because it is the
-    /// newest never blocks applying.
+    /// Returns whether the state machine must wait for the archive. An oversized entry causes no
+    /// wait once it is archived, although it stays in the ring while it is the newest.
     pub(super) fn is_overfull(&self, taken: Option<u64>) -> bool {
         let oldest = self.entries.front().map(|(_, oldest)| oldest.revision());
         self.bytes > OVERFULL_BYTES && taken.is_some_and(|taken| oldest > Some(taken))
     }
 
-    /// Returns entries after a revision, within limits, but at least one if there is one.
+    /// Returns up to `most` entries after a revision, up to `bytes` in total. The first entry is
+    /// returned whatever its size.
     pub(super) fn after(&self, revision: u64, most: usize, bytes: usize) -> Vec<Arc<RingEntry>> {
         let start = self
             .entries
@@ -174,7 +175,8 @@ impl Ring {
             .map_or(self.floor, |(_, entry)| entry.revision())
     }
 
-    /// Returns the revision of the newest entry published earlier than `before`, or the floor if there is none.
+    /// Returns the revision of the newest entry published earlier than `before`, or the floor if
+    /// there is none.
     pub(super) fn newest(&self, before: Option<Instant>) -> u64 {
         let Some(before) = before else {
             return self.last();

@@ -1,6 +1,7 @@
 //! Filters and renders changes once for all readers with the same resume point and filter.
 //!
-//! Many watchers share a resume point. Filtering and copying for each one would cost more than sending.
+//! Many watchers share a resume point. Filtering and copying for each one would cost more than
+//! sending.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -18,7 +19,7 @@ const KEPT_BYTES: usize = 64 << 10;
 /// The changes after a resume point that match a filter.
 #[derive(Debug)]
 pub struct Selection {
-    /// The resume point, and the newest revision that was available.
+    /// Cache key: the resume point, and the newest revision available when the selection was made.
     key: (u64, u64),
     filter: Filter,
     /// The revision of the last change examined.
@@ -29,7 +30,8 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Filters `entries`, which follow `after` and are not empty. `newest` is the newest available revision.
+    /// Filters `entries`, which follow `after` and are not empty. `newest` is the newest available
+    /// revision.
     pub(super) fn new(
         after: u64,
         newest: u64,

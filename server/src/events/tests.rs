@@ -1,4 +1,4 @@
-//! The ring, its archive, and what readers see of both.
+//! Tests of reading changes from the ring and from its archive.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -114,7 +114,7 @@ async fn a_reader_takes_what_comes_after_its_place_in_order_and_once() {
     let ahead = events.take(70, 100, 1 << 20).await.unwrap();
     assert!(
         matches!(ahead, EventBatch::UpTo(70)),
-        "a place ahead waits: {ahead:?}"
+        "a future resume point is kept: {ahead:?}"
     );
     assert_eq!(events.oldest(), 1);
 }
@@ -190,7 +190,7 @@ async fn an_archive_that_stands_still_is_given_up() {
     events.wait_for_archive().await;
     assert!(shelf.given_up.load(Ordering::Relaxed));
     assert!(!events.0.ring.read().is_overfull(events.taken()));
-    assert!(events.oldest() > 1, "and history says since when it is");
+    assert!(events.oldest() > 1, "the oldest revision has advanced");
 }
 
 /// A recursive delete of large values produces such a revision.
@@ -268,7 +268,7 @@ fn the_tail_of_a_snapshot_is_bounded_but_for_what_nobody_else_has() {
 fn a_form_is_made_once() {
     let entry = RingEntry::new(set(1, 1));
     let first = entry.form(Rendering::Tansu, |_| Bytes::from_static(b"made"));
-    let second = entry.form(Rendering::Tansu, |_| unreachable!("it is there"));
+    let second = entry.form(Rendering::Tansu, |_| unreachable!("already cached"));
     assert_eq!(first, second);
 }
 
@@ -347,7 +347,11 @@ async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
     assert_eq!((first.entries().len(), first.upto()), (2, 5));
     assert!(first.is_all());
     let other = selected(&events, &none, None).await;
-    assert_eq!((other.entries().len(), other.upto()), (0, 5), "looked at");
+    assert_eq!(
+        (other.entries().len(), other.upto()),
+        (0, 5),
+        "the resume point advances without a match"
+    );
     let again = selected(&events, &all, None).await;
     assert!(Arc::ptr_eq(&first, &again));
     let made = |selection: &Selection| {
@@ -355,11 +359,11 @@ async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
         vec![Bytes::from(vec![0; size])]
     };
     let pieces = first.form(Rendering::Tansu, made);
-    let shared = again.form(Rendering::Tansu, |_| panic!("it was made"));
+    let shared = again.form(Rendering::Tansu, |_| panic!("already cached"));
     assert!(Arc::ptr_eq(&pieces, &shared));
     events.publish(vec![set(9, 1)], 10);
     let later = selected(&events, &all, None).await;
-    assert_eq!(later.upto(), 9, "what came meanwhile is told too");
+    assert_eq!(later.upto(), 9, "newer changes are included");
 }
 
 #[tokio::test]
@@ -389,7 +393,7 @@ async fn what_came_after_the_moment_is_left_for_later() {
     let early = events.select(0, &all, Some(before), 100, 1 << 20).await;
     assert!(
         matches!(early, Ok(EventBatch::UpTo(0))),
-        "it is not applied for this reader yet: {early:?}"
+        "changes published after `before` are hidden: {early:?}"
     );
     let after = clock::now() + Duration::from_millis(1);
     assert_eq!(selected(&events, &all, Some(after)).await.upto(), 3);

@@ -19,7 +19,7 @@ const CACHE_BYTES: u64 = 8 << 20;
 /// sled's flush interval.
 const FLUSH_MS: u64 = 500;
 
-/// Names and values, sorted by name.
+/// An ordered map of byte strings. Its keys are called names, to tell them from clients' keys.
 #[derive(Debug)]
 pub(super) enum Index {
     Sled { db: sled::Db, path: PathBuf },
@@ -101,7 +101,8 @@ impl Index {
         let deadline = clock::now() + LOCKED_FOR;
         let db = loop {
             match config.open() {
-                // A background thread of sled may hold the lock briefly after the last handle is dropped.
+                // A background thread of sled may hold the lock briefly after the last handle is
+                // dropped.
                 Err(error) if error.to_string().contains(LOCKED) => {
                     if clock::now() > deadline {
                         return Err(failed(error));
@@ -188,7 +189,7 @@ impl Index {
         Ok(())
     }
 
-    /// Makes everything durable. sled's own flush leaves out metadata and the drive's cache.
+    /// Makes the index durable. sled's own flush syncs neither file metadata nor the drive's cache.
     pub(super) fn sync(&self) -> io::Result<()> {
         if let Self::Sled { db, path } = self {
             db.flush().map_err(failed)?;

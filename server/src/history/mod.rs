@@ -1,18 +1,20 @@
-//! The change history of a node, for watchers that are far behind and for earlier versions of keys. Change sets are
-//! stored as pages in flat files, with an index in sled.
+//! The change history of a node, for watchers that are far behind and for earlier versions of keys.
+//! Change sets are stored as pages in flat files, with an index in sled.
 //!
 //! ```text
 //! events ring ─► task ─► writer ─► open page (memory) ─► pages (segments), index (sled) ─► trimmed
-//!                                      └──── query ───────────┘                          at the limits
+//!                                      └──── query ───────────┘
 //! ```
 //!
-//! History is derived data, off the write path: applied changes are packed into pages (`page`) in the background. A
-//! crash loses the changes after the last [`Archive::sync`]. Log replay restores them, because that sync precedes
-//! every purge of the log. If the log no longer has them, history restarts after the gap. An unreadable store is
-//! set aside at startup (`recovery`), or disabled at run time; the node keeps serving in both cases.
+//! History is derived data, off the write path: applied changes are packed into pages (`page`) in
+//! the background. A crash loses the changes after the last [`Archive::sync`]. Log replay restores
+//! them, because that sync precedes every purge of the log. If the log no longer has them, history
+//! restarts after the gap. At startup, an unreadable store is renamed and replaced by an empty one
+//! (`recovery`). At run time, it is disabled. The node keeps serving in both cases.
 //!
-//! A key's versions form a backward chain: each record names the revision that wrote it, which holds the previous
-//! record. Only deletions and expiries, called *ends*, have index entries per key.
+//! A key's versions form a backward chain: each record has the revision that wrote it, and that
+//! revision's change holds the previous record. Only deletions and expiries, called *ends*, have
+//! index entries per key.
 
 mod index;
 mod page;
@@ -55,7 +57,8 @@ const ROOM: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Size limit of an in-memory history, bytes.
 const MEMORY_BYTES: u64 = 64 << 20;
-/// Usual segment size, bytes. It shrinks for a small history, and grows for a large one to bound the open files.
+/// Usual segment size, bytes. It shrinks for a small history, and grows for a large one to bound
+/// the open files.
 const SEGMENT_BYTES: u64 = 16 << 20;
 const LEAST_SEGMENT_BYTES: u64 = 64 << 10;
 const SEGMENTS: u64 = 64;
@@ -65,7 +68,8 @@ const SEGMENTS: u64 = 64;
 pub struct Limits {
     /// Number of revisions to retain.
     pub revisions: u64,
-    /// Size of the change sets, bytes. Disk usage adds the index and up to one segment (16 MiB, or 1/64 of this).
+    /// Maximum total size of the change sets, in bytes. Disk usage adds the index and up to one
+    /// segment (16 MiB, or 1/64 of this limit).
     pub bytes: u64,
     /// Maximum age, by the leader's or this node's wall clock, whichever is earlier.
     pub age: Duration,
@@ -111,9 +115,9 @@ struct HistoryInner {
     store: RwLock<Option<Arc<Store>>>,
     /// Held while changing the store.
     writer: Mutex<PageWriter>,
-    /// The page that is not full yet, for readers.
+    /// The change sets of the open page, which is still being filled and is not stored yet.
     open: RwLock<Vec<Arc<RingEntry>>>,
-    /// Revision after which every change is kept, up to `taken`.
+    /// History has every change after revision `floor`, up to and including revision `taken`.
     floor: AtomicU64,
     taken: AtomicU64,
     given_up: AtomicBool,
@@ -132,8 +136,9 @@ impl std::fmt::Debug for History {
 
 /// Life cycle.
 impl History {
-    /// Opens the history of cluster `owner` below `path`. A store that is unreadable or from another cluster is set
-    /// aside and replaced by an empty one. If that fails too, history is disabled. Blocks.
+    /// Opens the history of cluster `owner` below `path`. A store that is unreadable or from
+    /// another cluster is renamed and replaced by an empty one. If that fails too, history is
+    /// disabled. Blocks.
     #[must_use]
     pub fn open(path: &Path, owner: &str, limits: Limits) -> Self {
         recovery::open(path, owner, limits)
@@ -167,8 +172,8 @@ impl History {
         }))
     }
 
-    /// Attaches history to `events`, and archives changes while `has_room` returns true. Call this before Raft
-    /// starts, because log replay waits for the archive.
+    /// Attaches history to `events`, and archives changes while `has_room` returns true. Call this
+    /// before Raft starts, because log replay waits for the archive.
     #[must_use]
     pub fn start(
         &self,
@@ -208,7 +213,8 @@ impl History {
         })
     }
 
-    /// Syncs and closes the store; later calls fail. Raft and the task from [`Self::start`] must have stopped.
+    /// Syncs and closes the store; later calls fail. Raft and the task from [`Self::start`] must
+    /// have stopped.
     pub async fn close(&self) {
         let inner = self.0.clone();
         let close = move || within(PATIENCE, move || inner.close());
@@ -295,7 +301,7 @@ impl HistoryInner {
         self.progress.notify_waiters();
     }
 
-    /// Marks the store to be set aside at the next start.
+    /// Marks the store as damaged, so that the next start replaces it.
     fn mark_damaged(&self) {
         if let Some(path) = &self.path {
             // If this fails, the damage is detected again later.
@@ -307,7 +313,7 @@ impl HistoryInner {
         let stored = self.sync();
         let given_up = self.given_up.swap(true, Ordering::AcqRel);
         drop(self.store.write().take());
-        // A disk that is full or broken was reported when history was disabled.
+        // If history was already disabled, the cause was logged then.
         if given_up { Ok(()) } else { stored }
     }
 }

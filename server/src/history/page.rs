@@ -2,16 +2,17 @@
 //!
 //! ```text
 //! m                              format and cluster id
-//! mf                             revision after which a store with a gap starts
-//! ms                             revision up to which everything is durable, and where its pages end
+//! mf                             revision after which history restarted following a gap
+//! ms                             last durable revision, and the end offset of the durable pages
 //! p [first u64]                  a page by its first revision: where it is, and its header
-//! e [length u16][key][rev u64]   where a key was deleted or expired
-//! t [second u64] -> revision     newest revision up to the end of that second of the wall clock (for
-//!                                the last second, its first revision); revisions increase with time
+//! e [length u16][key][rev u64]   a revision at which a key was deleted or expired
+//! t [second u64] -> revision     newest revision at the end of that wall clock second, never
+//!                                decreasing; the entry for the last second may lag behind
 //! ```
 //!
-//! Numbers are big-endian, so index keys sort numerically. Pages are immutable. Each header has the running totals
-//! of revisions and bytes before its page, so the retained size is the difference of two headers.
+//! Numbers are big-endian, so index keys sort numerically. Pages are immutable. Each header has the
+//! running totals of revisions and bytes before its page, so the retained size is the difference of
+//! two headers.
 
 use std::io;
 
@@ -21,15 +22,17 @@ use super::store::Store;
 use crate::encoding;
 use crate::state::{Change, ChangeSet};
 
-/// The store's format. A store of any other format is set aside.
+/// The store's format. A store of any other format is replaced at startup.
 pub(super) const FORMAT: u8 = 2;
-/// Size above which a page is stored. Reading one change reads and decodes its page.
+/// Size at which a page is full and is stored. Reading one change decodes its whole page.
 pub(super) const BODY_BYTES: usize = 16 << 10;
 /// Size of a page's index record: segment offset, header and checksum.
 const RECORD_BYTES: usize = 16 + 60 + 4;
-/// Largest set of changes that is kept, bytes: one command may delete 10,000 keys of any size.
+/// Size of the largest change set that history stores, in bytes. One command may delete 10,000 keys
+/// with values of any size.
 pub(super) const LONGEST_SET: usize = 256 << 20;
-/// Maximum body size. Fits the largest change set, whose encoding is smaller than its size in memory.
+/// Maximum body size. Fits the largest change set, whose encoding is smaller than its size in
+/// memory.
 const LONGEST_BODY: u32 = 1 << 30;
 
 pub(super) const META: &[u8] = b"m";
@@ -46,7 +49,7 @@ pub(super) struct Totals {
 /// A page's metadata.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct PageHeader {
-    /// Revision after which the page has every change, up to `last`.
+    /// The page has every change after this revision, up to and including `last`.
     pub(super) after: u64,
     pub(super) last: u64,
     pub(super) sets: u32,
@@ -62,12 +65,12 @@ pub(super) struct PageHeader {
     pub(super) body: u32,
 }
 
-/// A page that was read.
+/// A decoded page.
 #[derive(Debug)]
 pub(super) struct HistoryPage {
     pub(super) first: u64,
     pub(super) header: PageHeader,
-    /// In the order of their revisions; never empty.
+    /// In revision order; never empty.
     pub(super) sets: Vec<ChangeSet>,
 }
 
@@ -97,7 +100,7 @@ pub(super) fn time_name(second: u64) -> [u8; 9] {
     name
 }
 
-/// Returns the number that follows `skip` bytes.
+/// Reads the big-endian `u64` at offset `skip`.
 ///
 /// # Errors
 ///
@@ -212,13 +215,13 @@ impl PageRecord {
     fn checksum(&self, body: &[u8]) -> u32 {
         let mut crc = crc32fast::Hasher::new();
         crc.update(&self.first.to_be_bytes());
-        // The segment offset is left out: a wrong one yields a wrong body.
+        // The segment offset needs no checksum: a wrong offset reads a body that fails this one.
         crc.update(&self.encode()[16..RECORD_BYTES - 4]);
         crc.update(body);
         crc.finalize()
     }
 
-    /// Reads the page itself; `None` when it was trimmed meanwhile.
+    /// Reads and decodes the page; `None` if it has been trimmed.
     ///
     /// # Errors
     ///
@@ -245,7 +248,9 @@ impl PageRecord {
                 header,
                 sets,
             })),
-            false => Err(damaged(format!("page {first} lacks change sets"))),
+            false => Err(damaged(format!(
+                "page {first} has the wrong number of change sets"
+            ))),
         }
     }
 }

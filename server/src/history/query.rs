@@ -1,4 +1,5 @@
-//! History queries: changes after a revision, the versions of a key, and the revision at a given time.
+//! History queries: changes after a revision, the versions of a key, and the revision at a given
+//! time.
 
 use std::io;
 use std::sync::Arc;
@@ -10,9 +11,9 @@ use super::{History, HistoryInner};
 use crate::events::{ChangeKind, RingEntry};
 use crate::state::{Change, ChangeSet, Record};
 
-/// Maximum value bytes in one response; one version always fits.
+/// Maximum total size of the values in one response. A single version may exceed it.
 const ANSWER_BYTES: usize = 8 << 20;
-/// Maximum pages read by one query. The default limits keep fewer revisions than this, so they never reach it.
+/// Maximum pages read by one query. With the default retention limits, history has fewer pages.
 pub(super) const PAGES: u32 = 128 << 10;
 
 /// Why a history query failed.
@@ -27,7 +28,7 @@ pub enum HistoryError {
     /// The query reached its page limit.
     #[error("the query would read more than {pages} pages of history")]
     TooFar { pages: u32 },
-    /// History is disabled, possibly by this error.
+    /// History was already disabled, or this error has disabled it.
     #[error("history cannot be read: {0}")]
     Failed(#[from] io::Error),
 }
@@ -40,7 +41,7 @@ pub struct Version {
     pub wall_time_ms: u64,
     /// Name of the node that received the write from the client.
     pub origin: Arc<str>,
-    /// The client's own label.
+    /// The name that the client gave for itself, if any.
     pub client: Option<Arc<str>>,
     /// Put, delete or expire.
     pub kind: ChangeKind,
@@ -58,10 +59,11 @@ pub struct Versions {
     pub complete: bool,
 }
 
-/// For the service.
+/// Queries for client requests.
 impl History {
-    /// Returns a key's changes, newest first, limited to `most` versions, 8 MiB of values and the page limit.
-    /// `current` is the key's record at an archived revision. `before` selects only older changes. Blocks.
+    /// Returns a key's changes, newest first, limited to `most` versions, 8 MiB of values and the
+    /// page limit. `current` is the key's record at an archived revision. `before` selects only
+    /// older changes. Blocks.
     ///
     /// # Errors
     ///
@@ -77,8 +79,8 @@ impl History {
         self.0.walk((key, PAGES), ask)
     }
 
-    /// Returns a key's record as of `revision`. `current` is its record at that or a later archived revision.
-    /// Blocks.
+    /// Returns a key's record as of `revision`. `current` is its record at that or a later archived
+    /// revision. Blocks.
     ///
     /// # Errors
     ///
@@ -93,8 +95,8 @@ impl History {
         self.0.walk((key, PAGES), ask)
     }
 
-    /// Returns the newest revision written at or before `wall_ms`, or 0 if there is none. Leaders' clocks can go
-    /// backwards, so earlier revisions may have later times. Blocks.
+    /// Returns the newest revision written at or before `wall_ms`, or 0 if there is none. Leaders'
+    /// clocks can go backwards, so earlier revisions may have later times. Blocks.
     ///
     /// # Errors
     ///
@@ -167,7 +169,7 @@ impl HistoryInner {
             }
             Ok(true)
         });
-        // The range is trimmed; the empty result signals that to the caller.
+        // Part of the range has been trimmed. An empty result signals that to the caller.
         if self.floor() > after {
             return Ok(Vec::new());
         }
@@ -214,7 +216,7 @@ pub(super) struct Walk<'a> {
     open: Vec<Arc<RingEntry>>,
     /// The page that was read last: a key's next older change is often in it.
     page: Option<HistoryPage>,
-    /// The query's page limit. The next field counts the pages read.
+    /// The query's page limit; `read` counts the pages read so far.
     pages: u32,
     read: u32,
 }
@@ -253,7 +255,7 @@ impl Walk<'_> {
     ) -> Result<Versions, HistoryError> {
         let before = before.unwrap_or(u64::MAX);
         let mut position = match self.step_at(before)? {
-            // Continue from the page cursor.
+            // `before` is itself a change of this key, so the newer versions need not be read.
             Some(step) => step.older(),
             None => newest(current),
         };
@@ -298,17 +300,17 @@ impl Walk<'_> {
         let mut position = newest(current.map(|record| &**record));
         loop {
             if record.is_some() && matches!(position, VersionCursor::At(at) if at <= revision) {
-                break; // written by then, and the same ever since
+                break; // this record was already current at `revision`
             }
             if self.inner.floor() > revision {
                 return Err(self.inner.gone());
             }
             let Some(step) = self.step(position)? else {
-                record = None; // it was created later, and nothing was before that
+                record = None; // the key was created after `revision`, if at all
                 break;
             };
             if step.version.revision <= revision {
-                record = None; // ended by then, and created again later
+                record = None; // the key had been deleted or had expired by `revision`
                 break;
             }
             position = step.older();
@@ -388,7 +390,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns the key's change at a revision; `None` if the revision was trimmed or did not change the key.
+    /// Returns the key's change at a revision; `None` if the revision was trimmed or did not change
+    /// the key.
     fn step_at(&mut self, revision: u64) -> Result<Option<VersionStep>, HistoryError> {
         if revision <= self.inner.floor() || revision > self.inner.taken() {
             return Ok(None);
@@ -406,7 +409,7 @@ impl Walk<'_> {
         Ok(set.ok().and_then(|at| step_of(&sets[at], self.key)))
     }
 
-    /// Returns the page in which a revision would be; `None` when it is not kept.
+    /// Reads the page that would contain a revision; `None` if that page is not retained.
     fn page_of(&mut self, revision: u64) -> Result<Option<HistoryPage>, HistoryError> {
         if self.read == self.pages {
             return Err(HistoryError::TooFar { pages: self.pages });
@@ -431,7 +434,8 @@ impl Walk<'_> {
         if let Some(entry) = self.open.iter().rev().find(ends) {
             return Ok(Some(entry.revision()));
         }
-        // Pages lost in a crash may have left end entries in the index.
+        // Stop at the last archived revision: the index may list deletions from pages lost in a
+        // crash.
         let newest = bound.saturating_sub(1).min(self.inner.taken());
         let (from, to) = (self.inner.floor() + 1, newest);
         let (from, to) = (page::end_name(self.key, from), page::end_name(self.key, to));

@@ -1,4 +1,4 @@
-//! Checks the store at startup, and sets it aside if it is unusable.
+//! Checks the store at startup. An unusable store is renamed and replaced by an empty one.
 
 use std::fs;
 use std::io;
@@ -15,7 +15,8 @@ use super::{History, Limits};
 pub(super) const DAMAGED_MARKER: &str = "damaged";
 /// Marker file: the store was initialised. Needed because sled opens a damaged log as an empty one.
 const IN_USE: &str = "in-use";
-/// Number of newest pages verified at startup. Damage in older pages is detected when they are read.
+/// Number of newest pages verified at startup. Damage in older pages is detected when they are
+/// read.
 const CHECKED: usize = 256;
 
 /// The state recovered from a store at startup.
@@ -26,7 +27,7 @@ pub(super) struct RecoveredHistory {
     pub(super) writer: PageWriter,
 }
 
-/// Opens a directory, or replaces it with an empty one.
+/// Opens the store, replacing it if it is damaged. Any other failure disables history.
 pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
     let opened = try_open(path, owner, limits).or_else(|reason| {
         if is_transient(&reason) {
@@ -62,7 +63,7 @@ fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Reco
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        // Left by a crash; sled fails to open while they exist.
+        // A crash can leave these temporary files behind, and sled then fails to open.
         if name.starts_with("snap.") && name.ends_with(".generating") {
             fs::remove_file(entry.path())?;
         }
@@ -137,7 +138,7 @@ fn recover(store: &Store, owner: &str) -> io::Result<RecoveredHistory> {
         None => 0,
     };
     let synced = cut(store)?;
-    // A gap is recorded before any later change is stored.
+    // `gap` is the revision after which history restarted. It may be newer than the last sync.
     let taken = synced.max(gap);
     let Some(last) = page::at_or_below(index, u64::MAX)? else {
         return Ok(RecoveredHistory {
@@ -164,7 +165,8 @@ fn recover(store: &Store, owner: &str) -> io::Result<RecoveredHistory> {
     })
 }
 
-/// Truncates the index and the pages to the last synced revision, and returns it. Log replay restores the rest.
+/// Truncates the index and the pages to the last synced revision, and returns it. Log replay
+/// restores the rest.
 fn cut(store: &Store) -> io::Result<u64> {
     let index = &store.index;
     let (synced, end) = page::synced(index)?;

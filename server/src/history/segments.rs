@@ -1,9 +1,9 @@
-//! Segments: numbered flat files that pages are appended to. Pages stay out of sled, which rewrites values of this
-//! size several times as it splits and consolidates leaves.
+//! Segments: numbered flat files that pages are appended to. Pages stay out of sled, which rewrites
+//! values of this size several times as it splits and consolidates leaves.
 //!
 //! ```text
 //! pages/0000000000000007    page │ page │ page
-//! pages/0000000000000008    page │ page │ … the one that is written
+//! pages/0000000000000008    page │ page │ … the active segment
 //! ```
 //!
 //! Segments are append-only. A segment is deleted once all its pages are trimmed.
@@ -40,7 +40,8 @@ pub(super) struct Segments {
     all: RwLock<BTreeMap<u64, Arc<Segment>>>,
     /// The first segment that may have unsynced data.
     unsynced: AtomicU64,
-    /// The next segment number. Numbers are never reused, because a crash may bring back old index entries.
+    /// The next segment number. Numbers are never reused, because a crash may bring back old index
+    /// entries.
     next: AtomicU64,
 }
 

@@ -35,7 +35,7 @@ impl Store {
         }
     }
 
-    /// Syncs the pages, then the index. In between, `note` records how far both are durable.
+    /// Syncs the pages, then the index. In between, `note` writes the synced position to the index.
     ///
     /// # Errors
     ///

@@ -12,7 +12,8 @@ use crate::clock;
 use crate::events::RingEntry;
 use crate::state::ChangeSet;
 
-/// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next write.
+/// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next
+/// write.
 const TRIMMED_AT_ONCE: usize = 512;
 /// Overhead of the index entry for a deleted or expired key, bytes.
 const END_BYTES: usize = 32;
@@ -29,13 +30,14 @@ pub(super) enum TrimBacklog {
 pub(super) struct PageWriter {
     /// The open page: its encoded change sets.
     pub(super) body: Vec<u8>,
-    /// The open page's header, as far as it is known.
+    /// The open page's header, updated as change sets are added.
     pub(super) header: PageHeader,
     /// First revision of the open page; `None` while it is empty.
     pub(super) first: Option<u64>,
     /// The oldest page that is stored.
     pub(super) front: Option<PageRecord>,
-    /// The last second in the time index, and its newest revision, which is not indexed yet.
+    /// The last second in the time index. `newest_in_second` is its newest revision, which is
+    /// indexed only when a later second begins.
     pub(super) second: u64,
     pub(super) newest_in_second: u64,
     /// Wall clock time of the newest change that has one.
@@ -43,7 +45,7 @@ pub(super) struct PageWriter {
 }
 
 impl PageWriter {
-    /// Returns a writer whose first page comes after `after`.
+    /// Returns a writer whose first page starts after revision `after`.
     pub(super) fn starting_at(after: u64, before: Totals) -> Self {
         Self {
             header: empty_page(after, before),
@@ -92,7 +94,7 @@ impl PageWriter {
             for key in page::ends(set) {
                 index.insert(&page::end_name(key, set.revision), &[])?;
             }
-            // Changes before the first command have no time.
+            // Changes before the first command have no timestamp.
             if set.wall_time_ms == 0 {
                 continue;
             }
@@ -117,7 +119,8 @@ impl PageWriter {
             index.insert(&page::time_name(self.second), &before.to_be_bytes())?;
         }
         while second < self.second {
-            // The clock went backwards: this revision is now also the newest one for every later second in the index.
+            // The clock went backwards: this revision is now also the newest one for every later
+            // second in the index.
             index.remove(&page::time_name(self.second))?;
             let earlier = index.last(&page::time_name(0), &page::time_name(self.second))?;
             let earlier = earlier
@@ -139,7 +142,8 @@ fn empty_page(after: u64, before: Totals) -> PageHeader {
     }
 }
 
-/// Removes end entries up to `floor`, including those of pages lost in a crash.
+/// Removes the index entries of deletions and expiries up to revision `floor`, including those of
+/// pages lost in a crash.
 fn sweep_ends(index: &Index, floor: u64) -> io::Result<()> {
     let mut from = b"e".to_vec();
     while let Some((name, _)) = index.first(&from, b"f")? {
@@ -172,7 +176,7 @@ impl HistoryInner {
         done.unwrap_or(TrimBacklog::Nothing)
     }
 
-    /// Stores the open page though it is not full.
+    /// Stores the open page even if it is not full, then trims.
     pub(super) fn save(&self) -> TrimBacklog {
         let mut writer = self.writer.lock();
         let done = self.using(|store| {
@@ -209,7 +213,8 @@ impl HistoryInner {
         })
     }
 
-    /// Continues after a gap. Older pages are ignored from now on and trimmed later.
+    /// Restarts history after a gap that ends at revision `floor`. Older pages are ignored from now
+    /// on and trimmed later.
     fn start_over(&self, store: &Store, writer: &mut PageWriter, floor: u64) -> io::Result<()> {
         let taken = self.taken.load(Ordering::Acquire);
         self.close_page(store, writer)?;
@@ -264,7 +269,7 @@ impl HistoryInner {
             ..writer.header
         };
         let stored = page::write(store, first, header, &writer.body)?;
-        // Only this task writes to the open page.
+        // The open page cannot change meanwhile, because the caller holds the writer lock.
         let sets = self.open.read().clone();
         writer.index(&store.index, sets.iter().map(|entry| entry.set()))?;
         // Clear only after storing: readers check the open page first, so they never miss a change.
@@ -276,7 +281,7 @@ impl HistoryInner {
         Ok(())
     }
 
-    /// Removes pages from the front that are above a limit or before a gap.
+    /// Removes the oldest pages while they exceed a retention limit or precede a gap.
     fn trim(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
         // Use the earlier clock, so that one wrong clock cannot expire the history.
         let now = clock::wall_ms().min(writer.wall_ms);
@@ -314,8 +319,8 @@ impl HistoryInner {
             0 => None,
             _ => stored.read(store)?,
         };
-        // Remove the page first: a crash must not leave a page without its end entries, which would hide deleted
-        // keys.
+        // Remove the page before the index entries of its deletions. In the other order, a crash
+        // could leave a page whose deleted keys cannot be found.
         store.index.remove(&page::page_name(stored.first))?;
         for set in page.iter().flat_map(|page| &page.sets) {
             for key in page::ends(set) {

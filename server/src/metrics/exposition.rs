@@ -1,7 +1,7 @@
-//! Every family that `/metrics` shows, declared with its unit and help, and their values.
+//! Declares the metric families of `/metrics`, with unit and help text, and writes their values.
 //!
-//! Text format of `OpenMetrics` 1.0, which `prometheus-client` writes. A combination of labels that has never occurred
-//! is omitted, but its family is still declared.
+//! Text format of `OpenMetrics` 1.0, which `prometheus-client` writes. A combination of labels that
+//! has never occurred is omitted, but its family is still declared.
 
 use std::fmt;
 use std::sync::atomic::Ordering;
@@ -22,7 +22,7 @@ use super::{Metrics, ProposalResult, process};
 /// Content type of [`Metrics::exposition`].
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// One family. The unit, when there is one, follows the name.
+/// A metric family. The unit, if any, is appended to the name.
 #[derive(Debug)]
 struct Family {
     name: &'static str,
@@ -142,7 +142,7 @@ pub(super) fn write(metrics: &Metrics, status: Option<NodeStatus>) -> Result<Str
     Ok(text)
 }
 
-/// One answer to `/metrics`.
+/// The data for one `/metrics` response.
 #[derive(Debug)]
 struct Scrape {
     metrics: Metrics,
@@ -162,7 +162,6 @@ impl Collector for Scrape {
     }
 }
 
-/// Writes one family after the other.
 struct FamilyWriter<'a>(DescriptorEncoder<'a>);
 
 impl FamilyWriter<'_> {
@@ -308,7 +307,8 @@ impl Scrape {
     }
 
     fn replication(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
-        // During a replacement, two members share a name, but a family's samples need distinct labels.
+        // While a member is being replaced, two members share a name. Labels must be unique, so
+        // report the member that is further behind.
         let mut followers = std::collections::BTreeMap::new();
         let mut members = [("voter", 0_u64), ("learner", 0)];
         if let Some(status) = &self.status {

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Upper bounds of the buckets of a [`Latencies`], nanoseconds; one more bucket is above them.
+/// Upper bounds of the buckets of a [`Latencies`], in nanoseconds. An overflow bucket follows.
 const BOUNDS_NS: [u64; 36] = {
     let steps = [10, 15, 20, 30, 40, 50, 70];
     let mut bounds = [10_000_000_000; 36];
@@ -21,7 +21,7 @@ const BOUNDS_NS: [u64; 36] = {
 };
 const BUCKETS: usize = BOUNDS_NS.len() + 1;
 
-/// Upper bounds of the buckets of a [`Sizes`]; one more bucket is above them.
+/// Upper bounds of the buckets of a [`Sizes`]. An overflow bucket follows.
 const SIZES: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
 
 /// A histogram of durations.
@@ -55,7 +55,8 @@ impl Latencies {
         }))
     }
 
-    /// Returns what the exposition shows: bounds of 1, 2 and 5, and infinity, in seconds.
+    /// Returns the histogram for `/metrics`, in seconds. Buckets are merged so that the bounds are
+    /// 1, 2 and 5 times a power of ten, and infinity.
     pub(super) fn shown(&self) -> HistogramData {
         let BucketCounts(counts) = self.counts();
         let mut buckets = Vec::with_capacity(18);
@@ -77,7 +78,7 @@ impl Latencies {
     }
 }
 
-/// What a [`Latencies`] has counted, per bucket.
+/// The number of observations in each bucket of a [`Latencies`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BucketCounts([u64; BUCKETS]);
 
@@ -100,8 +101,8 @@ impl BucketCounts {
         Self(std::array::from_fn(|at| self.0[at] + other.0[at]))
     }
 
-    /// Returns the `share` quantile in milliseconds, interpolated within its bucket and capped at 10 s; `None` if there
-    /// are no observations.
+    /// Returns the `share` quantile in milliseconds, interpolated within its bucket and capped at
+    /// 10 s; `None` if there are no observations.
     pub(super) fn quantile_ms(&self, share: f64) -> Option<f64> {
         let total: u64 = self.0.iter().sum();
         if total == 0 {

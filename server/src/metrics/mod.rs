@@ -1,8 +1,9 @@
 //! What a node counts and measures, for `/metrics` (Prometheus) and `/api/metrics/series` (charts).
 //!
-//! Recording is a few relaxed atomic additions, without locks or allocation: labels are array indexes. Every family
-//! is declared once, with unit and help, in `exposition`. Values that other modules keep (log indexes, keys, bytes)
-//! are read from the [`NodeStatus`] at scrape time. Metrics never affect behaviour.
+//! Recording is a few relaxed atomic additions, without locks or allocation: labels are array
+//! indexes. Every family is declared once, with unit and help, in `exposition`. Values that other
+//! modules keep (log indexes, keys, bytes) are read from the [`NodeStatus`] at scrape time. Metrics
+//! never affect behaviour.
 //!
 //! The series (`series`) are a ring of 900 samples, about 300 bytes each, that one task appends to
 //! each second.
@@ -32,9 +33,9 @@ pub use requests::{Level, Method, RequestLabels, Route, Status};
 /// The outcome of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProposalResult {
-    /// Committed and applied, refusals of the state machine included.
+    /// Committed and applied, even if the state machine then refused the command.
     Committed,
-    /// Certainly not appended.
+    /// Refused before it was appended to the log.
     Refused,
     /// It may or may not be committed (invariant 9).
     Unknown,
@@ -58,7 +59,7 @@ pub struct Metrics(Arc<MetricsInner>);
 
 #[derive(Debug)]
 struct MetricsInner {
-    /// The origin of the time series.
+    /// Time zero of the time series.
     started: Instant,
     started_wall_ms: u64,
     requests: RequestCounters,
@@ -70,9 +71,10 @@ struct MetricsInner {
     sync: Latencies,
     leader_changes: AtomicU64,
     watchers: AtomicU64,
-    /// Multi-master metrics: number of keys, conflicts, missing changes, unsent changes, and copies received.
+    /// Multi-master metrics: number of keys, conflicts, missing changes, unsent changes, and copies
+    /// received.
     multi: [AtomicU64; 5],
-    /// The last count made while this node was the leader.
+    /// Number of unreachable voters, as last counted while this node was the leader.
     dead_voters: AtomicU64,
     /// Returns the number of dropped log lines.
     lost_lines: OnceLock<fn() -> u64>,
@@ -109,7 +111,7 @@ impl Metrics {
         self.0.requests.record(labels, duration);
     }
 
-    /// Counts a proposal, and the time until its outcome when it was committed.
+    /// Counts a proposal. `duration` is recorded only if the proposal was committed.
     pub fn proposed(&self, outcome: ProposalResult, duration: Duration) {
         self.0.proposals[outcome as usize].fetch_add(1, Ordering::Relaxed);
         if outcome == ProposalResult::Committed {
@@ -146,14 +148,15 @@ impl Metrics {
         several.store(conflicts, Ordering::Relaxed);
     }
 
-    /// Records how many multi-master changes this node is missing, and how many no other node has yet.
+    /// Records how many multi-master changes this node is missing, and how many no other node has
+    /// yet.
     pub fn multi_exchange(&self, missing: u64, unsent: u64) {
         let [_, _, lacking, own, _] = &self.0.multi;
         lacking.store(missing, Ordering::Relaxed);
         own.store(unsent, Ordering::Relaxed);
     }
 
-    /// Counts a copy of another member's multi-master keys.
+    /// Counts a full copy of the multi-master keys received from another member.
     pub fn multi_copied(&self) {
         let [.., copies] = &self.0.multi;
         copies.fetch_add(1, Ordering::Relaxed);
@@ -170,7 +173,7 @@ impl Metrics {
         self.0.lost_lines.get_or_init(|| count);
     }
 
-    /// Marks this moment on every chart; `text` is one line for a person.
+    /// Annotates every chart at the current time with `text`, a one-line description.
     pub fn mark(&self, kind: MarkKind, text: String) {
         let at = clock::since(self.0.started);
         self.0.series.lock().mark(at, kind, text);
@@ -184,7 +187,7 @@ impl Metrics {
     }
 }
 
-/// One client that watches for changes.
+/// Counts as one watcher until dropped.
 #[derive(Debug)]
 pub struct WatcherGauge(Metrics);
 
@@ -219,7 +222,8 @@ impl Metrics {
         self.0.series.lock().append(moment, status, resident);
     }
 
-    /// Returns the last `range_s` seconds in steps of `step_s`, both at least 1. `status` supplies the node names.
+    /// Returns the last `range_s` seconds in steps of `step_s`, both at least 1. `status` supplies
+    /// the node names.
     #[must_use]
     pub fn series(&self, status: &NodeStatus, range_s: u64, step_s: u64) -> MetricsSeries {
         let ring = self.0.series.lock();
@@ -230,8 +234,8 @@ impl Metrics {
         ring.show(&window, status, origin_ms, now_ms)
     }
 
-    /// Returns all metrics in the `OpenMetrics` 1.0 text format. Without a status, the gauges based on it are
-    /// empty.
+    /// Returns all metrics in the `OpenMetrics` 1.0 text format. Without a status, the gauges based
+    /// on it are empty.
     ///
     /// # Errors
     ///
@@ -256,7 +260,8 @@ impl Metrics {
     }
 }
 
-/// Returns how many entries a follower is behind `last`; `None` until the leader knows the follower's match index.
+/// Returns how many entries a follower is behind `last`; `None` until the leader knows the
+/// follower's match index.
 fn lag(follower: &FollowerProgress, last: u64) -> Option<u64> {
     (follower.match_index > 0).then(|| last.saturating_sub(follower.match_index))
 }

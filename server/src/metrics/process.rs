@@ -24,7 +24,7 @@ mod tests {
     fn the_kernel_says_something_likely() {
         let resident = resident_bytes().unwrap();
         assert!((100_000..100_000_000_000).contains(&resident), "{resident}");
-        // The runner's other threads open and close files meanwhile.
+        // Open many files, because concurrent tests also change the count.
         let files: Vec<_> = (0..500)
             .map(|_| fs::File::open("/proc/self/statm").unwrap())
             .collect();

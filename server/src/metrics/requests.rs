@@ -1,5 +1,5 @@
-//! HTTP requests by route, method, level and status: one counter for each combination, made
-//! beforehand, so that counting a request is one addition into an array.
+//! Counts HTTP requests by route, method, read level and status. Every combination has a
+//! preallocated counter, so counting a request is one atomic addition.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -35,9 +35,9 @@ labels! {
     Route {
         /// `/api/keys` and below.
         Keys = "keys",
-        /// raftdb's and keyval's `/key`.
+        /// `/key` of the raftdb and keyval compatibility APIs.
         Raftdb = "raftdb",
-        /// A path that is a key of consens.
+        /// Key paths of the consens compatibility API.
         Consens = "consens",
         Txn = "txn",
         Events = "events",
@@ -56,7 +56,7 @@ labels! {
 }
 
 labels! {
-    /// What a method does.
+    /// A class of HTTP methods.
     Method {
         /// GET and HEAD.
         Read = "read",
@@ -78,7 +78,7 @@ labels! {
 }
 
 labels! {
-    /// The first digit of a status.
+    /// A class of HTTP status codes.
     Status {
         Informational = "1xx",
         Success = "2xx",
@@ -128,7 +128,7 @@ const METHODS: usize = Method::ALL.len();
 const HISTOGRAMS: usize = Route::ALL.len() * METHODS;
 const COUNTERS: usize = HISTOGRAMS * LEVELS * STATUSES;
 
-/// All requests of a node.
+/// Counts and durations of a node's HTTP requests.
 #[derive(Debug)]
 pub(super) struct RequestCounters {
     counters: Box<[AtomicU64]>,
@@ -171,7 +171,7 @@ impl RequestCounters {
         &self.durations[histogram(route, method)]
     }
 
-    /// Returns the durations of all reads and writes.
+    /// Returns the duration histogram summed over all routes and methods.
     pub(super) fn all_durations(&self) -> BucketCounts {
         let mut sum = BucketCounts::default();
         for durations in &self.durations {

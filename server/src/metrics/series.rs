@@ -1,6 +1,7 @@
 //! Time series for charts: a ring with one sample per second.
 //!
-//! Samples are numbered by seconds since the start, on the monotonic clock. A missed second is returned as null.
+//! Samples are numbered by seconds since the start, on the monotonic clock. A missed second is
+//! returned as null.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -14,15 +15,15 @@ use super::requests::{Level, Method, RequestLabels, Route, Status};
 
 /// Maximum number of chart marks retained.
 const MARKS: usize = 256;
-/// Followers in a sample: a leader's six voters and some learners.
+/// Maximum followers in a sample: enough for six other voters and two learners.
 const FOLLOWERS: usize = 8;
 const SERIES: usize = SeriesName::ALL.len();
 
-/// Everything counted since the start, as far as rates and percentiles need it.
+/// Totals since the node started, from which rates and percentiles are computed.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Cumulative {
     pub(super) writes: u64,
-    /// Stale, default, consistent.
+    /// Reads by level: `stale`, `default`, `consistent`.
     pub(super) reads: [u64; 3],
     pub(super) requests: u64,
     pub(super) errors: u64,
@@ -63,7 +64,7 @@ pub(super) struct CounterSample {
     pub(super) sums: Cumulative,
 }
 
-/// One second. Missing values are NaN.
+/// The value of every series for one second. Missing values are NaN.
 #[derive(Debug, Clone)]
 struct Sample {
     second: u64,
@@ -72,7 +73,7 @@ struct Sample {
     followers: [(u64, u64); FOLLOWERS],
 }
 
-/// The steps that are shown.
+/// The requested time range, divided into steps of one chart point each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Window {
     step_s: u64,
@@ -96,7 +97,8 @@ impl Window {
         (self.steps - 1).checked_sub(usize::try_from(back).ok()?)
     }
 
-    /// Returns the start time of each step in milliseconds. Early steps may start before `origin_ms`.
+    /// Returns the start time of each step in milliseconds. Early steps may start before
+    /// `origin_ms`.
     fn times(&self, origin_ms: u64) -> Vec<u64> {
         let step_ms = self.step_s * 1_000;
         let last_ms = origin_ms + self.last * step_ms;
@@ -106,7 +108,7 @@ impl Window {
     }
 }
 
-/// Samples and marks.
+/// The recent samples, and the marks that annotate charts with events such as a leader change.
 #[derive(Debug, Default)]
 pub(super) struct SampleRing {
     samples: VecDeque<Sample>,
@@ -157,8 +159,8 @@ impl SampleRing {
         self.marks.push_back((at, kind, text));
     }
 
-    /// Returns the last second to show: the current second, or the previous one if the current sample is about to be
-    /// taken.
+    /// Returns the last second to show: the current second, or the previous one if the current
+    /// sample is about to be taken.
     pub(super) fn newest_second(&self, elapsed: Duration) -> u64 {
         let now = elapsed.as_secs();
         let newest = self.samples.back().map_or(0, |sample| sample.second);
@@ -423,7 +425,8 @@ mod tests {
         assert_eq!((series.times.len(), series.step_ms), (2, 5_000));
         assert_eq!(series.times, [1_000_000, 1_005_000]);
         assert_eq!(points(&series, SeriesName::Keys), [Some(4.0), Some(9.0)]);
-        // Squares rise by 1, 3, 5 and 7, then by 9 to 17.
+        // The write count is n², so the rates are 1, 3, 5, 7 in the first step and 9 to 17 in the
+        // second.
         let writes = [Some(4.0), Some(13.0)];
         assert_eq!(points(&series, SeriesName::WritesPerS), writes);
         let window = Window::ending(9, 10, 5);

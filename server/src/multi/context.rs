@@ -1,5 +1,6 @@
-//! The causal context that clients send back: value names `RUN-N` (hexadecimal and decimal), joined by `.`, then a
-//! CRC-32 of the key and the names. `none` is the empty context.
+//! The causal context, which a client sends with a write to list the values that it replaces. The
+//! format is the values' change ids as `RUN-N` (hexadecimal and decimal), joined by `.`, then a
+//! CRC-32 of the key and the ids. `none` is the empty context.
 
 use std::fmt::Write as _;
 
@@ -49,7 +50,7 @@ pub fn parse(key: &str, text: &str) -> Option<Vec<ChangeId>> {
 fn checksum(key: &str, names: &str) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(key.as_bytes());
-    // Separates the key from the names, which never contain this byte.
+    // Separates the key from the change ids, which never contain this byte.
     hasher.update(b"\0");
     hasher.update(names.as_bytes());
     hasher.finalize()

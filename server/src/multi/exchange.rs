@@ -1,9 +1,11 @@
-//! The replication protocol of multi-master keys. Pure: `network::multi` has the connections.
+//! The replication protocol of multi-master keys, without I/O: `network::multi` has the
+//! connections.
 //!
-//! Each node dials every other member and sends changes; the receiver reports its progress. A node sends its own
-//! run at once, and relays another run only when the receiver's progress in it stalls. So a healthy cluster sends
-//! nothing twice, and changes still get around a broken link. A receiver that needs a change that is no longer kept
-//! gets a full copy of the state.
+//! Each node dials every other member and sends changes; the receiver reports its progress per run.
+//! A *run* is the sequence of changes that one node makes between two restarts. A node sends its
+//! own run at once, and relays another run only when the receiver's progress in it stalls. So a
+//! healthy cluster sends nothing twice, and changes still get around a broken link. If a needed
+//! change is no longer buffered, the receiver gets a full copy of the state.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,15 +20,17 @@ use crate::state::Key;
 
 /// Frame size limit, bytes; a single change may exceed it.
 const FRAME_BYTES: usize = 256 << 10;
-/// How long a receiver must make no progress in another node's run before this node relays that run.
+/// How long a receiver must make no progress in another node's run before this node relays that
+/// run.
 const STILL: Duration = Duration::from_secs(1);
 
 /// A message from the receiver of changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerReport {
-    /// The receiver's last change in each run. The first report has all runs, later reports only updates.
+    /// The receiver's last change in each run. The first report has all runs, later reports only
+    /// updates.
     Seen(Vec<(u64, u64)>),
-    /// The sender may send a copy.
+    /// The receiver is ready for a full copy of the state.
     Copy,
 }
 
@@ -36,13 +40,13 @@ pub enum SyncMessage {
     Changes(Vec<Arc<MultiChange>>),
     /// The receiver lacks this change, which is no longer kept, so it needs a full copy.
     Behind(ChangeId),
-    /// A copy begins.
+    /// Starts a full copy of the state.
     Start {
         seen: Vec<(u64, u64)>,
         early: Vec<ChangeId>,
     },
     Part {
-        /// Names of values by their runs.
+        /// The change ids of all values in this part, grouped by run.
         names: Vec<(u64, Vec<u64>)>,
         /// Those values that the receiver may lack.
         values: Vec<(Key, Sibling)>,
@@ -63,7 +67,8 @@ pub enum NextBatch {
 pub struct Outbox {
     known: BTreeMap<u64, u64>,
     sent: BTreeMap<u64, u64>,
-    /// For each run in which the receiver is behind: its reported progress, and when that last changed.
+    /// For each run in which the receiver is behind: its reported progress, and when that last
+    /// changed.
     still: BTreeMap<u64, (u64, Instant)>,
     /// Nothing is sent before the receiver's first report.
     has_first_report: bool,
@@ -151,7 +156,8 @@ impl Outbox {
     }
 }
 
-/// A copy of a state in frames, for a receiver that has `known`.
+/// Splits a full copy of the state into frames. Values that the receiver has already seen (`known`)
+/// are sent as change ids only.
 #[derive(Debug)]
 pub struct Frames {
     state: MultiState,

@@ -1,7 +1,7 @@
-//! `DIR/multi`: the log of changes and the state before it.
+//! `DIR/multi`: a state file (a snapshot) and the logs of later changes.
 //!
 //! ```text
-//! N.state   everything before N.wal; the newest one counts
+//! N.state   the state before N.wal; only the newest state file is loaded
 //! N.wal     changes since then, one record for each group that was synced together
 //! ```
 //!
@@ -21,7 +21,7 @@ use crate::storage::{copy_with_holes, torn_tail};
 
 /// Name of the folder in a data directory.
 pub const FOLDER: &str = "multi";
-/// Bytes of log after which a state file is written, unless the last one is larger.
+/// A new state file is written once the log is larger than both this and the last state file.
 const LOG_BYTES: u64 = 16 << 20;
 
 const LOG: &str = "wal";
@@ -40,11 +40,11 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// Loads the files into an empty keeper; `None` if the directory does not exist.
+    /// Loads the files into `keeper`, which must be empty; `None` if the directory does not exist.
     ///
     /// # Errors
     ///
-    /// A file is damaged or cannot be read. The text names it.
+    /// A file is damaged or cannot be read. The error names the file.
     pub(super) fn load(directory: &Path, keeper: &mut ViewWriter) -> io::Result<Option<Self>> {
         if !directory.exists() {
             return Ok(None);
@@ -104,7 +104,8 @@ impl Files {
         })
     }
 
-    /// Makes changes durable, as one record. After an error for which [`is_disk_full`] holds, the log is unchanged.
+    /// Makes changes durable, as one record. After an error for which [`is_disk_full`] holds, the
+    /// log is unchanged.
     pub(super) fn append(&mut self, changes: &[Arc<MultiChange>]) -> io::Result<()> {
         let record = encode(&changes)?;
         let length = self.log.metadata()?.len();
@@ -113,7 +114,8 @@ impl Files {
             Ok(()) => Ok(()),
             Err(_) => self.log.set_len(length),
         };
-        // The file's content is unknown after a failed sync, so such an error never counts as a full disk.
+        // The file's content is unknown after a failed sync, so such an error never counts as a
+        // full disk.
         let synced = undone.and_then(|()| self.log.sync_data());
         let result = synced.map_err(io::Error::other).and(written);
         result.map_err(|error| named(&file(&self.directory, self.number, LOG), &error))?;
@@ -151,7 +153,8 @@ pub(super) struct StateFile {
 }
 
 impl StateFile {
-    /// Writes the state as it was when its log began, and deletes what is older. Returns its size. Blocks.
+    /// Writes `state`, which must be the state at the start of log `number`, and deletes older
+    /// files. Returns the new file's size. Blocks.
     pub(super) fn write(&self, state: &MultiState) -> io::Result<u64> {
         let path = file(&self.directory, self.number, STATE);
         let unfinished = path.with_extension(UNFINISHED);
@@ -176,12 +179,12 @@ impl StateFile {
     }
 }
 
-/// Copies a stopped node's folder to `to` and returns the state in it. The original stays unchanged: only the copy
-/// loses an unfinished last record.
+/// Copies a stopped node's folder to `to` and returns the state in it. The original stays
+/// unchanged: only the copy loses an unfinished last record.
 ///
 /// # Errors
 ///
-/// A file is damaged or cannot be copied. The text names the original.
+/// A file is damaged or cannot be copied. A damaged file is reported with its original path.
 pub fn copy_folder(from: &Path, to: &Path) -> io::Result<MultiState> {
     if !from.try_exists()? {
         return Ok(MultiState::default());
@@ -215,7 +218,6 @@ pub fn restore_folder(backup: &Path, directory: &Path) -> io::Result<()> {
     begin_log(directory, 1).map(drop)
 }
 
-/// Returns true for an error that ends when space is freed.
 pub(super) fn is_disk_full(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -259,8 +261,8 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
     synced.map_err(|error| named(directory, &error))
 }
 
-/// Replays a log and returns its length. An incomplete record at the end of the last log was never acknowledged,
-/// and is truncated.
+/// Replays a log and returns its length. An incomplete record at the end of the last log was never
+/// acknowledged, and is truncated.
 fn replay(path: &Path, is_last: bool, keeper: &mut ViewWriter) -> io::Result<u64> {
     let bytes = fs::read(path).map_err(|error| named(path, &error))?;
     let mut at = 0;

@@ -1,8 +1,9 @@
 //! Multi-master keys: every node reads and writes them locally, without a leader or a quorum.
 //!
-//! [`state`] has the merge rules, [`exchange`] the replication protocol, and `files` the storage. One thread syncs
-//! queued writes as a group, then publishes the new state and responds, so a write is durable before it is visible.
-//! A file error closes this key space but never stops the node.
+//! [`state`] has the merge rules, [`exchange`] the replication protocol, and `files` the storage.
+//! One thread syncs queued writes as a group, then publishes the new state and responds, so a write
+//! is durable before it is visible. A file error makes the multi-master keys unavailable, but never
+//! stops the node.
 
 mod context;
 pub mod exchange;
@@ -47,9 +48,9 @@ use writer::{ChangesJob, Job, MultiWriter, WriteJob};
 const WAITING_KIB: usize = 64 << 10;
 /// Limit of queued changes from members, KiB; above it, their connections are not read.
 const RECEIVED_KIB: usize = 1 << 10;
-/// Concurrent backups. Each one keeps an old state in memory.
+/// Maximum concurrent backups. Each one keeps an old state in memory.
 const BACKUPS: usize = 4;
-/// Longest time that a request waits for the key space to open.
+/// Longest time that a request waits for the multi-master keys to become ready after a start.
 const OPENING: Duration = Duration::from_secs(3);
 /// Interval between free-space checks while the disk is full.
 const NO_ROOM: Duration = Duration::from_millis(500);
@@ -89,9 +90,9 @@ impl From<WriteRefusal> for Error {
 /// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MultiOutcome {
-    /// The name of the new change.
+    /// The id of the new change.
     pub name: ChangeId,
-    /// This node had a value of the key before.
+    /// Whether the key existed on this node before the write.
     pub had_value: bool,
     /// Number of distinct values that the key now has.
     pub values: usize,
@@ -105,7 +106,7 @@ enum FilePhase {
     Closed(Arc<str>),
 }
 
-/// Handle to the key space; clones share it.
+/// Handle to a node's multi-master keys; clones share them.
 #[derive(Debug, Clone)]
 pub struct Multi(Arc<MultiInner>);
 
@@ -166,7 +167,8 @@ impl MultiShared {
 
 /// For clients.
 impl Multi {
-    /// Starts loading a directory, which need not exist. With `None`, the keys are kept in memory only.
+    /// Starts loading a directory, which need not exist. With `None`, the keys are kept in memory
+    /// only.
     #[must_use]
     pub fn open(directory: Option<PathBuf>, disk: DiskSpace, metrics: Metrics) -> Self {
         let shown = Arc::new(MultiShared {
@@ -189,11 +191,11 @@ impl Multi {
         }))
     }
 
-    /// Returns all keys as they are now. Waits for a node that has just started.
+    /// Returns the current state of all keys. Just after a start, waits until the node is ready.
     ///
     /// # Errors
     ///
-    /// `Starting` if the wait times out, and `Closed`.
+    /// `Starting` if the wait times out, or `Closed`.
     pub async fn state(&self) -> Result<MultiState, Error> {
         let opened = async {
             loop {
@@ -226,7 +228,8 @@ impl Multi {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. Only with `Unknown` may the write have been applied.
+    /// See [`Error`]. After `Unknown` the write may have been applied; after any other error it was
+    /// not.
     pub async fn write(&self, write: MultiWrite) -> Result<MultiOutcome, Error> {
         self.state().await?;
         let bytes = write.key.len() + write.content.as_ref().map_or(0, |it| it.bytes.len());
@@ -267,31 +270,31 @@ impl Multi {
         **self.0.sync_status.load()
     }
 
-    /// Returns the other members.
+    /// Returns the last contact with each other member.
     #[must_use]
     pub fn contacts(&self) -> Vec<PeerContact> {
         self.0.reports.lock().contacts(clock::now())
     }
 }
 
-/// For members.
+/// For replication between members.
 impl Multi {
     /// Returns the current view, even before this node serves clients.
     ///
     /// # Errors
     ///
-    /// The files are still loading, or the key space is closed.
+    /// The files are still loading, or a file error has made the keys unavailable.
     pub fn view(&self) -> Result<MultiView, Error> {
         self.0.shown.view()
     }
 
-    /// Waits until something has changed. Cancel safe.
+    /// Waits until the keys or their availability change. Cancel safe.
     pub fn changed(&self) -> tokio::sync::futures::Notified<'_> {
         self.0.shown.changed.notified()
     }
 
-    /// Queues a member's changes, waiting while the queue or the disk is full. Cancels `failed` if a change cannot
-    /// be applied.
+    /// Queues a member's changes, waiting while the queue or the disk is full. Cancels `failed` if
+    /// a change cannot be applied.
     pub async fn take(&self, changes: Vec<Arc<MultiChange>>, failed: &CancellationToken) {
         let bytes = changes.iter().map(|change| change.bytes()).sum();
         let kib = kib(bytes).min(RECEIVED_KIB as u32);
@@ -313,7 +316,8 @@ impl Multi {
     async fn admit(&self, entries: usize, bytes: usize) -> Reservation {
         loop {
             let disk = &self.0.shown.disk;
-            // A full disk still admits some entries, but only the Raft log has space allocated for them.
+            // On a full disk, `admit` still accepts in-flight entries, but that space is
+            // preallocated for the Raft log only.
             if disk.state() != DiskState::Full
                 && let Some(admitted) = disk.admit(entries, bytes, DiskWriter::Follower)
             {
@@ -333,7 +337,7 @@ impl Multi {
     pub async fn merge(&self, copy: StateCopy) {
         let (done, is_done) = oneshot::channel();
         if self.0.jobs.send(Job::Merge(copy, done)).is_ok() {
-            // An error means that the key space has closed, which is reported elsewhere.
+            // An error means that the writer thread has stopped, and has already logged why.
             let (Ok(()) | Err(_)) = is_done.await;
         }
     }
@@ -346,7 +350,8 @@ impl Multi {
         }
     }
 
-    /// Records a member's report. The first report on a connection is complete; later ones are updates.
+    /// Records a member's report. The first report on a connection is complete; later ones are
+    /// updates.
     pub fn record_report(&self, member: u64, seen: &[(u64, u64)], is_first: bool) {
         let now = clock::now();
         self.0
@@ -377,7 +382,8 @@ impl Multi {
         }
     }
 
-    /// Waits briefly until every change is on another member too, unless no member is reachable.
+    /// Before shutdown, waits briefly until every change has reached another member. Returns at
+    /// once if no member is reachable.
     pub async fn hand_on(&self) {
         let handed_on = async {
             loop {

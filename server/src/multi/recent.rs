@@ -17,7 +17,7 @@ const CHANGE_BYTES: usize = 64;
 pub struct MultiView {
     pub state: MultiState,
     pub recent: OrdMap<ChangeId, Arc<MultiChange>>,
-    /// The run of this process, once it has written something.
+    /// The run id of this process's own changes; `None` until its first write.
     pub run: Option<u64>,
 }
 
@@ -25,7 +25,7 @@ pub struct MultiView {
 #[derive(Debug, Clone)]
 pub(super) struct ViewWriter {
     pub(super) view: MultiView,
-    /// The buffered changes, in arrival order.
+    /// The id and size of each buffered change, in arrival order.
     order: VecDeque<(ChangeId, usize)>,
     bytes: usize,
     most: usize,
@@ -58,7 +58,7 @@ impl ViewWriter {
         self.view = view;
     }
 
-    /// As [`MultiState::take`].
+    /// As [`MultiState::take`], and also buffers a new change.
     pub(super) fn take(&mut self, change: &Arc<MultiChange>) -> Result<bool, ChangeGap> {
         if !self.view.state.take(change)? {
             return Ok(false);

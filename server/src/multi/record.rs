@@ -1,8 +1,8 @@
 //! The record format of logs and state files, and errors that name their file.
 //!
 //! ```text
-//! record    [length u32][crc32 of it u32][crc32 of body u32][body]
-//! body      format u8, 1; then postcard: changes in a log, a part of the state in a state file
+//! record    [length u32][crc32 of length u32][crc32 of body u32][body]
+//! body      [format u8][postcard]: changes in a log, a part of the state in a state file
 //! ```
 
 use std::io;

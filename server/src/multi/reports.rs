@@ -1,4 +1,5 @@
-//! Tracks the progress that other members report, and decides when a starting node may serve clients.
+//! Tracks the progress that other members report, and decides when a starting node may serve
+//! clients.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,10 +10,11 @@ use super::state::MultiState;
 const FIRST_REPORT: Duration = Duration::from_secs(1);
 /// A node that started with keys serves clients after this time, even if it is behind.
 const OPENING: Duration = Duration::from_secs(10);
-/// How long a report, or being up to date with it, counts as recent.
+/// How long a member counts as reachable after a report, and how long this node counts as up to
+/// date after it last had all of the member's changes.
 pub(super) const RECENT: Duration = Duration::from_secs(3);
 
-/// Another member, by its Raft id.
+/// The replication progress of one other member.
 #[derive(Debug, Default)]
 struct PeerProgress {
     name: String,
@@ -31,7 +33,7 @@ struct PeerProgress {
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     members: BTreeMap<u64, PeerProgress>,
-    /// When the members were first known.
+    /// When the member list was first set. The startup timeouts count from then.
     began: Option<Instant>,
     had_keys: bool,
     pub(super) is_open: bool,
@@ -40,13 +42,13 @@ pub(super) struct Reports {
 /// This node's replication status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct SyncStatus {
-    /// Members with which this node was recently up to date.
+    /// Number of members with which this node was recently up to date.
     pub covered: usize,
-    /// Other members.
+    /// Number of other members.
     pub members: usize,
     /// Number of changes that another member has and this node lacks.
     pub missing: u64,
-    /// Changes that no other member has.
+    /// Number of changes that only this node has.
     pub unsent: u64,
 }
 
@@ -54,7 +56,7 @@ pub struct SyncStatus {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerContact {
     pub node: String,
-    /// Time since its last report.
+    /// Time since the member's last report; `None` if it has sent none.
     pub age: Option<Duration>,
 }
 
@@ -92,14 +94,15 @@ impl Reports {
         }
     }
 
-    /// The connection to a member has ended.
+    /// Records that the connection to a member has ended.
     pub(super) fn ended(&mut self, id: u64) {
         if let Some(member) = self.members.get_mut(&id) {
             member.has_ended = true;
         }
     }
 
-    /// Compares the state with the reports. To be called often.
+    /// Computes the replication status from the reports, and sets `is_open` once this node may
+    /// serve clients. Call it often.
     pub(super) fn look(&mut self, state: &MultiState, now: Instant) -> SyncStatus {
         let since = |at: Instant| now.saturating_duration_since(at);
         let mut most: BTreeMap<u64, u64> = BTreeMap::new();
@@ -130,7 +133,8 @@ impl Reports {
         sync_status
     }
 
-    /// Returns whether this node has caught up with each member's first report, or has stopped waiting for it.
+    /// Returns whether this node has caught up with each member's first report, or has stopped
+    /// waiting for it.
     fn may_open(&self, state: &MultiState, now: Instant) -> bool {
         let Some(time) = self.began.map(|at| now.saturating_duration_since(at)) else {
             return false;
@@ -203,7 +207,7 @@ mod tests {
         reports.record_report(2, &[(7, 3)], true, began);
         reports.record_report(2, &[(7, 9)], false, began);
         reports.look(&state(7, 2), began + second);
-        assert!(!reports.is_open, "node2 is not waited for, node1 is");
+        assert!(!reports.is_open, "still behind node1's first report");
         let sync_status = reports.look(&state(7, 3), began + second);
         assert!(reports.is_open);
         assert_eq!((sync_status.missing, sync_status.unsent), (6, 0));
@@ -217,7 +221,10 @@ mod tests {
         reports.set(members(), &state(7, 0), began);
         reports.record_report(2, &[(7, 3)], true, began);
         reports.look(&state(7, 0), began + 60 * second);
-        assert!(!reports.is_open, "an empty node is not empty by mistake");
+        assert!(
+            !reports.is_open,
+            "an empty node waits until it has caught up"
+        );
         reports.ended(2);
         reports.look(&state(7, 0), began + 60 * second);
         assert!(reports.is_open);

@@ -1,12 +1,14 @@
-//! The multi-master keys as a function of the changes that a node has received. Pure, like [`crate::state`].
+//! The multi-master keys as a function of the changes that a node has received. Pure, like
+//! [`crate::state`].
 //!
 //! ```text
-//! seen    run → n      changes run-1 … run-n are in the state
+//! seen    run → n      changes 1 to n of that run are applied (see `ChangeId`)
 //! live    key → values that no change in the state has replaced
-//! early   names that were replaced before their changes came
+//! early   ids of values that were replaced before they arrived on this node
 //! ```
 //!
-//! Two nodes with equal `seen` have equal state, regardless of the order, duplication or route of the changes.
+//! Two nodes with equal `seen` have equal state, regardless of the order, duplication or route of
+//! the changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -24,15 +26,16 @@ use crate::state::{ContentType, Key, decode_shared};
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
 pub const VALUES: usize = 16;
 
-/// The unique name of a change. A run begins with a node's first write after its start.
+/// The unique id of a change. A *run* is the sequence of changes that one node makes between two
+/// restarts; each run has a random id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChangeId {
     pub run: u64,
-    /// Counts the changes of the run from 1.
+    /// Sequence number within the run, starting at 1.
     pub n: u64,
 }
 
-/// What a client stored.
+/// A value and its content type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
     pub bytes: Bytes,
@@ -40,17 +43,18 @@ pub struct Content {
     pub content_type: ContentType,
 }
 
-/// One value of a key.
+/// One of a key's concurrent values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sibling {
-    /// The name of the change that wrote this value.
+    /// The id of the change that wrote this value.
     pub name: ChangeId,
     pub content: Content,
-    /// Wall clock of the node that took the write, milliseconds since 1970.
+    /// Unix time in milliseconds on the node that accepted the write. Raised if necessary, to be
+    /// later than the key's other values on that node.
     pub written_ms: u64,
 }
 
-/// A write or a delete, as it is kept and sent.
+/// A write or a delete, as it is logged and replicated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MultiChange {
     pub name: ChangeId,
@@ -63,7 +67,7 @@ pub struct MultiChange {
 }
 
 impl MultiChange {
-    /// Returns the bytes of its key and its value.
+    /// Returns the size of the key plus the value, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.key.len()
@@ -78,7 +82,7 @@ impl MultiChange {
 #[derive(Debug, Clone)]
 pub struct MultiWrite {
     pub key: Key,
-    /// The values that are replaced; `None`: all that this node has.
+    /// The values to replace; `None` replaces all values that the key has on this node.
     pub context: Option<Vec<ChangeId>>,
     /// `None`: a delete.
     pub content: Option<Content>,
@@ -103,12 +107,12 @@ pub struct ChangeGap(pub ChangeId);
 pub struct StateCopy {
     pub seen: Vec<(u64, u64)>,
     pub early: Vec<ChangeId>,
-    /// Names of all values, also of those that are not in `values`.
+    /// The change ids of all values, including those omitted from `values`.
     pub names: BTreeSet<ChangeId>,
     pub values: Vec<(Key, Sibling)>,
 }
 
-/// All keys. A clone freezes it in constant time.
+/// All multi-master keys. A clone is a point-in-time copy and takes constant time.
 #[derive(Debug, Clone, Default)]
 pub struct MultiState {
     seen: OrdMap<u64, u64>,
@@ -120,8 +124,8 @@ pub struct MultiState {
     hash: u64,
 }
 
-/// Returns the run id for a node that has just started. It is never read from disk, because lost data would then
-/// lead to reused change names.
+/// Returns the run id for a node that has just started. It is never read from disk, because a node
+/// that has lost data would then reuse change ids.
 #[must_use]
 pub fn new_run(state: &MultiState, random: u64) -> u64 {
     match mutants::is(Mutant::RunFromDisk) {
@@ -135,7 +139,7 @@ fn covers(seen: &OrdMap<u64, u64>, name: ChangeId) -> bool {
 }
 
 impl MultiState {
-    /// Returns the values of a key, the shown one first.
+    /// Returns the values of a key, newest first.
     #[must_use]
     pub fn values(&self, key: &str) -> &[Sibling] {
         self.live.get(key).map_or(&[], |values| values)
@@ -147,7 +151,7 @@ impl MultiState {
         keys.map(|(key, values)| (key, &**values))
     }
 
-    /// Returns the last change of each run that is in the state.
+    /// Returns each run's id with the sequence number of its last applied change.
     pub fn seen(&self) -> impl Iterator<Item = (u64, u64)> {
         self.seen.iter().map(|(run, n)| (*run, *n))
     }
@@ -180,7 +184,7 @@ impl MultiState {
         self.live.len()
     }
 
-    /// Returns the bytes of all keys and values.
+    /// Returns the total size of the keys and values, in bytes.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.bytes
@@ -192,7 +196,8 @@ impl MultiState {
         self.conflicts
     }
 
-    /// Returns a digest of the names of all values: nodes with the same values have the same one.
+    /// Returns a digest of the change ids of all values. Nodes with the same values have equal
+    /// digests.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.hash
@@ -202,7 +207,7 @@ impl MultiState {
     ///
     /// # Errors
     ///
-    /// See [`WriteRefusal`]. The state is unchanged, and the change name stays unused.
+    /// See [`WriteRefusal`]. The state is unchanged, and the id `name` stays unused.
     pub fn change(
         &self,
         name: ChangeId,
@@ -276,7 +281,7 @@ impl MultiState {
         Ok(true)
     }
 
-    /// Merges the state of a member, in one step.
+    /// Merges a full copy of another member's state.
     pub fn merge(&mut self, copy: StateCopy) {
         let seen: OrdMap<u64, u64> = copy.seen.into_iter().collect();
         let early: OrdSet<ChangeId> = match mutants::is(Mutant::CopyWithoutEarly) {
@@ -352,7 +357,8 @@ impl MultiState {
     }
 }
 
-/// Returns the size of a key with its values, whether the values are in conflict, and the key's part of the state's hash.
+/// Returns the size of a key with its values, whether the values are in conflict, and the key's
+/// part of the state's hash.
 fn figures(key: &Key, values: &[Sibling]) -> (u64, bool, u64) {
     let bytes = |value: &Sibling| (key.len() + value.content.bytes.len()) as u64;
     let digest = |value: &Sibling| {

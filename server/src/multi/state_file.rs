@@ -1,4 +1,5 @@
-//! A state file: all multi-master keys at one moment. Data directories and backups have the same format.
+//! A state file: all multi-master keys at one moment. Data directories and backups have the same
+//! format.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -23,7 +24,7 @@ enum StateRecord {
         early: Vec<ChangeId>,
     },
     Values(Vec<(Key, Sibling)>),
-    /// Number of all values.
+    /// Ends the file, with the total number of values.
     End(u64),
 }
 
@@ -96,11 +97,12 @@ pub(super) fn read(path: &Path) -> io::Result<(MultiState, u64)> {
     Ok((state, bytes))
 }
 
-/// Checks all checksums of a file and returns its number of keys. Blocks; holds one record in memory.
+/// Checks all checksums of a file and returns its number of keys. Blocks; holds one record in
+/// memory.
 ///
 /// # Errors
 ///
-/// The file is damaged, incomplete or unreadable. The text names it.
+/// The file is damaged, incomplete or unreadable. The error names the file.
 pub fn verify(path: &Path) -> io::Result<u64> {
     let (mut keys, mut last_key) = (0, None);
     for_each_part(path, |part| {

@@ -1,5 +1,5 @@
-//! Random schedules of several nodes, checked after every step, in memory and replayed from disk. The oracle uses
-//! only the journal of all changes and each node's `seen`, not the merge rules.
+//! Random schedules of several nodes, checked after every step, in memory and replayed from disk.
+//! The oracle uses only the journal of all changes and each node's `seen`, not the merge rules.
 //!
 //! Half of the schedules lose disks, restore old disks, and lose synced writes.
 
@@ -37,11 +37,12 @@ struct MultiNode {
     is_member: bool,
     clock_ms: u64,
     keeper: ViewWriter,
-    /// The last state file's contents. The next fields hold the later changes and the resulting state.
+    /// The last state file's contents. `log` has the later changes, and `disk` the resulting state.
     file: MultiState,
     log: Vec<Arc<MultiChange>>,
     disk: MultiState,
-    /// The pending state file for a copy: (steps remaining, contents, number of log changes covered).
+    /// The pending state file for a copy: (steps remaining, contents, number of log changes
+    /// covered).
     saving: Option<(usize, MultiState, usize)>,
     /// The incoming copy, as (link, data received so far).
     copying: Option<(usize, StateCopy)>,
@@ -317,7 +318,7 @@ impl MultiSim {
             .filter(|name| !covered(*name))
             .collect();
         let kept: BTreeSet<_> = state.frame().early.into_iter().collect();
-        assert_eq!(kept, early, "what was replaced early");
+        assert_eq!(kept, early, "values replaced before they arrived");
     }
 }
 
@@ -387,7 +388,7 @@ fn play(seed: u64, has_bad_disks: bool, recent: usize) {
             .journal
             .iter()
             .find(|it| it.name.n > state.last(it.name.run));
-        assert_eq!(lost, None, "acknowledged and lost");
+        assert_eq!(lost, None, "an acknowledged write was lost");
     }
 }
 
@@ -409,7 +410,7 @@ fn settle(world: &mut MultiSim) {
             assert_eq!(
                 hashes.collect::<BTreeSet<_>>().len(),
                 1,
-                "equal and different"
+                "nodes with the same changes have different hashes"
             );
             return;
         }

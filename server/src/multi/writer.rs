@@ -1,5 +1,5 @@
-//! The writer thread: syncs a group of changes, publishes the new state, then responds. Replicated changes take the
-//! same path.
+//! The writer thread: syncs a group of changes, publishes the new state, then responds. Replicated
+//! changes take the same path.
 
 use std::collections::VecDeque;
 use std::io;
@@ -41,7 +41,7 @@ pub(super) enum Job {
 pub(super) struct WriteJob {
     pub(super) write: MultiWrite,
     pub(super) reply: oneshot::Sender<Result<MultiOutcome, Error>>,
-    /// Released after the response.
+    /// Queue capacity and disk space, reserved until the response is sent.
     pub(super) held: (OwnedSemaphorePermit, Reservation),
 }
 
@@ -69,7 +69,7 @@ impl std::fmt::Debug for ChangesJob {
     }
 }
 
-/// A write that is part of a group, or refused.
+/// A client's write, and the response to send once its group is synced.
 type JobResult = (WriteJob, Result<MultiOutcome, Error>);
 
 pub(super) struct MultiWriter {
@@ -80,7 +80,8 @@ pub(super) struct MultiWriter {
     keeper: ViewWriter,
     shown: Arc<MultiShared>,
     saving: Option<JoinHandle<io::Result<u64>>>,
-    /// Set until a merged copy is durable in a state file. Members' changes may depend on the copy, so they wait.
+    /// Set until a merged copy is durable in a state file. Members' changes may depend on the copy,
+    /// so they wait.
     merging: Option<oneshot::Sender<()>>,
     waiting: VecDeque<Job>,
     /// The time of the last failure to write a state file.
@@ -166,7 +167,7 @@ impl MultiWriter {
         self.shown.disk.look();
         let (mut changes, mut answers, mut copy) = (Vec::new(), Vec::new(), None);
         let before = self.keeper.view.clone();
-        // Released after the sync.
+        // Queue capacity and disk space stay reserved until after the sync.
         let mut held = Vec::new();
         for job in group {
             match job {
@@ -177,7 +178,7 @@ impl MultiWriter {
                     });
                     answers.push((job, answer));
                 }
-                // The job's changes may depend on the copy.
+                // A member's changes may depend on a full copy, so they wait until it is durable.
                 job if self.merging.is_some() || copy.is_some() => self.waiting.push_back(job),
                 Job::Changes(job) => {
                     self.take(job.changes, &job.failed, &mut changes);
@@ -232,7 +233,10 @@ impl MultiWriter {
         let change = view.state.change(name, write.clone(), clock::wall_ms())?;
         let change = Arc::new(change);
         if let Err(gap) = self.keeper.take(&change) {
-            debug_assert!(false, "{gap}, although it was named by the state");
+            debug_assert!(
+                false,
+                "{gap}, although its id was the next in this node's run"
+            );
         }
         let values = self.keeper.view.state.values(&write.key);
         let written = MultiOutcome {
@@ -332,8 +336,8 @@ impl MultiWriter {
         }
     }
 
-    /// Records the result of writing a state file. After a failure the logs still have everything except merged
-    /// copies.
+    /// Records the result of writing a state file, and returns whether it succeeded. After a
+    /// failure the logs still have everything except merged copies.
     fn saved(&mut self, result: thread::Result<io::Result<u64>>) -> bool {
         match (result, &mut self.files) {
             (Ok(Ok(bytes)), Some(files)) => {

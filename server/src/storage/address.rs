@@ -1,5 +1,5 @@
-//! The HTTP address of a data directory's last start, kept as the text of its lock file. With it, a copy of the directory
-//! finds the original node.
+//! The HTTP address at which a data directory was last started, stored in its lock file. A node
+//! started from a copy of the directory uses the address to find the original node.
 
 use std::{fs, io};
 
@@ -7,7 +7,8 @@ use super::DataDirectory;
 use super::directory::LOCK_FILE;
 
 impl DataDirectory {
-    /// Returns the last recorded HTTP address; `None` for a directory written by an earlier version.
+    /// Returns the last recorded HTTP address; `None` for a directory written by an earlier
+    /// version.
     #[must_use]
     pub fn last_address(&self) -> Option<String> {
         let text = fs::read_to_string(self.path().join(LOCK_FILE)).ok()?;

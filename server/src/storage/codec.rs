@@ -1,8 +1,8 @@
 //! Versioned encodings of everything this node writes to disk.
 //!
-//! A record is `[format u8][postcard bytes]`. Postcard is positional, so any change of a stored type that is not a
-//! variant appended at the end takes the next format number and a decoder for the old one. The golden tests below
-//! detect such changes.
+//! A record is `[format u8][postcard bytes]`. Postcard is positional, so the only compatible change
+//! to a stored type is a new last enum variant. Any other change needs a new format number and a
+//! decoder for the old format. The golden tests below detect such changes.
 
 use std::io::{self, Read, Write};
 
@@ -39,21 +39,22 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
         Some((&FORMAT, body)) => {
             postcard::from_bytes(body).map_err(|error| invalid(format!("damaged record: {error}")))
         }
-        Some((format, _)) => Err(invalid(format!("record has format {format}, not {FORMAT}"))),
+        Some((format, _)) => Err(invalid(format!(
+            "record has format {format}, but this version reads only format {FORMAT}"
+        ))),
         None => Err(invalid("empty record".to_owned())),
     }
 }
 
-/// Makes an error for damaged or foreign bytes.
 pub(super) fn invalid(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
 /// Any stored type as a field of a raft-log record: length, crc32 of the length, record.
 ///
-/// raft-log checksums whole records, but takes one that runs past the end of the file for a torn
-/// tail and cuts it off. The length's own checksum keeps a damaged length from looking like that:
-/// without it one flipped bit silently drops synced entries.
+/// raft-log checksums whole records, but truncates a record that runs past the end of the file,
+/// assuming a torn write. The length therefore has its own checksum. Without it, one flipped bit in
+/// a length would silently drop synced entries.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WalField<T>(pub T);
 
@@ -131,7 +132,7 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// A change here means that logs written before can no longer be read: add a format instead.
+    /// If these bytes change, existing logs become unreadable. Add a new format number instead.
     #[test]
     fn the_log_format_has_these_bytes() {
         let key = Key::try_from("k").unwrap();

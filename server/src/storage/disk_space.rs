@@ -1,16 +1,16 @@
 //! Tracks the free space of the data directory's file system, and admits or refuses writes.
 //!
-//! A failed log write stops the node (invariant 2), so the node refuses writes before the disk is full. A *reserve*
-//! stays free for essential writes such as votes.
+//! A failed log write stops the node (invariant 2), so the node refuses writes before the disk is
+//! full. A *reserve* stays free for essential writes such as votes.
 //!
 //! ```text
-//! free space ≥ reserve            ok     everything
+//! free space ≥ reserve            ok     all writes are admitted
 //!            ≥ half the reserve   low    replicated entries, but no client writes
-//!            below                full   in-flight entries, votes and an elected leader's first entry
+//!            below                full   only in-flight entries, votes, a new leader's first entry
 //! ```
 //!
-//! Admitted bytes count as used even before they are written. To return to a better state, free space must exceed
-//! the threshold by a quarter. A check is one `statvfs` call.
+//! Admitted bytes count as used even before they are written. To return to a better state, free
+//! space must exceed the threshold by a quarter. A check is one `statvfs` call.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use rustix::fs::statvfs;
 const PART: u64 = 16;
 const LEAST: u64 = 8 << 20;
 const MOST: u64 = 128 << 20;
-/// Below this multiple of the reserve, every admission checks the free space: another process could fill the disk
-/// between two periodic checks.
+/// Below this multiple of the reserve, every admission checks the free space: another process could
+/// fill the disk between two periodic checks.
 const NEAR: u64 = 16;
-/// Bytes that a follower still accepts each time its disk becomes full, for entries already in flight. The log
-/// preallocates more than this (`Wal::secure`).
+/// Bytes that a follower still accepts each time its disk becomes full, for entries already in
+/// flight. The log preallocates more than this (`Wal::secure`).
 pub(super) const UNDER_WAY_BYTES: u64 = 2 << 20;
 /// Overhead of an entry, bytes.
 const ENTRY_BYTES: u64 = 64;
@@ -50,7 +50,7 @@ pub struct DiskSpace(Option<Arc<SpaceInner>>);
 struct SpaceInner {
     directory: PathBuf,
     reserve: u64,
-    /// Admitted and maybe not on the disk yet, bytes.
+    /// Bytes that were admitted but may not be on disk yet.
     admitted: AtomicU64,
     /// In-flight bytes accepted since the disk became full.
     under_way: AtomicU64,
@@ -86,8 +86,8 @@ impl Drop for Reservation {
 }
 
 impl DiskSpace {
-    /// Watches the file system of a directory. `reserve` is in bytes; the default is 1/16 of the file system, at
-    /// least 8 and at most 128 MiB.
+    /// Watches the file system of a directory. `reserve` is in bytes; the default is 1/16 of the
+    /// file system, at least 8 and at most 128 MiB.
     ///
     /// # Errors
     ///
@@ -142,7 +142,8 @@ impl DiskSpace {
         })
     }
 
-    /// Admits or refuses entries with `bytes` of payload. The space counts as used until the result is dropped.
+    /// Reserves space for entries with `bytes` of payload; `None` if too little is free. The space
+    /// counts as used until the reservation is dropped.
     #[must_use]
     pub fn admit(&self, entries: usize, bytes: usize, writer: WriterRole) -> Option<Reservation> {
         let Some(inner) = &self.0 else {
@@ -269,7 +270,7 @@ mod tests {
             state = next(state, free, RESERVE);
             assert_eq!(state, expected, "with {free} free");
         }
-        assert_eq!(next(Ok, 0, 0), Ok, "no reserve is never missing");
+        assert_eq!(next(Ok, 0, 0), Ok, "with a reserve of 0 the state is ok");
     }
 
     #[test]
@@ -298,7 +299,7 @@ mod tests {
         assert!(first.is_some());
         assert!(space.admit(1, 136, WriterRole::Leader).is_none());
         let second = space.admit(1, 36, WriterRole::Leader);
-        assert!(second.is_some(), "the refused one has left");
+        assert!(second.is_some(), "a refused write reserves nothing");
         assert!(space.fits(500) && !space.fits(501));
         drop((first, second));
         assert!(space.admit(1, 236, WriterRole::Leader).is_some());

@@ -1,4 +1,5 @@
-//! Fuzz targets for stored data: any input must give a value or an error. Used by [`crate::fuzzing`].
+//! Fuzz targets for stored data: any input must give a value or an error. Used by
+//! [`crate::fuzzing`].
 
 use std::fmt::Debug;
 use std::fs::{self, File};
@@ -20,7 +21,7 @@ use crate::events::{RingEntry, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{LogId, Payload, Vote};
 
-/// Blocks of a log file that hold only zeros are left as holes, as a power cut leaves them.
+/// File system block size. All-zero blocks of a log file become holes, to simulate a power cut.
 const BLOCK: usize = 4_096;
 
 /// Reads bytes as each kind of stored record, as records of the log, and as a whole log file.
@@ -32,7 +33,8 @@ pub fn log_entry(bytes: &[u8]) {
     same_again::<Payload>(bytes);
     same_again::<LogId>(bytes);
     same_again::<Vote>(bytes);
-    // Skip input that does not start with a record: writing a file is slow and would add no coverage.
+    // Skip input that does not start with a record: writing a file is slow and would add no
+    // coverage.
     if RaftLogRecord::<WalTypes>::decode(bytes).is_ok() {
         opens(bytes);
     }
@@ -42,8 +44,8 @@ fn same_again<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8])
     let Ok(value) = codec::decode::<T>(bytes) else {
         return;
     };
-    let encoded = codec::encode(&value).expect("what was stored can be stored");
-    let again: T = codec::decode(&encoded).expect("what was stored can be read");
+    let encoded = codec::encode(&value).expect("a decoded value can be encoded");
+    let again: T = codec::decode(&encoded).expect("an encoded value can be decoded");
     assert_eq!(again, value);
 }
 
@@ -104,10 +106,10 @@ fn loads(bytes: &[u8]) -> bool {
     let installed = snapshots.install(file);
     let current = snapshots.current().expect("a snapshot that was accepted");
     let Ok((meta, contents)) = installed else {
-        assert!(current.is_none(), "what is damaged was installed");
+        assert!(current.is_none(), "a damaged snapshot was installed");
         return false;
     };
-    assert_eq!(verified.expect("what was read has checksums"), meta);
+    assert_eq!(verified.expect("an installed snapshot verifies"), meta);
     assert_eq!(current.map(|(meta, _)| meta).as_ref(), Some(&meta));
     let Contents {
         state,
@@ -124,7 +126,7 @@ fn loads(bytes: &[u8]) -> bool {
     let built = snapshots.build(incoming, &meta, &state, &requests, &tail);
     let (again, contents) = built
         .and_then(|file| file.read())
-        .expect("what was read can be written and read");
+        .expect("an installed snapshot can be rewritten and read back");
     assert_eq!(again, meta);
     assert_eq!(contents.state.hash(), state.hash());
     assert_eq!(contents.requests.hash(), requests.hash());

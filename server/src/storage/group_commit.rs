@@ -1,8 +1,8 @@
 //! Group commit: concurrent log writes share one `fdatasync`.
 //!
-//! The appending task encodes into raft-log's buffer and starts a sync unless one is running. Everything buffered
-//! during a sync forms the next group, so no timer is needed. raft-log's own grouping would either sync once per
-//! request or delay every group.
+//! The appending task encodes into raft-log's buffer and starts a sync unless one is running.
+//! Everything buffered during a sync forms the next group, so no timer is needed. raft-log's own
+//! grouping would either sync once per request or delay every group.
 
 use std::io;
 use std::sync::Arc;
@@ -32,8 +32,8 @@ pub(super) enum Notify {
     Opening(mpsc::Sender<io::Result<()>>),
 }
 
-/// Reports a sync's result exactly once. raft-log drops queued callbacks when its thread dies, and Raft would wait for
-/// ever: an unanswered waiter reports the failure when it is dropped.
+/// Reports a sync's result exactly once, or a failure if dropped before that. raft-log drops queued
+/// callbacks when its thread dies, and Raft would otherwise wait forever.
 pub(super) struct SyncWaiter(pub(super) Option<Notify>);
 
 impl SyncWaiter {
@@ -71,7 +71,7 @@ struct SyncState {
 }
 
 impl Syncs {
-    /// `more` leads to [`flusher`]; syncs are counted in `metrics`.
+    /// `more` is the channel to [`flusher`]; syncs are counted in `metrics`.
     pub(super) fn new(more: mpsc::Sender<Arc<Self>>, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),
@@ -80,7 +80,8 @@ impl Syncs {
         })
     }
 
-    /// Adds a waiter whose records are buffered, with the log locked. Syncs at once, or after the running sync.
+    /// Adds a waiter whose records are already buffered in the locked `log`. Their sync starts now,
+    /// or after the running sync.
     pub(super) fn wait(
         self: &Arc<Self>,
         log: &mut RaftLog<WalTypes>,
@@ -110,8 +111,9 @@ impl Syncs {
         }
     }
 
-    /// Hands the next sync to the flusher if there are waiters. Starting it here could deadlock: this is raft-log's
-    /// thread, and the holder of the log's lock may be waiting for it.
+    /// Hands the next sync to the flusher if there are waiters. Starting the sync here could
+    /// deadlock: this runs on raft-log's thread, which the holder of the log's lock may be waiting
+    /// for.
     fn go_on(self: Arc<Self>) {
         let has_more = {
             let mut state = self.state.lock();
@@ -124,8 +126,8 @@ impl Syncs {
         }
     }
 
-    /// After a failed write or sync the page cache cannot be trusted: all waiters get an error, Raft stops, and the
-    /// process exits. Only the first failure is logged.
+    /// After a failed write or sync the page cache cannot be trusted: all waiters get an error,
+    /// Raft stops, and the process exits. Only the first failure is logged.
     pub(super) fn fail(&self, error: &io::Error) {
         let (is_first, waiting) = {
             let mut state = self.state.lock();

@@ -1,9 +1,10 @@
-//! Heartbeats that are answered while the disk is busy.
+//! Answers heartbeats without waiting for a busy disk.
 //!
-//! openraft answers a heartbeat only once all earlier entries are on disk, so slow syncs would cost the leader its
-//! quorum. But the response promises only that this node votes for no other candidate during the lease. That holds
-//! as soon as openraft has extended the lease and the vote for this leader is on disk. A restarted node honours any
-//! lease that it may have granted ([`super::may_be_bound`]).
+//! openraft answers a heartbeat only once all earlier entries are on disk, so slow syncs would cost
+//! the leader its quorum. But the response promises only that this node votes for no other
+//! candidate during the lease. That holds as soon as openraft has extended the lease and the vote
+//! for this leader is on disk. A restarted node honours any lease that it may have granted
+//! ([`super::may_be_bound`]).
 
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -12,8 +13,8 @@ use openraft::type_config::TypeConfigExt;
 use super::Raft;
 use crate::raft::TypeConfig;
 
-/// Passes a heartbeat to openraft, and returns success early if the response only waits for the disk. Not for
-/// replication, where a response confirms that entries are durable.
+/// Passes a heartbeat to openraft, and returns success early if only a disk sync delays the
+/// response. Not for replication, where a response confirms that entries are durable.
 ///
 /// # Errors
 ///

@@ -11,11 +11,11 @@ use super::memory_log::MemoryLog;
 use super::wal::Wal;
 use crate::raft::{Entry, LogId, NodeId, Payload, TypeConfig, Vote};
 
-/// Bounds of one `AppendEntries`.
+/// Size limits of one `AppendEntries` request.
 const REPLICATE_ENTRIES: u64 = 512;
 const REPLICATE_BYTES: usize = 1 << 20;
 
-/// First and last entry that a log holds.
+/// The ids of a log's last purged, last appended and last committed entries.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct LogBounds {
     pub(super) purged: Option<LogId>,
@@ -33,7 +33,7 @@ impl LogBounds {
     }
 }
 
-/// Returns the bytes an entry's payload takes, never more than its encoding.
+/// Estimates the size of an entry's payload in bytes, without encoding it.
 pub fn approximate_size(payload: &Payload) -> usize {
     const FIXED: usize = 32;
     let Payload::Normal(command) = payload else {
@@ -57,8 +57,9 @@ impl LogStore {
         self.vote().is_none() && self.bounds().last.is_none()
     }
 
-    /// Returns whether the log proves that `id` was never a voter. The log must reach back to the id's allocation,
-    /// and hold no membership with `id` as a voter and no vote for `id`.
+    /// Returns whether the log proves that `id` was never a voter. The log must have every entry
+    /// after index `id`, where the id was allocated. It must hold no membership with `id` as a
+    /// voter, and no vote for `id`.
     ///
     /// # Errors
     ///
@@ -240,7 +241,7 @@ mod tests {
         LogId::new_term_index(3, index)
     }
 
-    /// An entry with a membership in which 1 and `voter` vote, and [`ID`] is a member.
+    /// Returns a membership entry with voters 1 and `voter`, and with [`ID`] as a member.
     fn membership(index: u64, voter: NodeId) -> Entry {
         let members = [1, 5, ID].map(|id| (id, Member::default()));
         let members = std::collections::BTreeMap::from(members);
@@ -252,7 +253,8 @@ mod tests {
         }
     }
 
-    /// Returns the result of `never_voted` for a log that starts at index `first` and is blank except for `last`.
+    /// Returns the result of `never_voted` for a log that starts at index `first` and is blank
+    /// except for `last`.
     async fn says(first: u64, last: Entry, voted_for: NodeId) -> bool {
         let memory = MemoryLog::default();
         if first > 0 {
@@ -272,9 +274,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_whole_log_without_a_vote_is_that_of_an_id_that_never_voted() {
-        assert!(says(0, membership(11, 5), 1).await, "it only learns");
+        assert!(says(0, membership(11, 5), 1).await, "only a learner");
         assert!(says(ID + 1, membership(11, 5), 1).await);
-        assert!(!says(ID + 2, membership(11, 5), 1).await, "one is missing");
+        assert!(!says(ID + 2, membership(11, 5), 1).await, "entry purged");
         assert!(!says(0, membership(11, ID), 1).await, "it votes");
         assert!(!says(0, membership(11, 5), ID).await, "it campaigned");
     }

@@ -9,9 +9,9 @@
 //! DIR/snapshots/N.snap      one complete snapshot; N is the log index after its last entry
 //! DIR/snapshots/*.tmp       unfinished ones, deleted at start
 //! DIR/left-N/               the files of an earlier identity
-//! DIR/moving.json           while a move to another cluster may still be undone
+//! DIR/moving.json           exists while a move to another cluster may still be undone
 //! DIR/history*              see `history`; nothing here reads it
-//! DIR/multi                 see `multi`; it stays over a move to another cluster
+//! DIR/multi                 see `multi`; kept when the node moves to another cluster
 //! ```
 
 mod address;
@@ -61,7 +61,7 @@ pub use state_machine::StateMachine;
 use memory_log::MemoryLog;
 use wal::Wal;
 
-/// openraft's handle over our state machine.
+/// The openraft handle, for this state machine.
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// A complete snapshot with its log position.
@@ -97,9 +97,9 @@ impl Storage {
     }
 }
 
-/// Returns true when this node may have granted a lease before it was restarted, and must wait for that lease to
-/// expire: it neither votes nor campaigns for one lease (invariant 14). The only voter of a cluster need not wait for
-/// itself.
+/// Returns whether this node may have granted a leader lease before it restarted. If so, it must
+/// neither vote nor campaign for one lease duration (invariant 14). The only voter of a cluster
+/// need not wait.
 ///
 /// # Errors
 ///

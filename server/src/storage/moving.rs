@@ -1,7 +1,8 @@
-//! Switches the data directory to a new identity, or rolls that back: `POST /cluster/join`.
+//! Switches the data directory to a new identity when the node moves to another cluster
+//! (`POST /cluster/join`), or rolls that switch back.
 //!
-//! A marker file exists from before the first file moves until the new identity is durable. While the marker exists
-//! the new identity is unused, so an interrupted move can always be rolled back.
+//! A marker file exists from before the first file moves until the new identity is durable. While
+//! the marker exists the new identity is unused, so an interrupted move can always be rolled back.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::{DataDirectory, IDENTITY_FILE, rename_if_there, write_durably};
 
 pub(super) const MOVING_FILE: &str = "moving.json";
-/// The files of an identity. The identity file moves last in both directions.
+/// The files that belong to one identity. The identity file moves last, in a rollback too.
 const OWN: [&str; 4] = ["history", "snapshots", "raft", IDENTITY_FILE];
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -21,7 +22,7 @@ struct MoveMarker {
     left: PathBuf,
 }
 
-/// Storage must be closed.
+/// The storage must be closed before any of these methods is called.
 impl DataDirectory {
     /// Moves this identity's files into a new folder, `left-N`, and returns its path.
     ///
@@ -177,7 +178,7 @@ mod tests {
         assert!(!data.undo_move().unwrap());
         assert_eq!(own(folder.path()), vec![Some("new".to_owned()); 4]);
         assert_eq!(own(&left), vec![Some("old".to_owned()); 4]);
-        // An unfinished join is still rolled back.
+        // Even a completed move can be rolled back explicitly, in case the join does not finish.
         data.bring_back(&left).unwrap();
         assert_eq!(own(folder.path()), vec![Some("old".to_owned()); 4]);
     }

@@ -1,8 +1,9 @@
-//! Offline access: reads a stopped node's data without changing it, and creates a single-node cluster from it.
+//! Offline access: reads a stopped node's data without changing it, and creates a single-node
+//! cluster from it.
 //!
-//! The new cluster has a new id, so it and the old members refuse each other. Its membership counts as a committed
-//! entry just after the old log's end. That entry's index is the new member's id (invariant 10), and its term is
-//! above every term of the old log.
+//! The new cluster has a new id, so it and the old members refuse each other. Its membership counts
+//! as a committed entry just after the old log's end. That entry's index is the new member's id
+//! (invariant 10), and its term is above every term of the old log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -42,7 +43,7 @@ pub struct StateSummary {
     pub locks: u64,
     /// The last applied entry.
     pub last: LogPosition,
-    /// Members by id, and whether each has a vote.
+    /// Members by id, and whether each is a voter.
     pub members: BTreeMap<NodeId, (Member, bool)>,
 }
 
@@ -65,7 +66,7 @@ impl LogPosition {
 /// The log positions found in a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogEnd {
-    /// Last entry of the snapshot that the state begins with; 0 without one.
+    /// Last log index that the snapshot covers; 0 without a snapshot.
     pub snapshot: u64,
     /// The stored commit index, which may lag behind the real one.
     pub committed: u64,
@@ -86,8 +87,8 @@ fn figures(meta: &SnapshotMeta, revision: u64, keys: u64, locks: u64) -> StateSu
     }
 }
 
-/// Returns the members in a data directory's newest snapshot, or an empty list if there is no snapshot. Works even
-/// while a node is using the directory.
+/// Returns the members in a data directory's newest snapshot, or an empty list if there is no
+/// snapshot. Works even while a node is using the directory.
 ///
 /// # Errors
 ///
@@ -148,8 +149,9 @@ impl FullState {
         })
     }
 
-    /// Reads a stopped node's snapshot and all its log entries, committed or not. Log files are copied to the empty
-    /// directory `scratch`, because opening a log truncates an incomplete last record.
+    /// Reads a stopped node's snapshot and all its log entries, committed or not. Log files are
+    /// copied to the empty directory `scratch`, because opening a log truncates an incomplete last
+    /// record.
     ///
     /// # Errors
     ///
@@ -217,8 +219,8 @@ impl FullState {
         snapshot_file::write(file, meta, state, requests, tail)
     }
 
-    /// Writes this state as the data directory of a new cluster whose only member is `member`, in a term above `term`.
-    /// The identity is written last: a directory without one is never started.
+    /// Writes this state as the data directory of a new cluster whose only member is `member`, in a
+    /// term above `term`. The identity is written last: a directory without one is never started.
     ///
     /// # Errors
     ///
@@ -301,9 +303,10 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
     })
 }
 
-/// Copies log files, preserving holes: a hole left by a power cut marks the end of the log (`torn_tail`).
+/// Copies log files, preserving holes: a hole left by a power cut marks the end of the log
+/// (`torn_tail`).
 fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
-    // This must come first: after a read, a hole looks like data.
+    // Called only to drop cached pages, which would make a hole look like data.
     torn_tail::find(from)?;
     for entry in fs::read_dir(from)? {
         let path = entry?.path();

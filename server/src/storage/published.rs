@@ -1,4 +1,4 @@
-//! The newest state as readers, watchers and the state machine share it.
+//! The latest applied state, which the state machine shares with readers and watchers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +22,7 @@ pub(super) struct PublishedData {
     pub(super) requests: Requests,
 }
 
-/// What the state machine shows to readers.
+/// The applied state and its changes, as readers see them.
 #[derive(Debug)]
 pub struct PublishedState {
     /// Only the state machine writes it, one batch at a time.
@@ -33,10 +33,11 @@ pub struct PublishedState {
     pub(super) events: Events,
     /// Voters of the newest applied membership.
     voters: ArcSwap<Vec<NodeId>>,
-    /// Log bytes applied since the start, and that count when the last snapshot was built or installed.
+    /// Log bytes applied since the process started. `bytes_at_snapshot` is this count at the time
+    /// the last snapshot was built or installed.
     pub(super) applied_bytes: AtomicU64,
     bytes_at_snapshot: AtomicU64,
-    /// Size of the last snapshot.
+    /// Size of the last snapshot, in bytes.
     snapshot_bytes: AtomicU64,
 }
 
@@ -53,7 +54,7 @@ impl PublishedState {
         }
     }
 
-    /// Reads the newest revision in place. `read` must be short: the next batch waits for it.
+    /// Calls `read` on the latest state under a read lock. Keep `read` short: it blocks applying.
     pub fn read<T>(&self, read: impl FnOnce(&StateView) -> T) -> T {
         read(&self.live.read().view)
     }
@@ -64,7 +65,7 @@ impl PublishedState {
         self.read(StateView::position)
     }
 
-    /// Returns the changes as they are applied.
+    /// Returns the stream of applied changes.
     #[must_use]
     pub const fn events(&self) -> &Events {
         &self.events
@@ -117,7 +118,8 @@ impl PublishedState {
         self.voters.load_full()
     }
 
-    /// Tells watchers what a command would change now; see [`crate::mutants::Mutant::EventBeforeCommit`].
+    /// Injected defect: publishes a command's changes to watchers before it is committed. See
+    /// [`crate::mutants::Mutant::EventBeforeCommit`].
     pub fn announce(&self, command: &Command) {
         let (mut state, mut requests) = self.freeze();
         let before = self.position().applied_index;

@@ -1,7 +1,8 @@
 //! The snapshot format: `[length u32][crc32 u32][record]` repeated, the header first.
 //!
-//! A file is valid only if all checksums match, the record counts match the header, there is no trailing data, and the
-//! rebuilt state has the header's hash. A truncated or corrupt file is therefore never loaded.
+//! A file is valid only if all checksums match, the record counts match the header, there is no
+//! trailing data, and the rebuilt state has the header's hash. A truncated or corrupt file is
+//! therefore never loaded.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -18,11 +19,12 @@ use crate::mutants::{self, Mutant};
 use crate::raft::SnapshotMeta;
 use crate::state::{ChangeSet, Key, Lock, LockName, Record, Requests, SettledRequest, State};
 
-/// Maximum record length; anything longer is corrupt. A request and a stored change set are each at most 8 MiB.
+/// Maximum record length; anything longer is corrupt. A request and a stored change set are each at
+/// most 8 MiB.
 const RECORD_BYTES: u32 = 16 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// A complete snapshot that is open. It stays readable after a newer one replaced it.
+/// An open, complete snapshot. It stays readable after a newer snapshot has replaced it.
 #[derive(Debug, Clone)]
 pub struct SnapshotFile {
     /// The file's path; `None` for an in-memory snapshot.
@@ -110,7 +112,7 @@ impl Read for OffsetReader<'_> {
     }
 }
 
-/// The first record.
+/// The first record of a snapshot file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SnapshotHeader {
     pub(super) meta: SnapshotMeta,
@@ -118,13 +120,14 @@ pub(super) struct SnapshotHeader {
     log_time_ms: u64,
     wall_time_ms: u64,
     pub(super) keys: u64,
-    /// Settled requests, which follow the keys, oldest first.
+    /// Number of stored request outcomes. Their records follow the keys, oldest first.
     requests: u64,
-    /// Log index of the newest settled request that was evicted.
+    /// Log index of the newest request outcome that was evicted.
     forgotten: u64,
-    /// Locks, which follow the requests.
+    /// Number of locks. Their records follow the requests.
     pub(super) locks: u64,
-    /// Recent change sets, which follow the locks, oldest first. They let watchers resume on a new node.
+    /// Number of recent change sets, which let watchers resume on a new node. Their records follow
+    /// the locks, oldest first.
     changes: u64,
     /// Every change after this revision is included.
     floor: u64,
@@ -221,7 +224,6 @@ pub(super) fn write(
     sync(file)
 }
 
-/// Makes a whole file durable.
 pub(super) fn sync(file: &File) -> io::Result<()> {
     if mutants::is(Mutant::SnapshotInPlace) {
         return Ok(());
@@ -235,7 +237,7 @@ pub(super) fn read_meta(file: &File) -> io::Result<SnapshotMeta> {
     Ok(take::<SnapshotHeader>(&mut input, &mut Vec::new())?.meta)
 }
 
-/// Checks every record's checksum and their number, without building the state.
+/// Checks every record's checksum and the record count, without building the state.
 pub(super) fn verify(file: &File) -> io::Result<SnapshotHeader> {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, OffsetReader { file, position: 0 });
     let mut buffer = Vec::new();

@@ -1,4 +1,4 @@
-//! Where snapshots are kept: one complete file, replaced by rename; unfinished files are ignored.
+//! Stores a node's current snapshot: one file, replaced by rename. Unfinished files are ignored.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -19,7 +19,7 @@ use crate::state::{Requests, State};
 #[derive(Debug)]
 enum SnapshotStore {
     Directory(PathBuf),
-    /// The complete snapshot of `-inmem`.
+    /// The current snapshot of an `-inmem` node.
     Memory(Mutex<Option<SnapshotFile>>),
 }
 
@@ -52,14 +52,15 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    /// Syncs the finished file. It is verified and replaces the current snapshot only when it is installed.
+    /// Syncs the finished file. It is verified and replaces the current snapshot only when it is
+    /// installed.
     ///
     /// # Errors
     ///
     /// The received size differs from the announced size, or the disk fails.
     pub fn finish(mut self, announced: u64) -> io::Result<SnapshotFile> {
         if self.bytes != announced {
-            let message = format!("snapshot of {announced} bytes ended after {}", self.bytes);
+            let message = format!("snapshot has {} bytes, expected {announced}", self.bytes);
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, message));
         }
         // Release unused preallocated space.
@@ -77,7 +78,7 @@ impl IncomingSnapshot {
 }
 
 impl Snapshots {
-    /// Opens the directory, creates it where missing, and deletes unfinished files.
+    /// Opens or creates the directory, and deletes unfinished files.
     ///
     /// # Errors
     ///
@@ -127,7 +128,7 @@ impl Snapshots {
         Ok(incoming)
     }
 
-    /// Starts an unfinished snapshot.
+    /// Creates the temporary file for a new snapshot.
     ///
     /// # Errors
     ///
@@ -177,7 +178,7 @@ impl Snapshots {
         self.publish(meta, incoming.finish(bytes)?)
     }
 
-    /// Verifies a snapshot whole and makes it the current one. Blocks.
+    /// Verifies a whole snapshot and makes it the current one. Blocks.
     pub(super) fn install(&self, file: SnapshotFile) -> io::Result<(SnapshotMeta, Contents)> {
         let (meta, contents) = file.read()?;
         self.publish(&meta, file)?;
@@ -213,7 +214,7 @@ impl Snapshots {
         Ok(Some((meta, file)))
     }
 
-    /// Renames a synced file to its final name, and deletes older ones.
+    /// Renames a synced file to its final name, and deletes older snapshots.
     fn publish(&self, meta: &SnapshotMeta, file: SnapshotFile) -> io::Result<SnapshotFile> {
         let (directory, from) = match (&*self.store, file.path.as_deref()) {
             (SnapshotStore::Memory(current), _) => {
@@ -261,7 +262,7 @@ fn name_of(meta: &SnapshotMeta) -> String {
     format!("{next:020}.snap")
 }
 
-/// Complete snapshots; the names are zero-padded, so that they sort in log order.
+/// Returns the paths of complete snapshots. The names are zero-padded, so they sort in log order.
 fn complete(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {

@@ -1,8 +1,9 @@
-//! openraft's adapter over [`crate::state`]: applies a batch, lets readers see it, then answers.
+//! openraft's adapter over [`crate::state`]: applies a batch, publishes it, then responds.
 //!
-//! A batch holds the write lock for a bounded time ([`BATCH_WORK`]), so readers see the state only between batches.
-//! Writes are answered after the lock is released. A reader that needs a revision for longer clones the view.
-//! Cloning it for every batch would make each write copy the tree path to its key.
+//! A batch holds the write lock for a bounded time ([`BATCH_WORK`]), so readers see the state only
+//! between batches. Writes are answered after the lock is released. A long-running reader clones
+//! the view. Publishing a clone after every batch would need no lock, but would make each write
+//! copy the tree path to its key.
 
 use std::io;
 use std::sync::Arc;
@@ -24,10 +25,11 @@ use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeCo
 use crate::runtime;
 use crate::state::{self, Change, ChangeSet, Op, Outcome, Requests, State};
 
-/// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers wait. A single
-/// command, such as a recursive delete, may exceed it.
+/// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers
+/// wait. A single command, such as a recursive delete, may exceed it.
 const BATCH_WORK: usize = 512;
-/// Overhead of a log entry: framing, ids, times and names. For small writes it dominates the replay at startup.
+/// Overhead of a log entry: framing, ids, times and names. For small writes it dominates the replay
+/// at startup.
 const ENTRY_BYTES: usize = 96;
 
 /// The state machine of one node.
@@ -67,7 +69,7 @@ impl StateMachine {
         self
     }
 
-    /// Builds snapshots only where the disk has room for them.
+    /// Postpones snapshots while `disk` has no room for them.
     #[must_use]
     pub fn on_disk(mut self, disk: DiskSpace) -> Self {
         self.disk = disk;
@@ -80,7 +82,7 @@ impl StateMachine {
         self.ahead = 1;
     }
 
-    /// Returns what readers see.
+    /// Returns the state that is shared with readers.
     #[must_use]
     pub fn published(&self) -> Arc<PublishedState> {
         self.published.clone()
@@ -204,7 +206,8 @@ impl StateMachine {
     }
 }
 
-/// Wraps a membership change. It has no client and no times, so it uses the times of the last command.
+/// Wraps a membership change in a change set. Membership entries have no client and no timestamps,
+/// so the set gets the timestamps of the last command.
 fn by_the_cluster(index: u64, state: &State, change: Change) -> ChangeSet {
     ChangeSet {
         revision: index,
@@ -228,7 +231,7 @@ fn members(membership: &Membership) -> Vec<MemberAddress> {
     membership.membership().nodes().map(member).collect()
 }
 
-/// Estimates what an entry costs to apply.
+/// Estimates the cost of applying an entry, in the units of `BATCH_WORK`.
 fn work(entry: &Entry) -> usize {
     let EntryPayload::Normal(command) = &entry.payload else {
         return 1;
@@ -277,7 +280,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let mut builder = self.get_snapshot_builder().await;
         if !force {
-            // Preallocate the whole file or skip the snapshot: running out of space midway would stop the node.
+            // Preallocate the whole file or skip the snapshot: running out of space midway would
+            // stop the node.
             let bytes = self.published.snapshot_estimate();
             let snapshots = self.snapshots.clone();
             let begin = move || snapshots.begin_with(bytes);
@@ -328,7 +332,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 }
 
-/// A frozen state being written to disk, while further entries are applied.
+/// Writes a point-in-time copy of the state to disk, while further entries are applied.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     /// The preallocated file.
@@ -351,7 +355,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let incoming = self.incoming.take();
         let (snapshots, events) = (self.snapshots.clone(), self.published.events.clone());
         let build = move || {
-            // After the snapshot the log may be purged, and history could no longer be rebuilt from it.
+            // After the snapshot the log may be purged, and history could no longer be rebuilt from
+            // it.
             events.sync_archive();
             if mutants::is(Mutant::AppliedApart) {
                 let now = published.position();

@@ -296,7 +296,7 @@ async fn a_log_with_a_hole_opens_up_to_it() {
         )
         .unwrap();
         if from == 5 {
-            // The file was full: the next one was made, and nothing is in it yet.
+            // Simulate a power cut just after the next log file was created, still empty.
             fs::write(path.join(file_name(length)), []).unwrap();
         }
         let mut log = reopen(&path).unwrap();
@@ -316,7 +316,7 @@ async fn a_log_with_a_hole_opens_up_to_it() {
     }
 }
 
-/// Zeros that were written are damage like any other.
+/// Zeros that were actually written are corruption, not a hole left by a power cut.
 #[tokio::test]
 async fn a_damaged_log_without_a_hole_is_refused() {
     let directory = tempfile::tempdir().unwrap();
@@ -325,11 +325,11 @@ async fn a_damaged_log_without_a_hole_is_refused() {
     bytes[8_192..12_288].fill(0);
     fs::write(&file, &bytes).unwrap();
     assert!(reopen(&path).is_err());
-    assert_eq!(fs::read(&file).unwrap(), bytes, "and it is left as it is");
+    assert_eq!(fs::read(&file).unwrap(), bytes, "the file is unchanged");
 }
 
-/// A start replays the log since the last snapshot: many small writes are as much work as few large
-/// ones.
+/// Startup replays the log since the last snapshot. Per-entry overhead must count towards the next
+/// snapshot, because many small writes take as long to replay as a few large ones.
 #[tokio::test]
 async fn small_entries_count_for_a_snapshot_as_what_the_log_has() {
     let directory = tempfile::tempdir().unwrap();
@@ -396,7 +396,7 @@ async fn a_snapshot_restores_the_same_state_and_replaces_the_older_one() {
         machine.published().read(StateView::clone),
         other.published().read(StateView::clone),
     );
-    // The settled requests are part of the hash.
+    // The hash also covers the stored request outcomes.
     assert_eq!((one.hash(), one.state.len()), (two.hash(), 11));
     assert_eq!(two.oldest_outcome, Some(1));
     assert_eq!(two.applied_index, 11);
@@ -439,7 +439,7 @@ async fn a_snapshot_cut_off_anywhere_or_damaged_is_never_loaded() {
     let current = machine.get_current_snapshot().await.unwrap().unwrap();
     assert_eq!(
         current.meta, whole.meta,
-        "the complete one is still the current one"
+        "the intact snapshot is still current"
     );
     drop(Snapshots::open(directory.path()).unwrap());
     assert_eq!(

@@ -1,9 +1,10 @@
 //! Finds log files, and repairs the last one after a power cut.
 //!
-//! A file system may make a file's new length durable before its new blocks. After a power cut those blocks are
-//! holes or unwritten extents; `SEEK_HOLE` (lseek(2)) reports both. Syncs are sequential and a completed sync
-//! leaves no hole, so nothing from the first hole onward was acknowledged. Only the last non-empty file can have a
-//! hole, because each file is synced before the next one gets a record.
+//! A file system may make a file's new length durable before its new blocks. After a power cut
+//! those blocks are holes or unwritten extents; `SEEK_HOLE` (lseek(2)) reports both. Syncs are
+//! sequential and a completed sync leaves no hole, so nothing from the first hole onward was
+//! acknowledged. Only the last non-empty file can have a hole, because each file is synced before
+//! the next one gets a record.
 //!
 //! Written zeros are not a hole, and a damaged record without a hole remains an error.
 
@@ -13,7 +14,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice, SeekFrom};
 
-/// The first hole of the last log file. Find it before reading the file: cached pages are reported as data.
+/// The first hole of the last log file. Find it before reading the file: cached pages are reported
+/// as data.
 #[derive(Debug)]
 pub(crate) struct Hole {
     path: PathBuf,
@@ -38,8 +40,8 @@ pub(crate) fn find(directory: &Path) -> io::Result<Option<Hole>> {
             break (path, file, length);
         }
     };
-    // Drop clean cached pages, in case another process has read the file. If this fails, a hole may be missed and
-    // the log is refused as damaged.
+    // Drop clean cached pages, in case another process has read the file. If this fails, a hole may
+    // be missed and the log is refused as damaged.
     if let Err(error) = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed) {
         tracing::debug!(%error, "cannot drop the log file from the page cache");
     }
@@ -66,7 +68,8 @@ impl Hole {
     }
 }
 
-/// Returns the active log file, if any. File names contain zero-padded offsets, so they sort in log order.
+/// Returns the active log file, if any. File names contain zero-padded offsets, so they sort in log
+/// order.
 ///
 /// # Errors
 ///
@@ -87,13 +90,14 @@ fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Returns the offset of the first hole, counting the end of the file as a hole. `None` if the file is empty or the
-/// file system does not report holes. Read errors are detected later.
+/// Returns the offset of the first hole, counting the end of the file as a hole. `None` if the file
+/// is empty or the file system does not report holes. Read errors are detected later.
 fn first_hole(file: &File) -> Option<u64> {
     rustix::fs::seek(file, SeekFrom::Hole(0)).ok()
 }
 
-/// raft-log names a damaged file by its number only: `ChunkId(00_000_…)` is in `r-00_000_….wal`.
+/// Adds the damaged file's path to an error. raft-log reports only a number: `ChunkId(00_000_…)`
+/// means the file `r-00_000_….wal`.
 pub(super) fn name_file(directory: &Path, error: &io::Error) -> io::Error {
     let text = error.to_string();
     let number = text

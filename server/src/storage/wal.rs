@@ -1,6 +1,7 @@
 //! The durable log: entries, vote and committed index on the `raft-log` crate.
 //!
-//! Nothing is acknowledged before it is synced (invariant 3). Writes share syncs: see [`super::group_commit`].
+//! Nothing is acknowledged before it is synced (invariant 3). Writes share syncs: see
+//! [`super::group_commit`].
 
 use std::fs::File;
 use std::io;
@@ -29,23 +30,25 @@ use crate::metrics::Metrics;
 use crate::mutants::{self, Mutant};
 use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
 
-/// Size of a log file, which the last record of it may exceed. Filling one costs a file creation and
-/// a directory sync on the appending task.
+/// Size at which a new log file starts; a file's last record may exceed it. Starting a file costs
+/// the appending task a file creation and a directory sync.
 const CHUNK_BYTES: usize = 4 << 20;
 /// Records per file. This bounds the cache's per-record overhead.
 const CHUNK_RECORDS: usize = 8_192;
 /// Largest record: requests are at most 8 MiB.
 const RECORD_BYTES: usize = 8 << 20;
-/// Size of the payload cache. Entries of the open file are readable only from the cache. raft-log may evict them
-/// when log ids of an older term return after a truncation; room for two files and one record prevents that.
+/// Size of the payload cache. Entries of the open file are readable only from the cache. raft-log
+/// may evict them when log ids of an older term return after a truncation; room for two files and
+/// one record prevents that.
 const CACHE_BYTES: usize = 2 * CHUNK_BYTES + RECORD_BYTES;
 const CACHE_ITEMS: usize = 2 * CHUNK_RECORDS;
-/// Bytes accepted but not yet synced; `append` waits above this.
+/// Limit on bytes that are buffered but not yet synced; `append` waits above it.
 const UNSYNCED_BYTES: usize = 64 << 20;
-/// The newest entries are in the cache and are read in place; older ones may need the disk.
+/// This many of the newest entries are assumed to be cached, and are read on the calling task.
+/// Older entries may need the disk, and are read on a blocking thread.
 const HOT_ENTRIES: u64 = 512;
-/// Space that [`Wal::secure`] preallocates after the newest file's end. It covers in-flight entries and elections
-/// if another process suddenly fills the disk.
+/// Space that [`Wal::secure`] preallocates after the newest file's end. It covers in-flight entries
+/// and elections if another process suddenly fills the disk.
 const SECURED_BYTES: u64 = 2 * UNDER_WAY_BYTES;
 /// Maximum entries read per lock acquisition.
 const READ_SLICE: u64 = 256;
@@ -70,8 +73,8 @@ impl Types for WalTypes {
     }
 }
 
-/// Handle to the durable log; clones share it. The directory is unlocked when the last one and
-/// the flusher thread are gone.
+/// Handle to the durable log; clones share it. The directory is unlocked once the last clone is
+/// dropped and the flusher thread has ended.
 #[derive(Clone)]
 pub struct Wal {
     directory: Arc<PathBuf>,
@@ -90,16 +93,17 @@ impl std::fmt::Debug for Wal {
 }
 
 impl Wal {
-    /// Opens or creates the log; syncs are counted in `metrics`. Blocks while it replays every file.
+    /// Opens or creates the log; syncs are counted in `metrics`. Blocks while it replays every
+    /// file.
     ///
     /// # Errors
     ///
-    /// A record other than an unfinished last one is damaged, the directory is locked by another
-    /// process, or the disk fails.
+    /// The log is damaged, the directory is locked by another process, or the disk fails. An
+    /// incomplete last record is not an error.
     pub fn open(directory: &Path, metrics: Metrics) -> io::Result<Self> {
         std::fs::create_dir_all(directory)?;
         if let Some(parent) = directory.parent() {
-            // The new directory's own name must survive a power cut too.
+            // Sync the parent, so that the new directory survives a power cut.
             File::open(parent)?.sync_all()?;
         }
         let path = directory
@@ -131,8 +135,8 @@ impl Wal {
             .name("log-sync".to_owned())
             .spawn(move || flusher(&shared, &queue))?;
         let syncs = Syncs::new(more, metrics);
-        // A killed process leaves records in the page cache that were never synced. The replay
-        // accepted them, and Raft counts all it finds at start as durable.
+        // Sync now: Raft treats every record found at startup as durable, but a killed process may
+        // have left unsynced records in the page cache.
         let (done, synced) = mpsc::channel();
         syncs.wait(&mut log.write(), SyncWaiter(Some(Notify::Opening(done))))?;
         synced.recv().map_err(|mpsc::RecvError| stopped())??;
@@ -145,8 +149,8 @@ impl Wal {
         })
     }
 
-    /// Changes the log. Any error is fatal, like a failed sync: raft-log may start a new file here, or report the
-    /// failure of an earlier write.
+    /// Changes the log. Any error is fatal, like a failed sync: raft-log may start a new file here,
+    /// or report the failure of an earlier write.
     fn change(
         &self,
         change: impl FnOnce(&mut RaftLog<WalTypes>) -> io::Result<()>,
@@ -168,7 +172,8 @@ impl Wal {
         })
     }
 
-    /// Preallocates [`SECURED_BYTES`] after the newest file's end whenever less than half of that is left. Blocks.
+    /// Preallocates [`SECURED_BYTES`] after the newest file's end whenever less than half of that
+    /// is left. Blocks.
     ///
     /// # Errors
     ///
@@ -235,7 +240,7 @@ impl Wal {
             while at < high && bytes < max_bytes {
                 let log = self.log.read();
                 if self.rewrites.load(Ordering::Acquire) != seen {
-                    continue 'again; // the slices may not fit together
+                    continue 'again; // the log was truncated or purged between two slices
                 }
                 for item in log.read(at, high.min(at + READ_SLICE)) {
                     let (WalField(id), WalField(payload)) = item?;
@@ -277,7 +282,7 @@ impl Wal {
         let id = WalField(committed);
         self.change(|log| {
             let state = log.log_state();
-            // raft-log refuses an index that goes back or lies beyond the log.
+            // raft-log refuses a commit index that decreases or lies beyond the end of the log.
             if state.committed() < Some(&id) && Some(&id) <= state.last() {
                 log.commit(id)?;
             }
@@ -318,8 +323,9 @@ impl Wal {
         self.submit(notify, |log| log.append(records).map(drop))
     }
 
-    /// Removes the entries after `last`, durably. A snapshot that replaces them may be synced before the next
-    /// append. After a crash, that snapshot must not be followed by entries of an older term.
+    /// Removes the entries after `last`, and waits for the sync. A snapshot that replaces them may
+    /// become durable before the next append. Without the sync, a crash could leave that snapshot
+    /// followed by entries of an older term.
     pub(super) async fn truncate_after(&self, last: Option<LogId>) -> io::Result<()> {
         let keep = last.map_or(0, |id| id.index() + 1);
         if keep >= self.bounds().next() {
@@ -332,8 +338,8 @@ impl Wal {
         self.durably(cut).await
     }
 
-    /// Drops entries up to `upto` and starts a sync, after which their files are deleted. On a full disk no other
-    /// write would start that sync.
+    /// Drops entries up to `upto` and starts a sync, after which their files are deleted. On a full
+    /// disk no other write would start that sync.
     pub(super) fn purge(&self, upto: LogId) -> io::Result<()> {
         let (nobody, _) = oneshot::channel();
         self.submit(Notify::State(nobody), |log| {

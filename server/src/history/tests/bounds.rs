@@ -62,7 +62,7 @@ fn ends_that_a_crash_left_go_when_history_starts_over() {
         let name = page::end_name(key, revision);
         store.index.insert(&name, &[]).unwrap();
     };
-    // The pages of these entries were truncated, and log replay does not restore them.
+    // Simulate deletions left in the index after a crash lost their pages for good.
     note("never", floor);
     note("b", floor - 5);
     note("later", floor + 1);

@@ -1,4 +1,4 @@
-//! A damaged history is set aside or disabled; corrupt data is never served.
+//! A damaged history is replaced or disabled; corrupt data is never served.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -107,7 +107,7 @@ fn damage_is_never_served_and_ends_with_a_usable_history() {
         }
         let outcome = match (is_damaged, copy.set_aside().is_empty()) {
             (true, _) => {
-                assert_eq!(history.taken(), None, "given up: {what}");
+                assert_eq!(history.taken(), None, "history is disabled: {what}");
                 drop(history);
                 let again = copy.open(ALL);
                 assert_eq!(again.taken(), Some(0), "{what}");
@@ -173,7 +173,7 @@ fn a_history_that_was_given_up_takes_and_answers_nothing() {
     let error = history.versions("a", Some(&current), None, 10).unwrap_err();
     assert!(matches!(error, HistoryError::Failed(_)), "{error}");
     history.sync().unwrap();
-    // This does not count as damage: the next start reuses the stored data.
+    // Disabling history does not mark it as damaged: the next start reuses the stored data.
     drop(history);
     let again = dir.open(ALL);
     assert_eq!(dir.set_aside(), [""; 0]);
@@ -185,7 +185,7 @@ fn a_place_that_cannot_be_written_is_no_reason_to_stop() {
     let dir = HistoryDir::new();
     fs::write(dir.path(), "a file").unwrap();
     let history = dir.open(ALL);
-    assert_eq!(history.taken(), Some(0), "the file is set aside");
+    assert_eq!(history.taken(), Some(0), "the file is renamed");
     let history = History::open(Path::new("/proc/history"), OWNER, ALL);
     assert_eq!(history.taken(), None);
 }

@@ -1,4 +1,4 @@
-//! History against a plain list of all changes, through restarts, crashes, gaps and damage.
+//! Compares history with a plain list of all changes, through restarts, crashes, gaps and damage.
 //!
 //! To replay a random test, set `CONCLAVE_HISTORY_SEED=<seed>` to the value it printed.
 
@@ -41,15 +41,16 @@ impl HistoryDir {
         History::open(&self.path(), OWNER, limits)
     }
 
-    /// Returns the names of what was set aside.
+    /// Returns the names of the stores that were renamed as unusable.
     fn set_aside(&self) -> Vec<String> {
         let entries = fs::read_dir(self.0.path()).unwrap();
         let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         names.filter(|name| name != "history").collect()
     }
 
-    /// Copies the directory of a running history to approximate a crash. Unlike in a real crash, files that change
-    /// during the copy may be inconsistent; such a copy is set aside when opened.
+    /// Copies the directory of a running history to approximate a crash. Unlike in a real crash,
+    /// files that change during the copy may be inconsistent; such a copy counts as damaged when
+    /// opened.
     fn crash(&self) -> Self {
         let copy = Self::new();
         copy_folder(&self.path(), &copy.path());
@@ -334,7 +335,6 @@ fn a_gap_drops_what_is_older_for_good() {
     check(&fresh);
 }
 
-/// Opens a history again.
 fn close_and_reopen(history: History, dir: &HistoryDir) -> History {
     drop(history);
     dir.open(ALL)
@@ -366,7 +366,11 @@ fn what_is_too_old_or_too_much_goes() {
         names.push((name[0], name));
     }
     let of = |kind| names.iter().filter(|(it, _)| *it == kind).count();
-    assert_eq!((of(b'e'), of(b't')), (0, 1), "ends and times");
+    assert_eq!(
+        (of(b'e'), of(b't')),
+        (0, 1),
+        "deletion and time index entries"
+    );
 }
 
 #[test]

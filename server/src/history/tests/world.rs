@@ -58,7 +58,8 @@ impl HistoryModel {
         })
     }
 
-    /// Records the changes that `change` returns as one revision. An empty list creates no revision.
+    /// Records the changes that `change` returns as one revision. An empty list creates no
+    /// revision.
     pub(super) fn change(&mut self, change: impl FnOnce(&mut Self) -> Vec<Change>) {
         self.revision += 1;
         let changes = change(self);
@@ -89,7 +90,8 @@ impl HistoryModel {
         }
         let mut names = Vec::new();
         for _ in 0..=random.below(3) {
-            // Two keys differ only by a trailing zero byte, which could be confused with an index name's suffix.
+            // Two keys differ only by a trailing zero byte, which could be confused with an index
+            // name's suffix.
             names.push(["a", "b", "a\0", "b/c/d", "é"][random.below(5)]);
         }
         names.sort_unstable();
