@@ -1,5 +1,6 @@
-//! Members that are far behind the leader's log: a new one does not become a voter yet, and a voter does not
-//! count as healthy. The tests keep a member behind by a large disk reserve: it then accepts only 2 MiB of log.
+//! Members that lag far behind the leader's log: a lagging learner is not promoted, and a lagging
+//! voter does not count as healthy. To make a member lag, the tests give it a huge disk reserve, so
+//! that it accepts only 2 MiB of log.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::Value;
 
 const TAKES_NO_ENTRIES: [&str; 2] = ["-disk-reserve-bytes", "18446744073709551615"];
-/// The test writes a few large entries.
+/// Number of values written. Together they exceed the 2 MiB that a lagging member accepts.
 const VALUES: usize = 60;
 const VALUE_BYTES: usize = 100_000;
 /// Timeout for the leader to report its followers' state.
@@ -43,7 +44,7 @@ async fn state(node: &TestNode, name: &str) -> Value {
     let cluster = node.get("/api/cluster").await.json();
     let members = cluster["members"].as_array().expect("a list of members");
     let member = members.iter().find(|member| member["node"] == name);
-    member.expect("it is a member")["state"].clone()
+    member.expect("the node in the member list")["state"].clone()
 }
 
 /// Waits until a node reports these numbers of voters, healthy voters and tolerated failures.

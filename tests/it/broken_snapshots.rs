@@ -7,12 +7,12 @@ use conclave_tests::{Cluster, TestNode, Writers, wait_closely_for, wait_for};
 
 use crate::large_snapshots::{FLAGS, SENT_WITHIN, leave_behind, load};
 
-/// Large values in the snapshot.
+/// Number of large values in the snapshot.
 const VALUES: usize = 40;
 /// Bandwidth of the link to the receiver, in bytes per second.
 const RATE: u64 = 2_500_000;
 
-/// Returns the size of the file that a node would send.
+/// Returns the size of a node's newest snapshot file.
 fn newest_snapshot(node: &TestNode) -> u64 {
     let files = fs::read_dir(node.data_dir().join("snapshots")).expect("a node's snapshots");
     let files = files.flatten().filter_map(|file| file.metadata().ok());

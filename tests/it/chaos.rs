@@ -1,7 +1,7 @@
 //! Overlapping faults under every kind of load, verified by all checkers.
 //!
-//! `CONCLAVE_TEST_SEED` repeats the faults of a run, `CONCLAVE_TEST_CHAOS_SECONDS=3600` makes it an hour
-//! long, in legs of three minutes.
+//! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CHAOS_SECONDS=3600` extends the
+//! run to an hour, split into parts of three minutes.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use conclave_tests::said::{measured, skipped};
 use conclave_tests::{Cluster, Writers};
 
 const HOUR: i64 = 3_600;
-/// Answers that each client gets between two jumps.
+/// Number of responses that each client must receive between two clock jumps.
 const BETWEEN: u64 = 20;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
 

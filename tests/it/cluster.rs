@@ -1,16 +1,17 @@
-//! Three processes without failures: levels, headers, forwarding, redirects, transactions.
+//! A healthy three-node cluster: read levels, headers, forwarding, redirects and transactions.
 
 use std::time::Duration;
 
 use conclave_tests::http::assert_problem;
 use conclave_tests::{Client, Cluster, Request, Response, wait_for};
 
-/// Time without reads on a follower. It spans more heartbeats than a lagging follower keeps track of.
+/// Time without reads on a follower. It spans more heartbeats than a lagging follower keeps track
+/// of.
 const UNREAD_MS: u64 = 10_000;
 const UNREAD_WITHIN: Duration = Duration::from_secs(20);
 const LEVELS: [&str; 3] = ["stale", "default", "consistent"];
 
-/// Checks the headers that every answer about state carries.
+/// Checks the headers that every response to a read or write carries.
 fn assert_answer_headers(response: &Response, level: &str, leader: &str) {
     for number in [
         "conclave-revision",
@@ -69,7 +70,7 @@ async fn a_write_through_any_node_is_read_through_any_node_at_every_level() {
         for reader in cluster.nodes() {
             for level in ["consistent", "default", "stale"] {
                 let read = reader.get(&format!("{target}?level={level}")).await;
-                // The consistent read before it has brought this node up to the write.
+                // The `consistent` read runs first, so the `stale` read also sees the write.
                 assert_eq!(
                     (read.status, read.text().as_str()),
                     (200, "value"),
@@ -158,7 +159,7 @@ async fn a_write_through_a_follower_is_forwarded_and_says_so() {
         forwarded.expect_number("conclave-revision"),
         "{body}"
     );
-    // The node that took the write is its origin, not the one that proposed it.
+    // `origin` names the node that received the write, not the leader that proposed it.
     let record = cluster[leader].get("/api/keys/a?format=json").await.json();
     assert_eq!(record["origin"], cluster[follower].name(), "{record}");
     cluster.assert_converged().await;
@@ -393,7 +394,7 @@ async fn the_answer_does_not_depend_on_the_node_that_is_asked() {
             for node in cluster.nodes() {
                 let answer = node.get(&target).await;
                 let mut body = answer.text();
-                // Every request has an id of its own.
+                // Request ids always differ, so leave them out of the comparison.
                 let json = serde_json::from_str::<serde_json::Value>(&body);
                 if let Ok(serde_json::Value::Object(mut problem)) = json {
                     problem.remove("request_id");

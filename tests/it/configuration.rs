@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::tools::{DONE_WITHIN, run, text};
 
-/// Returns what `conclave config` prints, without where each value comes from.
+/// Returns the output of `conclave config` without the comments that name each value's source.
 fn values(exit: &Exit) -> Vec<String> {
     let lines = exit.stdout.lines();
     let value = |line: &str| line.split("  # ").next().unwrap_or(line).to_owned();
@@ -49,7 +49,11 @@ async fn flags_win_over_the_environment_and_that_over_the_file() {
 
     fs::write(folder.path().join("all.toml"), &exit.stdout).expect("a written file");
     let again = run(folder.path(), &["config", "-c", "all.toml"], 0).await;
-    assert_eq!(values(&again), values(&exit), "it can be fed back");
+    assert_eq!(
+        values(&again),
+        values(&exit),
+        "reloading the output changed a value"
+    );
 }
 
 #[tokio::test]

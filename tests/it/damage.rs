@@ -1,9 +1,9 @@
-//! Damage on the disk of a stopped follower: one flipped bit, or a file that is cut short. The node comes
-//! to the same state as the others, or refuses to start and names the file; then it joins with an empty
-//! directory. Nothing acknowledged is lost meanwhile, no node panics, and no state differs.
+//! Disk damage on a stopped follower: one flipped bit, or a truncated file. The follower either
+//! reaches the same state as its peers, or refuses to start and names the file. After a refusal it
+//! rejoins with an empty directory. No acknowledged write is lost and no node panics.
 //!
-//! Log files are not truncated, because a node cannot distinguish that from a
-//! torn, unacknowledged write. 6 rounds; 300 with `CONCLAVE_TEST_FULL=1`.
+//! Log files are not truncated, because a node cannot distinguish that from a torn, unacknowledged
+//! write. CI runs 6 rounds; `CONCLAVE_TEST_FULL=1` runs 300.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -25,7 +25,6 @@ const REMOVED_WITHIN: Duration = Duration::from_secs(30);
 /// The parts of a data directory that may be damaged.
 const PARTS: [&str; 4] = ["raft", "snapshots", "history", "node.json"];
 
-/// What was done to one file.
 #[derive(Debug)]
 struct Damage {
     part: &'static str,
@@ -42,7 +41,7 @@ enum DamageKind {
 }
 
 impl Damage {
-    /// Damages a file of a data directory that nobody uses.
+    /// Damages a random file in a stopped node's data directory.
     fn make(directory: &Path, random: &mut Random) -> Self {
         let (part, file) = loop {
             let part = PARTS[random.below(PARTS.len())];
@@ -77,7 +76,8 @@ impl Damage {
         }
     }
 
-    /// Checks that the error names the damaged file. For `node.json`, naming the directory is enough.
+    /// Checks that the error names the damaged file. For `node.json`, naming the directory is
+    /// enough.
     fn assert_named(&self, said: &str) {
         let name = match self.part {
             "node.json" => self.file.parent(),

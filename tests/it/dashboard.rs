@@ -1,11 +1,12 @@
-//! Browser policies for the dashboard: which members the page may contact, and which origins the members allow.
+//! Browser policies for the dashboard: which members the page may contact, and which origins the
+//! members allow.
 
 use std::time::Duration;
 
 use conclave_tests::http::assert_problem;
 use conclave_tests::{Cluster, Request, Response, wait_for};
 
-/// Longest wait for a node to know what the cluster has decided.
+/// Timeout for a node to apply a membership change.
 const SOON: Duration = Duration::from_secs(15);
 const ALLOWED: &str = "access-control-allow-origin";
 /// The routes that the dashboard reads from members, with their required parameters.
@@ -20,7 +21,7 @@ const READS: [&str; 8] = [
     "/readyz",
 ];
 
-/// What a browser would send from a page of `origin`.
+/// Builds the request that a browser would send from a page at `origin`.
 fn from(origin: &str, method: &str, target: &str) -> Request {
     Request::new(method, target).header("Origin", origin)
 }
@@ -127,7 +128,7 @@ async fn the_policy_of_a_page_names_the_members_that_the_node_knows() {
         })
         .await;
     }
-    // The cached page must not be revalidated: it came with the old policy.
+    // A 304 would make the browser keep the cached page with its outdated policy.
     if let Some(known) = alone.header("etag") {
         let again = Request::get("/ui/").header("If-None-Match", known);
         cluster[0].send(&again).await.expect_status(200);

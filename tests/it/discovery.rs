@@ -1,7 +1,8 @@
 //! Zero configuration: nodes that find each other by multicast DNS, on one machine and on hosts of
 //! their own.
 //!
-//! The hosts are network namespaces. Those tests need root and `ip`, and are otherwise reported as skipped.
+//! The hosts are network namespaces. Those tests need root and `ip`, and are otherwise reported as
+//! skipped.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -11,7 +12,8 @@ use conclave_tests::faults::far_host;
 use conclave_tests::said::{measured, skipped};
 use conclave_tests::{Cluster, Ports, TestNode, settings};
 
-/// A lost member's name is released after 10 s, and joins are retried continuously.
+/// Timeout for forming or rejoining. A wiped node retries its join until the cluster releases its
+/// old name, which takes 10 s.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns an environment name that is unique on this network.

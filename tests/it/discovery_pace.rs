@@ -24,7 +24,7 @@ const ANSWER: u8 = 0x80;
 const HEARD_WITHIN: Duration = Duration::from_secs(40);
 /// Long enough to catch a node that periodically restarts discovery.
 const SILENCE: Duration = Duration::from_secs(6);
-/// An empty node that finds the others is a member within this time.
+/// Timeout for a new node to discover its peers and become a member.
 const FORMED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Captures the packets on a bridge's network.
@@ -48,7 +48,7 @@ impl BridgeSniffer {
         Ok(Self { socket, hosts })
     }
 
-    /// Waits for the next query for nodes; `None` when there is none before `end`.
+    /// Returns the sender and time of the next discovery query, or `None` if `end` passes first.
     fn next(&self, end: Instant) -> Option<(IpAddr, Instant)> {
         let mut packet = [0; 9_000];
         loop {
@@ -108,5 +108,5 @@ async fn nodes_ask_ever_more_rarely_and_members_not_at_all() {
         .is_some()
     {}
     let heard = listener.next(Instant::now() + SILENCE);
-    assert_eq!(heard, None, "a member asks for others");
+    assert_eq!(heard, None, "a member still sends discovery queries");
 }

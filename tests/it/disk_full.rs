@@ -1,8 +1,8 @@
-//! Full disks: writes are refused with 507 `disk_full`, reads continue, and freeing space is enough to recover. No
-//! acknowledged write is lost and no node exits, whichever disks fill up.
+//! Full disks: writes are refused with 507 `disk_full`, reads continue, and freeing space is enough
+//! to recover. No acknowledged write is lost and no node exits, whichever disks fill up.
 //!
-//! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as skipped. CI fills the
-//! disks 4 times, `CONCLAVE_TEST_FULL=1` 20 times.
+//! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as
+//! skipped. CI fills the disks 4 times, `CONCLAVE_TEST_FULL=1` 20 times.
 
 use std::time::{Duration, Instant};
 
@@ -32,12 +32,13 @@ const FLAGS: [&str; 8] = [
 ];
 const CLIENTS: usize = 4;
 const MOST_VALUE_BYTES: usize = 600;
-/// Longest time until a refusal, or an acknowledgement by others, is seen after the disks are full.
+/// Timeout for the cluster to react to full disks, by refusing writes or by committing them on the
+/// other nodes.
 const NOTICED_WITHIN: Duration = Duration::from_secs(10);
-/// Longest wait for one answer: nothing may hang.
+/// Timeout for one response. A full disk must not make requests hang.
 const ANSWER_WITHIN: Duration = Duration::from_secs(7);
 
-/// A cluster on small disks and all that was written to it.
+/// A cluster on small disks, and its write history.
 struct FullDiskRig {
     cluster: Cluster,
     history: Option<WriteLog>,
@@ -93,7 +94,7 @@ impl FullDiskRig {
         }
         self.assert_reads().await;
         self.assert_alive();
-        // Stopped while the disks are full: a later write would hide the loss of an earlier one.
+        // Stop the multi-master writers before freeing space: a later write would hide a lost one.
         let multi = multi.stop().await;
         drop(fillers);
         let freed = Instant::now();
@@ -112,7 +113,7 @@ impl FullDiskRig {
         }
     }
 
-    /// Every node refuses every kind of change, at once and for the stated reason.
+    /// Checks that every node refuses every kind of write with 507 `disk_full`.
     async fn assert_refuses(&mut self) {
         let put = |key: &str| Request::put(&format!("/api/keys/{key}"), "1");
         let delete = |_: &str| Request::delete("/api/keys/kept");
@@ -122,7 +123,7 @@ impl FullDiskRig {
             for kind in kinds {
                 let what = format!("{} refuses {}", node.name(), kind("a change"));
                 let refusal = wait_for(&what, NOTICED_WITHIN, async || {
-                    // Each attempt uses a new key: an earlier attempt that was not refused may still be applied.
+                    // Use a new key each time: an attempt with an unknown outcome may apply later.
                     self.tried += 1;
                     let key = format!("refused-{}", self.tried);
                     match answer(node, &kind(&key)).await {
@@ -139,7 +140,7 @@ impl FullDiskRig {
         }
     }
 
-    /// Every node answers reads of all levels.
+    /// Checks that every node serves reads at all levels.
     async fn assert_reads(&self) {
         for node in self.cluster.nodes() {
             for level in ["stale", "default", "consistent"] {

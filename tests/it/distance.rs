@@ -32,7 +32,7 @@ async fn form_and_write(round_trip: Duration, flags: &[&str]) {
             .expect_status(201);
     }
     let now = cluster[leader].status_number("term").await;
-    assert_eq!(now, term, "nobody stood for election meanwhile");
+    assert_eq!(now, term, "the latency caused an election");
     cluster.assert_converged().await;
 }
 

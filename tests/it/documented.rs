@@ -1,8 +1,8 @@
-//! Tests the commands in the documentation. Each `sh run` block runs in a
-//! shell, in page order, against the README's three nodes.
+//! Tests the commands in the documentation. Each `sh run` block runs in a shell, in page order,
+//! against the README's three nodes.
 //!
-//! `curl` gets flags with which a refused request fails. A line that starts a node
-//! returns when the node is ready. Ports are replaced by free ones.
+//! `curl` is wrapped so that an HTTP error fails the script. A command that starts a node returns
+//! once the node is ready. Ports are replaced by free ones.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 const RUN: &str = "```sh run";
-/// Seconds for the commands of one page, on a busy machine.
+/// Timeout for all commands of one page, in seconds.
 const LIMIT: &str = "120";
 /// Number of nodes that the documentation starts. Their ports end with 0 to 3.
 const NODES: usize = 4;
@@ -55,7 +55,7 @@ fn blocks(page: &str) -> Vec<(usize, Vec<&str>)> {
     blocks
 }
 
-/// Runs the blocks of a page after the lines that start three nodes.
+/// Starts the README's three nodes, then runs a page's blocks.
 async fn run(name: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let read = |name: &str| fs::read_to_string(root.join(name)).expect("a readable page");

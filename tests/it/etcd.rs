@@ -1,8 +1,8 @@
-//! Runs Conclave's test clients, faults and checkers against etcd.
+//! Runs Conclave's test clients, faults and checkers against etcd, to validate the harness.
 //!
-//! A sanity check of the harness. It must accept what etcd promises, and see that etcd's serializable
-//! reads promise less. What it finds at `consistent` is either a defect of the harness or one of etcd's
-//! known ones: the counterexample decides. `cargo xtask etcd` installs the server and runs it.
+//! The checkers must accept etcd's linearizable operations and detect its stale serializable reads.
+//! A violation at `consistent` is a bug in the harness or a known etcd bug; read the counterexample
+//! to tell which. `cargo xtask etcd` installs etcd and runs this test.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use conclave_tests::settings::{CAMPAIGN_SECONDS, number, rounds, seed};
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 
-/// An election of etcd takes one to two seconds, in which nobody gets an answer.
+/// Required response rate. Allows for etcd's elections, which block clients for 1 to 2 s each.
 const ANSWERS_A_SECOND: u64 = 400;
-/// The expected rate while every change is also sent to all watchers.
+/// Required response rate while every change is also sent to all watchers.
 const WATCHED_ANSWERS_A_SECOND: u64 = 150;
-/// Streams that watchers must open again in each minute.
+/// Required number of watch reconnections per minute.
 const RESUMES_A_MINUTE: u64 = 200;
-/// Timeout for the resumes that are still missing after the campaign.
+/// Extra time after the faults for the watchers to reach the required number of reconnections.
 const RESUMED_WITHIN: Duration = Duration::from_secs(90);
 const KINDS: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Pause];
 
@@ -93,7 +93,7 @@ async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, 
     Watcher::wait_resumes(&watchers, wanted, RESUMED_WITHIN).await;
     let resumes: u64 = watchers.iter().map(Watcher::resumes).sum();
 
-    // All has settled: the newest write of the clients is the end of the history.
+    // The clients have stopped, so their newest write is the last revision.
     let written = WriteIntent::of(&record.history);
     let end = written.iter().filter_map(|write| write.revision).max();
     let end = end.expect("a write");
@@ -101,7 +101,7 @@ async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, 
     for address in &addresses[1..] {
         assert!(
             canon == etcd::canon(address, end).await,
-            "{address} tells another history"
+            "{address} has a different history"
         );
     }
     let mut wrong = canon.against(&written);

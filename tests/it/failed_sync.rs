@@ -1,7 +1,8 @@
-//! A node exits within a second when its log cannot be written or synced, because the page cache is then unreliable.
-//! The other nodes continue, and no acknowledged write is lost.
+//! A node exits within a second when its log cannot be written or synced, because the page cache is
+//! then unreliable. The other nodes continue, and no acknowledged write is lost.
 //!
-//! Needs a C compiler; without one the test is reported as skipped. CI injects 4 failures, `CONCLAVE_TEST_FULL=1` 20.
+//! Needs a C compiler; without one the test is reported as skipped. CI injects 4 failures,
+//! `CONCLAVE_TEST_FULL=1` 20.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use conclave_tests::{Cluster, Writers};
 
 const CLIENTS: usize = 4;
 const MOST_VALUE_BYTES: usize = 4_000;
-/// Longest time until the log is written again.
+/// Timeout for the node to hit the injected failure and exit.
 const FAILED_WITHIN: Duration = Duration::from_secs(10);
 /// Maximum time from the failed system call to process exit.
 const ENDED_WITHIN: Duration = Duration::from_secs(1);
@@ -66,8 +67,11 @@ async fn a_log_that_fails_ends_its_node_and_nothing_else() {
         let failed = switches[node].join("failed");
         let since = fs::metadata(&failed).and_then(|file| file.modified());
         let since = since.expect("a call that failed").elapsed();
-        let took = since.expect("a clock that goes on");
-        assert!(took <= ENDED_WITHIN, "{what}: it ended only after {took:?}");
+        let took = since.expect("a timestamp in the past");
+        assert!(
+            took <= ENDED_WITHIN,
+            "{what}: the node took too long to exit: {took:?}"
+        );
         longest = longest.max(took);
         assert_eq!(status.code(), Some(1), "{what}: {status}");
         let log = cluster[node].stderr();

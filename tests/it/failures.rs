@@ -1,4 +1,4 @@
-//! Processes that are killed, frozen and stopped under load: nothing acknowledged is lost.
+//! Nodes are killed, paused and stopped under load. No acknowledged write is lost.
 
 use std::time::{Duration, Instant};
 
@@ -55,7 +55,7 @@ async fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
     writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
     cluster[frozen].pause();
     writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
-    // The thawed leader must not answer from the time before it was frozen.
+    // Once resumed, the old leader must not serve its outdated state.
     cluster[others[0]]
         .put("/api/keys/after", "new")
         .await
@@ -128,8 +128,8 @@ async fn twenty_kills_of_a_single_node_lose_no_acknowledged_write() {
     let mut kept = None;
     for round in 0..20 {
         let writers = Writers::start(&cluster.addresses(), 4);
-        // Vary the number of writes, so that the snapshot and the kill hit different moments. The disk then holds a
-        // snapshot taken under load and the log after it.
+        // Vary the number of writes, so that the snapshot and the kill hit different moments. The
+        // disk then holds a snapshot taken under load and the log after it.
         let distance = 10 + 4 * round;
         writers.wait_acknowledged(distance, RECOVERED_WITHIN).await;
         let snapshot = cluster[0].post("/api/cluster/snapshot", "").await;
@@ -300,7 +300,7 @@ async fn a_leader_that_lost_its_majority_promises_nothing() {
         ready.text().contains("waiting for a majority to respond"),
         "{ready:?}"
     );
-    wait_for("it says who answers", RECOVERED_WITHIN, async || {
+    wait_for("a voter count in the error", RECOVERED_WITHIN, async || {
         let read = node.get("/api/keys/a").await;
         let detail = read.json()["detail"].to_string();
         let says_it = detail.contains("1 of 3 voters responded");

@@ -1,4 +1,5 @@
-//! A firewall forgets its connections: their packets are dropped without an error, and new connections work.
+//! A firewall loses its connection table: existing connections silently drop packets, while new
+//! connections work.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +8,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::said::measured;
 
-/// Longest time without writes through any node.
+/// Timeout for writes to succeed through every node again.
 const GO_ON_WITHIN: Duration = Duration::from_secs(10);
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Nodes whose first start lacked `-join`, so that each formed a cluster alone; and nodes that start before their
-//! machine has a network.
+//! Nodes whose first start lacked `-join`, so that each formed a cluster alone; and nodes that
+//! start before their machine has a network.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use conclave_tests::faults::far_host;
 use conclave_tests::said::skipped;
 use conclave_tests::{Cluster, TestNode, wait_for};
 
-/// Longest time until a node gives up.
+/// Timeout for a node to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(15);
 
 /// Starts two nodes, each of which forms a cluster alone.

@@ -1,4 +1,5 @@
-//! Cluster formation from a peer list: start orders, wiped disks, mismatched lists, consens' environment variables.
+//! Cluster formation from a peer list: start orders, wiped disks, mismatched lists, consens'
+//! environment variables.
 
 use std::fs;
 use std::net::TcpListener;
@@ -12,12 +13,12 @@ use tempfile::TempDir;
 const CONSENS: &str = include_str!("../golden/consens.txt");
 /// Timeout for a write to reach every node.
 const READ_WITHIN: Duration = Duration::from_secs(20);
-/// A lost member's name is released after 10 s, and joins are retried continuously.
+/// Timeout for forming or rejoining. A wiped node retries its join until the cluster releases its
+/// old name, which takes 10 s.
 const HEALED_WITHIN: Duration = Duration::from_secs(60);
 /// Timeout for a node that cannot start to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
-/// In which order the nodes are started.
 #[derive(Debug, Clone, Copy)]
 enum StartOrder {
     AtOnce,
@@ -56,7 +57,7 @@ async fn assert_one_cluster(cluster: &Cluster) -> Value {
     id
 }
 
-/// Prepares nodes that are all given the whole list.
+/// Prepares nodes whose `-cluster` flag lists all of them.
 async fn listed(count: usize) -> Cluster {
     let mut cluster = Cluster::builder().nodes(count).prepare().await;
     let list: Vec<_> = cluster
@@ -146,7 +147,7 @@ async fn a_founder_that_was_removed_before_it_knew_its_place_becomes_a_new_membe
     let identity: Value = serde_json::from_str(&text).expect("JSON");
     let first = &identity["founding"]["founders"][0]["member"]["name"];
     let mut others = (0..3).filter(|index| *index != leader && cluster[*index].name() != *first);
-    let late = others.next().expect("a third one");
+    let late = others.next().expect("a third node");
     let old = cluster[late].status_number("id").await;
 
     cluster[late].kill();
@@ -189,7 +190,7 @@ async fn two_of_three_wiped_disks_never_make_another_cluster() {
     let aside = |node: &TestNode| node.data_dir().with_extension("aside");
     for index in [0, 1] {
         let node = &cluster[index];
-        fs::rename(node.data_dir(), aside(node)).expect("set aside");
+        fs::rename(node.data_dir(), aside(node)).expect("a renamed directory");
         cluster[index].spawn();
     }
     // The node with the data is down. The empty nodes wait for it and report why.
@@ -206,10 +207,10 @@ async fn two_of_three_wiped_disks_never_make_another_cluster() {
         let here = cluster[index].here().await.expect("an answer");
         assert!(here["cluster_id"].is_null(), "{here}");
     }
-    // With one of the old disks there is a majority again, and the wiped one joins.
+    // Restoring one old directory restores the majority, so the remaining empty node can join.
     cluster[0].kill();
     fs::remove_dir_all(cluster[0].data_dir()).expect("wipe");
-    fs::rename(aside(&cluster[0]), cluster[0].data_dir()).expect("brought back");
+    fs::rename(aside(&cluster[0]), cluster[0].data_dir()).expect("a restored directory");
     cluster[0].spawn();
     assert_eq!(assert_one_cluster(&cluster).await, formed);
 }
@@ -299,7 +300,7 @@ async fn consens_own_environment_forms_a_cluster_and_join_catches_up() {
         ];
         cluster[2].set_env(&env);
         cluster[2].start().await;
-        wait_for("it has caught up", READ_WITHIN, async || {
+        wait_for("node2 has caught up", READ_WITHIN, async || {
             let read = cluster[2].get("/mykey").await.text();
             if read == "meanwhile" {
                 Ok(())
@@ -385,7 +386,10 @@ async fn flags_that_exclude_each_other_are_refused() {
             .await
             .assert_refused(&words);
     }
-    assert!(!folder.path().join("data").exists(), "nothing was made");
+    assert!(
+        !folder.path().join("data").exists(),
+        "a directory was created"
+    );
 }
 
 #[tokio::test]

@@ -1,4 +1,5 @@
-//! Half-open connections of vanished peers look healthy forever. They must not prevent those peers from reconnecting.
+//! Half-open connections of vanished peers look healthy forever. They must not prevent those peers
+//! from reconnecting.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -8,23 +9,21 @@ use conclave_tests::cluster::usage::open_connections;
 use conclave_tests::{Cluster, wait_for};
 use serde_json::Value;
 
-/// More than a node serves at once.
+/// Number of half-open connections. Exceeds a node's connection limit.
 const CONNECTIONS: usize = 700;
 /// Timeout for a node's response on one connection.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
-/// More connections than a node keeps for one peer or needs for its other peers.
+/// Upper bound on the connections left open: the limit for one peer plus those of the other peers.
 const KEPT: usize = 40;
 
-/// What a connection is for.
 #[derive(Clone, Copy)]
 enum LinkPurpose {
     Append = 0,
     Control = 1,
 }
 
-/// Returns the first frame of a connection from one member to another. The bytes are those of the peer
-/// protocol, whose first frame never changes.
+/// Builds the peer protocol's handshake frame. Its layout never changes, so it is hard-coded here.
 fn hello(purpose: LinkPurpose, from: &Value, to: &Value) -> Vec<u8> {
     let id = |status: &Value| {
         let id = status["id"].as_u64().and_then(|id| u8::try_from(id).ok());

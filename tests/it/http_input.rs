@@ -75,7 +75,7 @@ async fn keys_have_1_to_1024_bytes() {
             "invalid_argument",
         );
     }
-    // Bytes count, not characters: 342 times three bytes.
+    // The limit is in bytes: 342 three-byte characters exceed it.
     let wide = "%E2%82%AC".repeat(342);
     let written = node.put(&format!("/api/keys/{wide}"), "1").await;
     assert_problem(&written, 400, "invalid_argument");

@@ -1,4 +1,5 @@
-//! Compare-and-set increments, retried until they succeed: each is applied exactly once despite faults.
+//! Compare-and-set increments, retried until they succeed: each is applied exactly once despite
+//! faults.
 //!
 //! CI makes 5,000 increments; `CONCLAVE_TEST_FULL=1` makes 100,000.
 
@@ -10,10 +11,11 @@ use conclave_tests::{Cluster, Links, Random, settings, wait_for};
 
 /// Longest wait for the increments, or for a part of them, on a busy machine.
 const COUNTED_WITHIN: Duration = Duration::from_secs(180);
-/// Longest time of a fault.
+/// Upper bound on the duration of a fault.
 const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Maximum runs to see both a retried and a settled increment. Which requests a fault hits is random.
+/// Maximum runs until both ways of resolving an unknown outcome have occurred: retrying the request
+/// and settling its id. Which requests a fault hits is random.
 const RUNS: usize = 5;
 
 #[tokio::test]
@@ -87,12 +89,12 @@ enum CounterFault {
     CutToLeader,
     /// Every connection between the nodes breaks.
     Reset,
-    /// `kill -9`, and a start.
+    /// Kills the leader with `kill -9`, then restarts it.
     KillLeader,
 }
 
 impl CounterFault {
-    /// Returns each fault once, in some order.
+    /// Returns each fault once, in random order.
     fn shuffled(random: &mut Random) -> Vec<Self> {
         let mut faults = [
             Self::IsolateLeader,
@@ -121,7 +123,7 @@ impl CounterFault {
             Self::KillLeader => cluster[leader].kill(),
         }
         let until = Instant::now() + hold;
-        wait_for("the fault lasts", RECOVERED_WITHIN, async || {
+        wait_for("the end of the fault", RECOVERED_WITHIN, async || {
             if Instant::now() >= until {
                 Ok(())
             } else {

@@ -48,8 +48,8 @@ async fn an_isolated_leader_is_replaced_and_takes_over_what_it_missed() {
     let writers = Writers::start(&majority, 4);
     writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
     let applied = cluster[old].status_number("applied_index").await;
-    assert_eq!(applied, missing_from, "nothing reaches it");
-    // A restarted node is recognised by its new process id.
+    assert_eq!(applied, missing_from, "the isolated node applied entries");
+    // The partition must survive a restart: the proxy identifies the node by its new process id.
     cluster[old].kill();
     cluster[old].spawn();
     writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
@@ -83,7 +83,7 @@ async fn a_cut_off_leader_refuses_what_needs_a_quorum_and_tells_its_age() {
     assert_is_problem(&written);
 
     cluster.links().heal();
-    wait_for("a young state again", RECOVERED_WITHIN, async || {
+    wait_for("a recent last contact", RECOVERED_WITHIN, async || {
         let response = stale(node, "k").await;
         match age_of(&response) {
             Some(age) if age < LEASE / 2 => Ok(()),
@@ -99,7 +99,8 @@ async fn a_cut_off_leader_refuses_what_needs_a_quorum_and_tells_its_age() {
     }
 }
 
-/// Repeats `consistent` reads while observing the node. Expects 503 and returns the highest latency.
+/// Repeats `consistent` reads while observing the node. Expects 503 and returns the highest
+/// latency.
 async fn slowest_refusal(node: &TestNode, cut: Instant) -> Duration {
     let mut worst = Duration::ZERO;
     let mut client = node.client();

@@ -16,7 +16,8 @@ fn identity(node: &TestNode) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// Edits a stopped node's `node.json`. Removes the checksum, so that the edit does not count as damage.
+/// Edits a stopped node's `node.json`. Removes the checksum, so that the edit does not count as
+/// damage.
 fn change_identity(node: &TestNode, changes: &[(&str, Value)]) {
     let mut identity = identity(node);
     if let Some(fields) = identity.as_object_mut() {
@@ -29,7 +30,8 @@ fn change_identity(node: &TestNode, changes: &[(&str, Value)]) {
     fs::write(path, identity.to_string()).expect("a written file");
 }
 
-/// Edits `node.json` as if the leader had died before adding the node, and the node had been notified.
+/// Edits `node.json` as if the leader had died before adding the node, and the node had been
+/// notified.
 fn as_never_added(node: &TestNode) {
     change_identity(
         node,
@@ -51,13 +53,14 @@ async fn assert_refuses(node: &mut TestNode, words: &[&str]) {
     }
 }
 
-/// Adds a node that stays a learner, because promotion while a voter is down would put the quorum at risk.
+/// Adds a node that stays a learner, because promotion while a voter is down would put the quorum
+/// at risk.
 async fn with_learner() -> (Cluster, usize) {
     let mut cluster = Cluster::start().await;
     let away = cluster.followers().await[0];
     let leader = cluster.leader().await;
     cluster[away].kill();
-    wait_for("the leader misses a voter", JOINED_WITHIN, async || {
+    wait_for("an unreachable voter", JOINED_WITHIN, async || {
         let status = cluster[leader].try_status().await?;
         let followers = status["followers"].as_array().cloned().unwrap_or_default();
         let silent = followers.iter().map(|one| one["silent_ms"].as_u64());
@@ -81,7 +84,7 @@ async fn a_join_that_was_never_finished_is_made_anew_under_another_id() {
     let (first, usual) = (cluster[leader].http_address(), cluster[index].usual_args());
     for (round, flag) in ["-join", "-cluster"].into_iter().enumerate() {
         wait_for(
-            "it notes that it is a member",
+            "confirmed membership in node.json",
             JOINED_WITHIN,
             async || match identity(&cluster[index])["unconfirmed"].is_null() {
                 true => Ok(()),
@@ -103,7 +106,7 @@ async fn a_join_that_was_never_finished_is_made_anew_under_another_id() {
         assert_eq!(new["formation"], "joined");
         let left = format!("left-{}/node.json", round + 1);
         let left = cluster[index].data_dir().join(left);
-        assert!(left.is_file(), "its old files are kept");
+        assert!(left.is_file(), "the old files are missing");
         assert!(!cluster[index].data_dir().join("moving.json").exists());
         let written = cluster[leader].put("/api/keys/a", "1").await;
         let revision = written.json()["revision"].clone();
@@ -164,9 +167,9 @@ async fn an_invitation_that_was_never_used_needs_a_join() {
     assert_refuses(&mut cluster[0], &words).await;
 }
 
-/// Kills the leader as soon as a joining node has saved its identity. Repeats until the kill comes before the node is
-/// added, so that the next leader has to add it. `join` starts the node and requests the join; `tell` repeats the
-/// request for the next leader.
+/// Kills the leader as soon as a joining node has saved its identity. Repeats until the kill comes
+/// before the node is added, so that the next leader has to add it. `join` starts the node and
+/// requests the join; `tell` repeats the request for the next leader.
 async fn cut_off_until_invited_twice(
     join: impl AsyncFn(&mut Cluster, usize, usize),
     tell: impl AsyncFn(&TestNode, &TestNode) -> String,
@@ -236,7 +239,7 @@ async fn a_node_whose_leader_dies_while_it_adds_it_is_added_by_the_next_one() {
         let ask = Request::post("/api/cluster/members", asked_for(&cluster[index]));
         let mut client = Client::new(cluster[leader].http_address());
         tokio::spawn(async move {
-            // Retry until the node is invited; that response is lost.
+            // Retry until the leader is killed or has added the node.
             while let Ok(answer) = client.send(&ask).await
                 && answer.status != 201
             {}

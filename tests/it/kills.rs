@@ -16,9 +16,9 @@ use conclave_tests::{Cluster, Random, Writers, wait_for};
 use tokio::task::{JoinSet, LocalSet};
 
 const CLIENTS: usize = 8;
-/// Kills between two checks; what was written is then removed, so that a long run stays small.
+/// Number of kills between checks. Each check deletes the keys to keep the state small.
 const BETWEEN_CHECKS: usize = 50;
-/// Answers that each client gets while two of five nodes are dead.
+/// Number of responses that each client must receive while two of five nodes are down.
 const QUIET_ANSWERS: u64 = 50;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -185,7 +185,7 @@ async fn five_nodes_answer_everything_with_two_of_them_dead() {
     ));
 }
 
-/// Deletes the counter key of the strict readers.
+/// Deletes the counter key of `StrictReads`, so that the next round starts afresh.
 async fn takes_a_new_counter(cluster: &Cluster) {
     wait_for("the counter is gone", RECOVERED_WITHIN, async || {
         let gone = cluster[0].delete("/api/keys/counter").await;

@@ -1,5 +1,5 @@
-//! Links that drop large messages, like a tunnel with too small an MTU. Heartbeats still pass, so a leader could stay
-//! elected while unable to commit.
+//! Links that drop large messages, like a tunnel with too small an MTU. Heartbeats still pass, so a
+//! leader could stay elected while unable to commit.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const LARGE_VALUE: usize = 100_000;
 /// Timeout for a leader to report that it cannot commit.
 const SAID_WITHIN: Duration = Duration::from_secs(15);
 
-/// Loses large messages between a node and all others.
+/// Drops large messages between a node and all its peers.
 fn lose_large(cluster: &Cluster, node: usize) {
     let links = cluster.links();
     for other in (0..cluster.nodes().len()).filter(|other| *other != node) {
@@ -60,7 +60,7 @@ async fn a_leader_that_nobody_can_follow_says_that_it_commits_nothing_and_goes_o
     let term = cluster[leader].status_number("term").await;
     lose_large(&cluster, leader);
     write_large(&cluster, leader).await;
-    wait_for("it is said", SAID_WITHIN, async || {
+    wait_for("a report of stalled commits", SAID_WITHIN, async || {
         let view = cluster[leader].get("/api/cluster").await.json();
         let members = view["members"].as_array().cloned().unwrap_or_default();
         let mut stalled = members

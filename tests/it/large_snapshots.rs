@@ -1,5 +1,5 @@
-//! A follower needs a large snapshot while writes continue. The snapshot is installed completely or not at all,
-//! whenever the sender or receiver is killed.
+//! A follower needs a large snapshot while writes continue. The snapshot is installed completely or
+//! not at all, whenever the sender or receiver is killed.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -12,13 +12,12 @@ use conclave_tests::said::measured;
 use conclave_tests::settings::{self, SNAPSHOT_KILLS, rounds, seed};
 use conclave_tests::{Cluster, Random, Request, Writers, wait_closely_for, wait_for};
 
-/// Size of each large value, bytes.
 const VALUE_BYTES: usize = 256 << 10;
-/// Clients that write the large values.
+/// Number of clients that write the large values.
 const LOADERS: usize = 4;
 /// Number of log entries purged at a time.
 const PURGE_STEP: u64 = 4_096;
-/// Kills between two checks; what was written is then removed, so that the state stays as large as it is.
+/// Number of kills between checks. Each check deletes the small keys to keep the state size steady.
 const BETWEEN_CHECKS: usize = 20;
 pub(super) const FLAGS: [&str; 2] = ["-snapshot-log-keep", "100"];
 pub(super) const SENT_WITHIN: Duration = Duration::from_secs(300);
@@ -70,7 +69,7 @@ async fn a_large_snapshot_arrives_whole_or_not_at_all() {
 
     let mut round = 0;
     while round < kills || met.under_way == 0 {
-        assert!(round < kills + MORE_KILLS, "none met a snapshot");
+        assert!(round < kills + MORE_KILLS, "no kill interrupted a transfer");
         let behind = leave_behind(&mut cluster, away, &writers).await;
         cluster[away].spawn();
         let until = moment(&cluster[away], round, took, &mut random).await;
@@ -143,7 +142,7 @@ async fn remove_before_it_knows_anybody(cluster: &mut Cluster) {
     panic!("all of {NEWCOMERS} nodes had their first snapshot when they were killed");
 }
 
-/// Writes the large values.
+/// Writes `large` values of `VALUE_BYTES` each.
 pub(super) async fn load(cluster: &Cluster, large: usize) {
     let address = cluster[cluster.leader().await].http_address();
     let loaders = (0..LOADERS).map(|loader| {
@@ -192,7 +191,7 @@ pub(super) async fn leave_behind(cluster: &mut Cluster, away: usize, writers: &W
         // Any of the other nodes may be the leader.
         let answer = cluster[other].post("/api/cluster/snapshot", "").await;
         answer.expect_status(200);
-        wait_for("the log lets go", SENT_WITHIN, async || {
+        wait_for("the log is purged", SENT_WITHIN, async || {
             let status = cluster[other].try_status().await?;
             match status["purged_index"].as_u64() {
                 Some(purged) if purged > behind => Ok(()),
@@ -229,7 +228,8 @@ async fn arrives(
     .await
 }
 
-/// Checks that a node serves a complete state, never a partial snapshot. Returns false if it is unreachable.
+/// Checks that a node serves a complete state, never a partial snapshot. Returns false if it is
+/// unreachable.
 async fn look(node: &TestNode, large: usize) -> bool {
     let target = "/api/keys?prefix=big/&limit=1&keys=true&count=true&level=stale";
     let Ok(page) = node.try_get(target).await else {
@@ -244,7 +244,7 @@ async fn look(node: &TestNode, large: usize) -> bool {
 
 async fn leader_of(cluster: &Cluster, away: usize) -> usize {
     let leader = cluster.leader().await;
-    assert_ne!(leader, away, "who is behind cannot lead");
+    assert_ne!(leader, away, "the lagging node became leader");
     leader
 }
 
@@ -256,7 +256,7 @@ async fn moment(node: &TestNode, round: usize, took: Duration, random: &mut Rand
         return Instant::now() + took.mul_f64(share);
     }
     wait_for(
-        "a snapshot that comes",
+        "the start of a snapshot transfer",
         SENT_WITHIN,
         async || match has_unfinished(node) {
             true => Ok(()),
@@ -289,7 +289,7 @@ async fn report(cluster: &Cluster, away: usize, large: usize, took: Duration) ->
         receiver >> 20,
         sender >> 20,
     ));
-    // Until the new state is whole, the old one is served.
+    // The receiver holds two states in memory: it serves the old one until the new one is complete.
     let most = 5 * state / 2 + (160 << 20);
     assert!(receiver < most, "{receiver} bytes are more than {most}");
     receiver

@@ -1,7 +1,7 @@
-//! Histories of clients under faults, judged by the checker of linearizability.
+//! Checks client histories recorded under faults for linearizability.
 //!
-//! `CONCLAVE_TEST_SEED` repeats the faults of a run, `CONCLAVE_TEST_CAMPAIGN_SECONDS` and
-//! `CONCLAVE_TEST_PAUSES` make them last longer.
+//! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CAMPAIGN_SECONDS` and
+//! `CONCLAVE_TEST_PAUSES` extend the run.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ async fn assert_caught(cluster: &Cluster, level: &'static str, clocks: Clocks) {
 
 #[tokio::test]
 async fn a_thawed_leader_answers_no_default_read_from_before_its_pause() {
-    /// Number of pauses within which some late read must be answered.
+    /// Maximum attempts until a resumed leader answers a read that was sent during its pause.
     const ANSWERED_WITHIN: usize = 5;
     let pauses = settings::number(settings::PAUSES, 3);
     let cluster = Cluster::start().await;
@@ -95,7 +95,7 @@ async fn a_thawed_leader_answers_no_default_read_from_before_its_pause() {
         }
         assert!(tries < ANSWERED_WITHIN, "no late read was answered: {late}");
     }
-    // The control: without a lease the same reads are answered from before the pause.
+    // Control: `stale` reads ignore the lease, so the checker must find outdated values.
     assert_caught(&cluster, "stale", Clocks::Run).await;
 }
 
@@ -108,6 +108,7 @@ async fn a_leader_whose_clock_stood_still_is_caught_at_default_and_safe_at_consi
     let cluster = Cluster::builder().links().clocks(&library).start().await;
     let (_, checked) = freeze_leaders(&cluster, "consistent", Clocks::StandStill, 1).await;
     checked.assert_linearizable();
-    // The lease relies on running clocks. This clock stops, and the checker must detect the stale read.
+    // The lease relies on running clocks. This clock stops, and the checker must detect the stale
+    // read.
     assert_caught(&cluster, "default", Clocks::StandStillAlone).await;
 }

@@ -8,7 +8,6 @@ use conclave_tests::load::writers::WriteOutcome;
 use conclave_tests::{Cluster, Request, Response, TestNode, Writers};
 use serde_json::Value;
 
-/// Returns the keys of a page, in its order.
 fn keys(page: &Response) -> Vec<String> {
     let body = page.json();
     let entries = body["keys"]
@@ -188,7 +187,7 @@ async fn the_delimiter_groups_folders_and_counts_them() {
     assert_eq!(folders(&page), [("tree/".to_owned(), 39)]);
     assert_eq!(keys(&page), ["treehouse"]);
 
-    // A folder is one entry of a page, however much is in it.
+    // A folder counts as one entry towards `limit`, however many keys it holds.
     let mut seen = Vec::new();
     let mut target = Some("/api/keys?prefix=tree/&delimiter=/&limit=1".to_owned());
     while let Some(page_target) = target {

@@ -56,7 +56,7 @@ async fn an_open_connection_is_a_claim_and_its_end_passes_the_lock_on() {
         );
         token = granted["token"].as_u64();
     }
-    wait_for("the last is granted", SOON, async || {
+    wait_for("the last waiter's grant", SOON, async || {
         let answer = cluster[1].send(&again("abc", &fourth, 0)).await;
         if answer.status == 200 {
             Ok(())
@@ -77,7 +77,7 @@ async fn a_connection_that_leaves_the_queue_is_passed_over() {
     let mut stays = connect(&cluster[2], &connection("l")).await;
     stays.expect("not_granted", SOON).await;
     drop(leaves);
-    wait_for("one waits", SOON, async || {
+    wait_for("one waiter is left", SOON, async || {
         match waiting(&cluster[0], "l").await.len() {
             1 => Ok(()),
             more => Err(more.to_string()),
@@ -143,7 +143,7 @@ async fn only_who_asks_for_a_stream_takes_the_lock() {
             }
             other => panic!("{request:?}: {other:?}"),
         }
-        assert!(is_free(node, "l").await, "{request:?} took it");
+        assert!(is_free(node, "l").await, "{request:?} acquired the lock");
     }
     for request in [
         plain.clone(),

@@ -1,6 +1,7 @@
-//! Locks under contention and faults: fencing still works when clients or nodes pause, stop or crash.
+//! Locks under contention and faults: fencing still works when clients or nodes pause, stop or
+//! crash.
 //!
-//! CI grants the lock 100 times and loses 50 holders; `CONCLAVE_TEST_FULL=1` 1,000 times and 500.
+//! CI runs 100 grants and 50 vanishing holders; `CONCLAVE_TEST_FULL=1` runs 1,000 and 500.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ use conclave_tests::wait::before_retry;
 use conclave_tests::watch::ReferenceLog;
 use conclave_tests::{Client, Cluster, Random, Request, TestNode, wait_for};
 
-/// Kills of the leader.
+/// Number of times the leader is killed.
 const KILLS: usize = 3;
 /// Longest time for the grants between two kills.
 const GRANTED_WITHIN: Duration = Duration::from_secs(120);
@@ -85,7 +86,7 @@ async fn a_lock_whose_holder_is_gone_is_granted_to_the_next() {
             tokio::spawn(lose(number, addresses, Random::new(random.number())))
         });
         for loss in losses.collect::<Vec<_>>() {
-            late.push(loss.await.expect("the next one is granted the lock"));
+            late.push(loss.await.expect("the waiter is granted the lock"));
         }
     }
     let late = Spread::of(late);
@@ -96,8 +97,8 @@ async fn a_lock_whose_holder_is_gone_is_granted_to_the_next() {
     cluster.assert_converged().await;
 }
 
-/// Stops renewing a lock that has a waiter. Returns how long after the TTL the waiter is granted the lock, counting the
-/// TTL from the last acknowledgement.
+/// Stops renewing a lock that has a waiter. Returns how long after the TTL the waiter is granted
+/// the lock, counting the TTL from the last acknowledgement.
 async fn lose(number: usize, addresses: Vec<String>, mut random: Random) -> Duration {
     let target = format!("/api/locks/gone-{number}");
     let claim = |owner: &str, wait_ms: u64| {
@@ -130,7 +131,7 @@ async fn lose(number: usize, addresses: Vec<String>, mut random: Random) -> Dura
         acknowledged = Instant::now();
     }
     drop(holder);
-    let at = next.await.expect("who waits does not panic");
+    let at = next.await.expect("the waiter does not panic");
     let held = at.duration_since(sent);
     assert!(held >= TTL, "the lock was gone after {held:?}");
     at.saturating_duration_since(acknowledged + TTL)
@@ -148,7 +149,7 @@ async fn one_who_waits_learns_of_its_claim_also_without_a_leader() {
         client.send(&Request::post("/api/locks/l", claim)).await
     });
     let look = Request::get("/api/locks/l?level=stale").header("Accept", "application/json");
-    wait_for("it is in the queue", ENDED_WITHIN, async || {
+    wait_for("a waiter in the queue", ENDED_WITHIN, async || {
         let lock = cluster[asked].send(&look).await.json();
         match lock["next"].as_array().map(Vec::len) {
             Some(1) => Ok(()),

@@ -60,7 +60,7 @@ async fn take(node: &TestNode, name: &str, owner: &str) -> Holding {
     held(&node.send(&claim(name, owner, 60_000, 0)).await)
 }
 
-/// Joins the queue and stops waiting at once. The queue position is kept for the TTL. Returns the session.
+/// Joins the queue without waiting and returns the session. The position is kept for the TTL.
 pub(crate) async fn queue(node: &TestNode, name: &str, owner: &str, position: u64) -> String {
     let answer = node.send(&claim(name, owner, 60_000, 1)).await;
     let body = told(&answer);
@@ -257,7 +257,7 @@ async fn a_waiter_that_does_not_come_back_loses_its_place() {
         .expect_status(423);
     queue(node, "l", "there", 2).await;
     wait_for(
-        "only one waits",
+        "one waiter is left",
         Duration::from_millis(500) + LATE,
         async || {
             let waiting = waiting(node, "l").await;
@@ -307,7 +307,7 @@ async fn only_the_holder_releases_unless_somebody_forces_it() {
     let body = page(&cluster[2], "l").await.json();
     assert_eq!(body["holder"]["session"], waiter.as_str(), "{body}");
     release(node, &new).await.expect_status(409);
-    // A waiter leaves the queue by its session.
+    // Releasing with a waiter's session removes that waiter from the queue.
     let second = queue(node, "l", "second", 1).await;
     node.delete(&format!("/api/locks/l?session={second}"))
         .await

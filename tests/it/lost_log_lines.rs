@@ -7,7 +7,7 @@ use conclave_tests::cluster::{RECOVERED_WITHIN, conclave};
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::{Cluster, wait_for};
 
-/// Starts three nodes that log everything, each by a shell script that gets its arguments.
+/// Starts three nodes with trace logging, each through `script`, which redirects the log output.
 async fn logging_to(script: &str) -> Cluster {
     let mut cluster = Cluster::builder().prepare().await;
     let program = conclave().display();

@@ -1,11 +1,12 @@
-//! Integration tests: the real binary in real processes, and the house rules. One binary, one file
-//! per topic. Part of it: `cargo test --test it -- failures::`.
+//! Integration tests that run the real binary, and checks of the repository's conventions. Each
+//! topic has one file. To run one topic: `cargo test --test it -- failures::`.
 
 mod behind;
 mod broken_snapshots;
 mod chaos;
 mod clock_jumps;
 mod cluster;
+mod compatibility;
 mod configuration;
 mod damage;
 mod dashboard;
@@ -26,6 +27,7 @@ mod http_input;
 mod increments;
 mod isolation;
 mod joins_cut_off;
+mod key_history;
 mod kills;
 mod large_messages;
 mod large_snapshots;
@@ -49,7 +51,6 @@ mod one_link;
 mod ordinary_requests;
 mod ordinary_settings;
 mod packaging;
-mod past;
 mod power;
 mod proxies;
 mod random_input;
@@ -57,7 +58,6 @@ mod read_only;
 mod recovery;
 mod requests;
 mod rolling;
-mod seeds;
 mod signals;
 mod slow_links;
 mod stalled_disks;

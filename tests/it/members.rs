@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// Timeout for a node to detect its own removal.
 const LEARNT_WITHIN: Duration = Duration::from_secs(15);
-/// No change of members or leader may hold writes up for longer.
+/// Longest write pause that a membership or leader change may cause.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// Milliseconds without contact after which a leader has closed its connections to a member.
 const SILENT_MS: u64 = 4_000;
@@ -57,7 +57,7 @@ async fn assert_serves_as_removed(node: &TestNode) {
     assert!(ready.text().contains("no longer a member"), "{ready:?}");
 }
 
-/// Waits until the process has refused to start in the directory of a removed node.
+/// Restarts a removed node and checks that it exits with an explanation.
 async fn assert_refused_as_removed(node: &mut TestNode) {
     node.spawn();
     let status = node.wait_exit(REFUSED_WITHIN).await;
@@ -118,7 +118,7 @@ async fn a_removed_follower_learns_it_and_comes_back_only_as_a_new_member() {
     assert_eq!(stale.text(), "1");
     let again = cluster[asked].delete(&member(&cluster[gone], "")).await;
     assert_problem(&again, 404, "member_not_found");
-    // The node has never triggered an election.
+    // The removed node must not have triggered an election.
     cluster[leader]
         .put("/api/keys/a", "2")
         .await
@@ -154,7 +154,7 @@ async fn a_node_that_was_removed_while_it_was_down_learns_it_at_its_start() {
     let log = cluster[gone].stderr();
     assert!(log.contains("was removed from cluster"), "{log}");
     // `node.json` may be updated a moment after the status.
-    wait_for("the directory says so", LEARNT_WITHIN, async || {
+    wait_for("the removal in node.json", LEARNT_WITHIN, async || {
         let identity = fs::read_to_string(cluster[gone].data_dir().join("node.json"));
         let identity = identity.map_err(|error| error.to_string())?;
         match identity.contains("\"removed\"") {
@@ -247,7 +247,7 @@ async fn a_live_member_is_replaced_only_when_that_is_asked_for() {
         cluster[old].name().to_owned(),
         cluster[old].status_number("id").await,
     );
-    // A second directory under the same name, which waits to be joined.
+    // A second node with the same name. Its `-join` target is down, so it waits to be added.
     let mut new = TestNode::new(&name, &cluster.folder().join("second"), Ports::reserve());
     let nobody = format!("localhost:{}", Ports::reserve().http);
     new.add_args(["-join", &nobody]);
@@ -306,7 +306,7 @@ async fn a_member_is_removed_by_its_name_through_a_node_that_missed_its_replacem
     let second = cluster[old].status_number("id").await;
     assert!(second > first, "{first} and {second}");
     // Wait until the leader has closed its connections to the paused node and is backing off.
-    wait_for("the silence of a paused node", SILENT_WITHIN, async || {
+    wait_for("the paused node times out", SILENT_WITHIN, async || {
         let status = cluster[leader].status().await;
         let silent = status["followers"]
             .as_array()
@@ -392,7 +392,7 @@ async fn an_eighth_node_learns_until_a_dead_voter_makes_room() {
         .await
         .expect_status(201);
     wait_for(
-        "the learner has its place",
+        "the learner replaces the dead voter",
         Duration::from_secs(25),
         async || {
             let status = cluster[leader].try_status().await?;

@@ -14,7 +14,7 @@ use conclave_tests::{
 const MEMBERS: usize = 5;
 /// Writes that must be acknowledged between two changes.
 const BETWEEN: u64 = 20;
-/// Keys that one `POST /key` takes.
+/// Maximum number of keys in one `POST /key`.
 const KEYS_AT_ONCE: usize = 128;
 /// Timeout for all members to agree on the membership.
 const AGREED_WITHIN: Duration = Duration::from_secs(30);
@@ -50,7 +50,7 @@ struct Churn {
 }
 
 impl Churn {
-    /// Returns the changes in their order: each kind once before any comes again.
+    /// Returns `count` changes in random order. Every kind occurs once before any kind repeats.
     fn plan(&mut self, count: usize) -> Vec<ChurnStep> {
         let mut plan = Vec::new();
         while plan.len() < count {
@@ -78,7 +78,7 @@ impl Churn {
         }
     }
 
-    /// Returns a member that is not the given one.
+    /// Returns a running member other than `than`.
     fn another(&mut self, than: usize) -> usize {
         loop {
             let other = self.any();
@@ -213,7 +213,7 @@ impl Churn {
         self.insist(asked, &request).await;
     }
 
-    /// Waits until every member has the same members, all of them voters, and the same leader.
+    /// Waits until all members agree on the leader and the membership, and all are voters.
     async fn agree(&self) {
         let names: BTreeSet<_> = self
             .members
@@ -221,7 +221,7 @@ impl Churn {
             .map(|i| self.cluster[*i].name())
             .collect();
         wait_for(
-            "the members agree on who they are",
+            "all members agree on the membership",
             AGREED_WITHIN,
             async || {
                 for index in &self.members {
@@ -248,8 +248,8 @@ impl Churn {
         self.cluster.leader().await;
     }
 
-    /// Checks that there is one cluster with everything that was acknowledged, and that it takes
-    /// writes to every key.
+    /// Checks that the cluster id is unchanged, no acknowledged write is lost, and every key is
+    /// still writable.
     async fn judge(&self, id: &serde_json::Value, log: &WriteLog) {
         for index in &self.members {
             assert_eq!(self.cluster[*index].status().await["cluster_id"], *id);

@@ -1,4 +1,4 @@
-//! Changes of members that are refused, and nodes that turn up where another is expected.
+//! Refused membership changes, and unexpected nodes at a member's address.
 
 use std::time::Duration;
 
@@ -129,7 +129,7 @@ async fn a_change_of_nobody_or_to_nothing_new_is_refused() {
     cluster.assert_converged().await;
 }
 
-/// Asking a voter that is away to take over would hold up writes for nothing.
+/// Transferring leadership to an unreachable voter would pause writes for nothing.
 #[tokio::test]
 async fn a_hand_over_to_a_dead_member_is_refused() {
     let mut cluster = Cluster::start().await;
@@ -137,7 +137,7 @@ async fn a_hand_over_to_a_dead_member_is_refused() {
     let dead = cluster.followers().await[0];
     let body = format!(r#"{{"to":"{}"}}"#, cluster[dead].name());
     cluster[dead].kill();
-    wait_for("the leader misses it", RECOVERED_WITHIN, async || {
+    wait_for("an unreachable voter", RECOVERED_WITHIN, async || {
         let status = cluster[leader].try_status().await?;
         let followers = status["followers"].as_array().cloned().unwrap_or_default();
         let silent = followers.iter().map(|one| one["silent_ms"].as_u64());
@@ -188,7 +188,7 @@ async fn a_dry_run_says_what_can_fail_and_changes_nothing() {
     );
 
     cluster[dead].kill();
-    wait_for("the leader misses it", RECOVERED_WITHIN, async || {
+    wait_for("an unreachable voter", RECOVERED_WITHIN, async || {
         let dry = cluster[leader]
             .delete(&target(&names[1], "dry_run=true"))
             .await;
@@ -228,7 +228,7 @@ async fn an_address_that_another_cluster_has_now_is_reported_on_both_sides() {
     other.start().await;
     let cluster_id = cluster[leader].status().await["cluster_id"].clone();
     let name = cluster[leader].name().to_owned();
-    wait_for("the stranger shows who dials it", SAID_WITHIN, async || {
+    wait_for("the leader in `foreign_peers`", SAID_WITHIN, async || {
         let status = other.try_status().await?;
         let peers = status["foreign_peers"]
             .as_array()
@@ -300,7 +300,8 @@ async fn a_peer_of_another_protocol_is_told_both_names() {
     let mut stream = TcpStream::connect(cluster[0].raft_address())
         .await
         .expect("a connection");
-    // Magic, protocol 99, purpose `Control`, cluster, id 7, name, id 1.
+    // Handshake: magic, protocol 99, purpose `Control`, cluster id, sender id 7 and name, target id
+    // 1.
     let mut hello = b"CNCL\x63\x01".to_vec();
     hello.extend([9; 16]);
     hello.extend(b"\x07\x08prophecy\x01");

@@ -1,4 +1,4 @@
-//! `/metrics` for Prometheus, and the series of the last minutes for charts.
+//! `/metrics` for Prometheus, and the recent time series behind the dashboard's charts.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use conclave_tests::http::openmetrics::MetricsPage;
 use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::Value;
 
-/// Longest wait for something that comes with the next sample, on a busy machine.
+/// Timeout for a value to appear in the sampled series, on a busy machine.
 const SOON: Duration = Duration::from_secs(20);
 
 async fn scrape(node: &TestNode) -> MetricsPage {
@@ -78,7 +78,7 @@ async fn counters_say_exactly_what_was_done() {
     ];
     assert_eq!(requests(&after.1, &before.1), BTreeMap::from(wanted));
 
-    // All twelve were proposed by the leader, and applied by both.
+    // The leader proposed all twelve writes, and both nodes applied them.
     let proposed =
         |after: &MetricsPage, before: &MetricsPage| after.grown(before, "conclave_proposals_total");
     let committed = "conclave_proposals_total{outcome=\"committed\"}".to_owned();
@@ -89,7 +89,8 @@ async fn counters_say_exactly_what_was_done() {
     assert_eq!(grown("conclave_commit_duration_seconds_count"), 12.0);
     assert_eq!(grown("conclave_proposal_batch_proposals_sum"), 12.0);
     assert_eq!(grown("conclave_state_keys"), 12.0);
-    // The followers may form a majority before the leader syncs. That sync then covers the next write too.
+    // The followers may form a majority before the leader syncs. That sync then covers the next
+    // write too.
     let syncs = grown("conclave_log_sync_duration_seconds_count");
     assert!((6.0..=40.0).contains(&syncs), "{syncs} syncs of 12 writes");
     for (after, before) in [(&after.0, &before.0), (&after.1, &before.1)] {
@@ -250,13 +251,13 @@ async fn a_paused_node_has_a_gap_in_its_series() {
     let keys = points(&series, "keys");
     let first = keys.iter().position(Option::is_some).expect("a sample");
     let gap: Vec<_> = (first..60).filter(|at| keys[*at].is_none()).collect();
-    // The first sample after the pause is of the second in which the pause ended.
+    // The gap can be shorter than the pause: the second in which the pause ends has a sample.
     assert!((2..=5).contains(&gap.len()), "gap {gap:?} in {keys:?}");
     for name in series["series"].as_object().expect("series").keys() {
         let points = points(&series, name);
         assert!(gap.iter().all(|at| points[*at].is_none()), "{name}");
     }
-    // The timing of activity within the gap is unknown.
+    // The first sample after the gap has no rate, because the requests' timing is unknown.
     let after = gap.last().expect("a gap") + 1;
     assert_eq!(points(&series, "requests_per_s")[after], None);
     assert_eq!(keys[after], Some(1.0));

@@ -6,9 +6,9 @@ use conclave_tests::cluster::{Ports, TestNode};
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::{Cluster, wait_for};
 
-/// Longest time without writes after the start of the nodes that have moved.
+/// Timeout for writes to resume after the nodes restart at their new addresses.
 const GO_ON_WITHIN: Duration = Duration::from_secs(25);
-/// Longest time until the members' new addresses are in the cluster's list.
+/// Timeout for the new addresses to appear in the member list.
 const LISTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Stops some of three nodes, starts them with the ports that `moved` gives them, and writes.

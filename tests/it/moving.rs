@@ -38,7 +38,7 @@ fn other_version(reason: &'static str) -> String {
             if read.is_err() || start == *b"POST" || start == *b"GET " {
                 continue;
             }
-            // The acknowledgement: its length, variant 1, and a text.
+            // The handshake reply: frame length, variant 1 (refusal), and the reason.
             let length = u8::try_from(reason.len()).expect("a short text");
             let mut frame = vec![0, 0, 0, length + 2, 1, length];
             frame.extend(reason.as_bytes());
@@ -71,7 +71,8 @@ async fn a_node_refuses_another_protocol_version_by_name() {
     let cluster = Cluster::single().await;
     let stream = std::net::TcpStream::connect(cluster[0].raft_address());
     let mut stream = stream.expect("the node listens");
-    // Version 99, purpose `Form`, no cluster, no id, no name, to nobody.
+    // Handshake: protocol 99, purpose `Form`, then zeros for cluster id, sender id, name and target
+    // id.
     let mut hello = b"CNCL\x63\x06".to_vec();
     hello.extend([0; 19]);
     let length = u8::try_from(hello.len()).expect("a short frame");
@@ -121,7 +122,7 @@ async fn a_node_that_holds_nothing_moves_into_another_cluster() {
         let left = cluster[1].data_dir().join("left-1");
         assert!(
             left.join("node.json").is_file(),
-            "its old files are set aside"
+            "the old files are missing from left-1"
         );
         // The new identity is persisted in the data directory.
         cluster[1].kill();

@@ -12,7 +12,8 @@ use crate::tools::{contents, run, text};
 const KEYS: &str = "/api/multi/keys";
 const LOG: &str = "multi/00000000000000000001.wal";
 
-/// Starts a node with a conflict, a deleted key, and more values than fit into one record of a state file.
+/// Starts a node with a conflict, a deleted key, and more values than fit into one record of a
+/// state file.
 async fn filled() -> Cluster {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
@@ -61,7 +62,7 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
         "{saved:?}"
     );
     cluster[0].kill();
-    // An unfinished record, which the tools must not cut off in the original.
+    // Append a torn record. The tools must not truncate it in the source directory.
     let log = cluster[0].data_dir().join(LOG);
     fs::write(&log, [fs::read(&log).unwrap(), vec![7; 5]].concat()).unwrap();
     let files = contents(&cluster[0].data_dir());

@@ -1,4 +1,5 @@
-//! Multi-master keys: each node serves reads and writes independently, and connected nodes converge.
+//! Multi-master keys: each node serves reads and writes independently, and connected nodes
+//! converge.
 
 use std::fs;
 use std::path::Path;
@@ -91,7 +92,7 @@ async fn writes_that_did_not_know_of_each_other_are_both_kept_until_one_replaces
     }
     for (node, value) in [(1, "x"), (2, "y")] {
         cluster[node].spawn();
-        wait_for("it takes writes alone", SOON, async || {
+        wait_for("the lone node accepts writes", SOON, async || {
             let written = cluster[node].try_get("/api/multi").await;
             let status = written.map_err(|failure| format!("{failure:?}"))?.json();
             match status["state"] == "open" {
@@ -199,7 +200,7 @@ async fn a_removed_node_hands_on_what_only_it_has() {
     cluster[leader].delete(&member).await.expect_status(200);
     cluster.links().heal();
     wait_shown(&cluster, &others, "d", Some("1")).await;
-    wait_for("it knows that it is removed", SOON, async || {
+    wait_for("the node detects its removal", SOON, async || {
         let refused = cluster[gone].put(&format!("{KEYS}/other"), "2").await;
         match refused.status {
             503 => {
@@ -210,7 +211,7 @@ async fn a_removed_node_hands_on_what_only_it_has() {
         }
     })
     .await;
-    wait_for("all is handed on", SOON, async || {
+    wait_for("no unsent writes", SOON, async || {
         match figure(&cluster[gone], "unsent").await {
             unsent if unsent == 0 => Ok(()),
             unsent => Err(unsent.to_string()),

@@ -1,4 +1,5 @@
-//! How a paused leader responds just after it resumes, before it detects that a new leader was elected.
+//! How a paused leader responds just after it resumes, before it detects that a new leader was
+//! elected.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use conclave_tests::{Client, Cluster, Request, wait_for};
 /// Number of clients reading from a paused leader when it resumes.
 const READERS: usize = 6;
 
-/// Waits until one of these nodes leads; returns which.
+/// Waits until one of these nodes is the leader, and returns its index.
 async fn leader_of(cluster: &Cluster, nodes: &[usize]) -> usize {
     let mut found = None;
     wait_for("another leader", RECOVERED_WITHIN, async || {
@@ -23,7 +24,7 @@ async fn leader_of(cluster: &Cluster, nodes: &[usize]) -> usize {
         Err("none yet".to_owned())
     })
     .await;
-    found.expect("one that leads")
+    found.expect("a leader")
 }
 
 #[tokio::test]
@@ -59,9 +60,12 @@ async fn a_node_whose_name_a_frozen_leader_takes_for_a_members_joins_through_it(
         let (frozen, others) = (cluster.leader().await, cluster.followers().await);
         cluster[frozen].pause();
         let leader = leader_of(&cluster, &others).await;
-        let moved = *others.iter().find(|one| **one != leader).expect("a third");
+        let moved = *others
+            .iter()
+            .find(|one| **one != leader)
+            .expect("a follower");
         let target = format!("/api/cluster/members/{}", cluster[moved].name());
-        wait_for("its removal", RECOVERED_WITHIN, async || {
+        wait_for("the member's removal", RECOVERED_WITHIN, async || {
             let removed = cluster[leader].delete(&target).await;
             match removed.status {
                 200 => Ok(()),
@@ -73,7 +77,7 @@ async fn a_node_whose_name_a_frozen_leader_takes_for_a_members_joins_through_it(
         let through = cluster.addresses_of(&[frozen]);
         cluster.wipe(moved, &through);
         cluster[moved].spawn();
-        wait_for("its question", RECOVERED_WITHIN, async || {
+        wait_for("the joining node is up", RECOVERED_WITHIN, async || {
             let mut client = Client::new(cluster[moved].http_address());
             match client.send(&Request::get("/api/cluster/here")).await {
                 Ok(here) if here.status == 200 => Ok(()),
@@ -110,15 +114,15 @@ async fn a_leader_that_thaws_says_how_old_its_values_are() {
         before_retry().await;
         cluster[frozen].resume();
         for reader in readers {
-            old_answers += reader.await.expect("a reader that saw what it should");
+            old_answers += reader.await.expect("the reader's checks pass");
         }
     }
     assert!(old_answers > 0, "nobody has read an old value: no coverage");
     cluster.assert_converged().await;
 }
 
-/// Reads until the new value appears. Checks that the age of each old value reaches back to before it was replaced.
-/// Returns the number of old reads.
+/// Reads until the new value appears, and returns the number of outdated reads. Each outdated read
+/// must report an age of at least the time since the value was replaced.
 async fn read_until_new(mut client: Client, key: &str, replaced: Instant) -> usize {
     let request = Request::get(&format!("{key}?level=stale"));
     let mut old = 0;
@@ -139,7 +143,7 @@ async fn read_until_new(mut client: Client, key: &str, replaced: Instant) -> usi
 
 /// Waits until the cluster has `count` voters.
 async fn wait_voters(cluster: &Cluster, count: u64) {
-    wait_for("all vote", RECOVERED_WITHIN, async || {
+    wait_for("all nodes are voters", RECOVERED_WITHIN, async || {
         let view = cluster[0].get("/api/cluster").await.json();
         match view["quorum"]["voters"].as_u64() {
             Some(voters) if voters == count => Ok(()),

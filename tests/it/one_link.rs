@@ -1,4 +1,5 @@
-//! The leader can reach only one follower, while the other nodes form a connected majority. They elect a new leader.
+//! The leader can reach only one follower, while the other nodes form a connected majority. They
+//! elect a new leader.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +7,7 @@ use conclave_tests::Cluster;
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::said::measured;
 
-/// Longest time without writes: lease, election and a busy machine.
+/// Timeout for writes to resume. Covers lease expiry and an election on a busy machine.
 const ELECTED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Kills `dead` voters, cuts all but one of the leader's links, and writes

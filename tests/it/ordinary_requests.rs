@@ -1,4 +1,5 @@
-//! Requests as tools, proxies and Windows really send them: each works, or its error says what to change.
+//! Requests as tools, proxies and Windows really send them: each works, or its error says what to
+//! change.
 
 use std::io::Read;
 
@@ -373,7 +374,8 @@ async fn the_raft_port_names_the_http_port() {
         }
     })
     .await;
-    // The Raft port must not answer a join request: that is how a joining node detects a Raft address.
+    // A joining node treats an address that sends no HTTP response as a Raft address. So the Raft
+    // port must close a join request's connection without responding.
     let join = Request::post("/api/cluster/members", "{}");
     assert!(Client::new(node.raft_address()).send(&join).await.is_err());
 }

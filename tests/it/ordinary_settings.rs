@@ -1,4 +1,5 @@
-//! Flags, variables and files as compose, Helm and Windows produce them, and what `doctor` finds in them.
+//! Flags, variables and files as compose, Helm and Windows produce them, and what `doctor` finds in
+//! them.
 
 use std::fs;
 use std::process::Command;
@@ -85,7 +86,7 @@ async fn a_node_skips_its_own_address_in_the_join_list() {
     assert_eq!(cluster[1].get("/api/keys/a").await.text(), "1");
 }
 
-/// Runs a script in a network of its own, because `doctor` also sends multicast packets.
+/// Runs a script in its own network namespace, because `doctor` sends multicast packets.
 fn isolated(script: &str) -> String {
     let folder = TempDir::new().expect("a temporary folder");
     let script = format!("ip link set lo up || exit; {script}");

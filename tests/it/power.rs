@@ -1,9 +1,10 @@
-//! Power cuts under load, with one disk per node: no acknowledged write is lost and every data directory opens. Control
-//! tests show that a cut catches a server that acknowledges before it syncs.
+//! Power cuts under load, with one disk per node: no acknowledged write is lost and every data
+//! directory opens. Control tests show that a cut catches a server that acknowledges before it
+//! syncs.
 //!
-//! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as skipped.
-//! `CONCLAVE_TEST_SEED` replays the intervals between cuts. CI cuts one node and all nodes 4 times;
-//! `CONCLAVE_TEST_FULL=1` 500 and 100 times.
+//! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as
+//! skipped. `CONCLAVE_TEST_SEED` replays the intervals between cuts. CI cuts one node and all nodes
+//! 4 times; `CONCLAVE_TEST_FULL=1` 500 and 100 times.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +19,7 @@ use conclave_tests::{Cluster, Random, wait_for};
 
 /// Size of a node's sparse disk image.
 const DISK_MIB: u64 = 512;
-/// Small enough that snapshots and purges are under way when the power fails.
+/// Low limits, so that snapshots and log purges are in progress when the power fails.
 const FLAGS: [&str; 6] = [
     "-snapshot-log-bytes",
     "262144",
@@ -68,20 +69,21 @@ impl PowerRig {
         }
     }
 
-    /// Cuts power to some nodes under load, restarts them, and checks that no acknowledged write is lost.
+    /// Cuts power to some nodes under load, restarts them, and checks that no acknowledged write is
+    /// lost.
     async fn round(&mut self, nodes: &[usize]) {
         let writers =
             Writers::start_with_values(&self.cluster.addresses(), CLIENTS, MOST_VALUE_BYTES);
         let prefix = format!("cut-{}/", self.cuts);
         let multi = MultiValues::start(&prefix, &self.cluster.addresses(), 2, self.random.number());
-        // The neighbours start before the load and stop when their disks lose power.
+        // Each `Neighbour` forces journal commits on a node's disk until the disk loses power.
         let others = nodes.iter().map(|&node| Neighbour::of(&self.cluster[node]));
         let others: Vec<_> = others.collect();
         let distance = 30 + self.random.below(90);
         let distance = u64::try_from(distance).expect("a small number");
         writers.wait_acknowledged(distance, RECOVERED_WITHIN).await;
         let cut = self.switch.cut(&mut self.cluster, nodes, others).await;
-        // Stopped at once: a later write would hide the loss of an earlier one.
+        // Stop the multi-master writers now: a later write would hide a lost one.
         let multi = multi.stop().await;
         if nodes.len() == 1 {
             // The other nodes keep accepting writes.
@@ -96,8 +98,8 @@ impl PowerRig {
         }
         let history = self.history.as_ref().expect("a round");
         let node = &self.cluster[nodes[self.cuts % nodes.len()]];
-        // Only a `consistent` read waits for the leader to commit the recovered log. Reading one node is enough,
-        // because the states are compared afterwards.
+        // Only a `consistent` read waits for the leader to commit the recovered log. Reading one
+        // node is enough, because the states are compared afterwards.
         wait_for(
             "a leader that has committed",
             RECOVERED_WITHIN,
@@ -265,7 +267,7 @@ async fn verdict(cluster: &mut Cluster, history: &WriteLog) -> Result<Option<Str
             return Ok((!wrong.is_empty()).then_some(lost));
         }
     }
-    Err("no node has ended and none answers".to_owned())
+    Err("no node has exited or responded".to_owned())
 }
 
 /// Simulates a power cut after the file system journalled the new file size but before the data was

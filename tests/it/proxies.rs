@@ -1,5 +1,5 @@
-//! A cluster behind real nginx and `HAProxy`, configured as in `docs/proxies.md`. A test is reported as skipped if its
-//! proxy is not installed.
+//! A cluster behind real nginx and `HAProxy`, configured as in `docs/proxies.md`. A test is
+//! reported as skipped if its proxy is not installed.
 
 use std::fs;
 use std::path::Path;
@@ -18,7 +18,7 @@ const KEY: &str = "/api/keys/a";
 #[tokio::test]
 async fn everything_works_through_nginx() {
     through("nginx", &["-p", ".", "-e", "stderr", "-c"], |site| {
-        // nginx' default `Host` is the harder case.
+        // Test the harder case: by default, nginx replaces the client's `Host` header.
         let site = site.replace("proxy_set_header Host $http_host;", "");
         let paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path tmp;"));
         let paths = paths.concat();

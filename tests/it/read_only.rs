@@ -117,7 +117,7 @@ async fn a_read_only_node_refuses_every_change_and_is_a_member_like_any_other() 
     cluster[other].start().await;
     // As leader, the read-only node accepts forwarded writes.
     let to = format!("{{\"to\":\"{}\"}}", cluster[quiet].name());
-    wait_for("it leads", LEADS_WITHIN, async || {
+    wait_for("the read-only node leads", LEADS_WITHIN, async || {
         drop(cluster[other].post("/api/cluster/transfer", &to).await);
         let status = cluster[quiet].try_status().await?;
         match status["role"] == "leader" {
@@ -126,7 +126,7 @@ async fn a_read_only_node_refuses_every_change_and_is_a_member_like_any_other() 
         }
     })
     .await;
-    wait_for("a write through another", RECOVERED_WITHIN, async || {
+    wait_for("a forwarded write", RECOVERED_WITHIN, async || {
         let written = cluster[other].put("/api/keys/c", "1").await;
         match written.status {
             200 | 201 => Ok(()),

@@ -157,7 +157,7 @@ async fn an_old_member_is_refused(cluster: &mut Cluster, new: usize, ids: [&str;
     cluster[old].kill();
 }
 
-/// What a writer did: (revision, key, value), each acknowledged.
+/// A writer's acknowledged writes, as (revision, key, value).
 type AckedWrites = Vec<(u64, String, String)>;
 
 /// Writes a few keys over and over until it is told to stop.
@@ -224,12 +224,12 @@ async fn a_backup_taken_while_writes_go_on_is_the_state_of_its_revision() {
     let revision = number_after(&report, "revision ");
     assert!(
         written[before - 1].0 <= revision,
-        "what was acknowledged before is in it"
+        "the backup lacks a write that was acknowledged before it began"
     );
     let newest = written.last().expect("writes").0;
     assert!(
         revision < newest,
-        "the writer went on: {revision} of {newest}"
+        "no write followed the backup: {revision} of {newest}"
     );
     let mut wanted = BTreeMap::new();
     for (at, key, value) in written.iter().filter(|(at, ..)| *at <= revision) {

@@ -1,5 +1,5 @@
-//! Request ids: a retried write returns its original outcome, and an
-//! interrupted write can be settled permanently.
+//! Request ids. A retried write returns its original outcome. Settling an id resolves an unknown
+//! outcome for good: it returns the write's result, or withdraws a write not yet applied.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ async fn an_id_stands_for_one_request_only() {
         assert_eq!(answer.json()["applied"], "no", "{answer:?}");
     }
     assert_eq!(state_hash(node).await, before);
-    // The quotes of a structured field are no part of the id.
+    // The header may be a quoted string; the quotes are not part of the id.
     let quoted = node.send(&write("\"once\"")).await.expect_status(201);
     assert_eq!(quoted.expect_header("conclave-replayed"), "true");
     let long = "i".repeat(64);
@@ -87,7 +87,7 @@ async fn a_withdrawn_id_is_refused_for_good() {
     ] {
         assert_withdrawn(&node.send(&request).await, "never");
     }
-    // An answered write cannot be withdrawn; a refused one has its outcome already.
+    // Settling a completed write, applied or refused, returns its outcome and withdraws nothing.
     node.send(&under("done", Request::put("/api/keys/b", "1")))
         .await
         .expect_status(201);
@@ -99,7 +99,7 @@ async fn a_withdrawn_id_is_refused_for_good() {
         assert_eq!(settled["outcome"]["status"], outcome, "{settled}");
         assert_eq!(look_up(node, id).await, settled);
     }
-    assert_ne!(state_hash(node).await, before, "the other two count");
+    assert_ne!(state_hash(node).await, before, "the writes changed nothing");
 
     cluster.restart_all().await;
     let node = &cluster[0];
@@ -191,7 +191,8 @@ async fn a_write_whose_answer_was_cut_off_is_settled_as_applied() {
     let followers = cluster.followers().await;
     let (away, other) = (&cluster[followers[0]], &cluster[followers[1]]);
     connect(away).await;
-    // The leader gets the writes and commits them with the other node; its answers are held.
+    // The leader commits the writes with the other follower, but its responses to `away` are
+    // blocked.
     links.cut(leader, followers[0]);
     let write = under("cut-off", Request::put("/api/keys/a", "1"));
     let nameless = Request::put("/api/keys/b", "1");
@@ -202,7 +203,7 @@ async fn a_write_whose_answer_was_cut_off_is_settled_as_applied() {
         let settled = settle(other, &id).await;
         assert_eq!(settled["status"], "applied", "{settled}");
         assert_eq!(settled["outcome"]["status"], 201, "{settled}");
-        assert_eq!(found, settled, "it was known before");
+        assert_eq!(found, settled, "lookup and settlement differ");
         let read = other.get(&format!("/api/keys/{key}?consistent")).await;
         let revision = read.expect_status(200).expect_number("conclave-revision");
         let etag = format!("\"{}\"", settled["outcome"]["revision"]);
@@ -283,7 +284,7 @@ async fn what_an_isolated_leader_proposed_is_settled_by_the_majority() {
         new_leader(&cluster, &followers).await;
         settle(other, "withdrawn").await
     };
-    // Settled while the proposals still wait for a quorum that they never get.
+    // Settle the id on the new leader while the old leader still waits for a quorum.
     let (first, second, settled) = tokio::join!(
         cluster[old].send(&withdrawn),
         cluster[old].send(&dropped),
@@ -293,7 +294,10 @@ async fn what_an_isolated_leader_proposed_is_settled_by_the_majority() {
     assert_eq!(assert_unclear(&second), "dropped");
     assert_eq!(settled["status"], "not_applied", "{settled}");
     let appended = cluster[old].status_number("last_log_index").await;
-    assert!(appended >= proposed + 2, "they are in its log");
+    assert!(
+        appended >= proposed + 2,
+        "the old leader did not append both writes"
+    );
 
     links.heal();
     cluster.assert_converged().await;
@@ -309,7 +313,7 @@ async fn what_an_isolated_leader_proposed_is_settled_by_the_majority() {
     cluster.assert_converged().await;
 }
 
-/// Starts three nodes with links between them.
+/// Starts three nodes whose links can be cut.
 async fn linked() -> (Cluster, Links) {
     let cluster = Cluster::builder().links().start().await;
     let links = cluster.links();

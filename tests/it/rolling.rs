@@ -24,7 +24,6 @@ const BETWEEN: u64 = 20 + CLIENTS as u64;
 /// A refusal contains one of these: the directory format or the peer protocol differs.
 const REASONS: [&str; 2] = ["has format", "peer protocol"];
 
-/// Which node is restarted next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RestartOrder {
     LeaderFirst,
@@ -41,7 +40,7 @@ impl RestartOrder {
         }
     }
 
-    /// Chooses one of the nodes that are to be restarted.
+    /// Chooses the next node to restart from `left`.
     fn choose(self, left: &[usize], leader: usize, random: &mut Random) -> usize {
         let other = left.iter().copied().find(|node| *node != leader);
         match self {
@@ -103,7 +102,7 @@ async fn downgrade(cluster: &mut Cluster, node: usize, earlier: Option<&Path>) -
     let before: Vec<_> = cluster.nodes().iter().map(|it| it.stderr().len()).collect();
     cluster[node].set_binary(earlier);
     cluster[node].spawn();
-    let what = "the earlier server is ready, or it is said why not";
+    let what = "the earlier server is ready or logs a refusal";
     wait_for(what, READY_WITHIN, async || {
         let exited = cluster[node].exited();
         let reason = refusal(cluster, &before);
@@ -111,7 +110,7 @@ async fn downgrade(cluster: &mut Cluster, node: usize, earlier: Option<&Path>) -
             (Some(status), reason) => {
                 let tail = cluster[node].log_tail();
                 assert!(status.code().is_some_and(|code| code != 0), "{tail}");
-                let reason = reason.unwrap_or_else(|| panic!("ended for no reason:\n{tail}"));
+                let reason = reason.unwrap_or_else(|| panic!("exited without a reason:\n{tail}"));
                 Ok(Downgrade::Refused(reason))
             }
             (None, Some(reason)) => Ok(Downgrade::Refused(reason)),

@@ -39,7 +39,8 @@ async fn a_service_continues_after_the_signals_that_logrotate_sends() {
 
 #[tokio::test]
 async fn a_node_stops_cleanly_when_its_terminal_is_closed() {
-    // Without `exec` the shell of `script` would get the signal, too, and end first.
+    // Without `exec`, the shell that `script` starts would also get SIGHUP and exit before the
+    // node.
     let script = "exec script --quiet --command \"exec $CONCLAVE $* 2>log\" /dev/null";
     let mut cluster = started_by(script).await;
     let log = cluster[0].working_dir().join("log");

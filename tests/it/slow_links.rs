@@ -12,10 +12,9 @@ use serde_json::json;
 const HALF_OF_30_MBIT: u64 = 1_875_000;
 /// Bandwidth of a follower's link, in bytes per second.
 const SLOW: u64 = 1_000_000;
-/// Size of a large value, bytes.
 const MEGABYTE: usize = 1_000_000;
 
-/// Limits what every node sends to every other.
+/// Limits every link to `rate` bytes per second.
 fn limit_all(links: &Links, nodes: usize, rate: u64) {
     for from in 0..nodes {
         for to in (0..nodes).filter(|to| *to != from) {

@@ -1,5 +1,6 @@
-//! While a sync hangs, a node neither acknowledges nor votes. A disk that is merely slow adds latency but causes no
-//! leader change. Needs a C compiler; without one the tests are reported as skipped.
+//! While a sync hangs, a node neither acknowledges nor votes. A disk that is merely slow adds
+//! latency but causes no leader change. Needs a C compiler; without one the tests are reported as
+//! skipped.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -12,7 +13,7 @@ use conclave_tests::said::skipped;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, wait_for};
 
-/// Several elections would be over in this time.
+/// How long to check that no leader is elected. Long enough for several elections.
 const WATCHED: Duration = Duration::from_secs(5);
 
 /// Starts three nodes on disks that can be stalled.
@@ -67,7 +68,7 @@ async fn a_vote_that_is_not_synced_elects_nobody() {
     disks[others[0]].stop();
     cluster[leader].kill();
     let until = Instant::now() + WATCHED;
-    wait_for("no leader all the time", 2 * WATCHED, async || {
+    wait_for("the end of the observation", 2 * WATCHED, async || {
         for &node in &others {
             let status = cluster[node].try_status().await?;
             assert_ne!(status["role"], "leader", "elected by one disk: {status}");
@@ -88,7 +89,7 @@ async fn a_vote_that_is_not_synced_elects_nobody() {
 async fn slow_disks_take_no_leader_its_quorum() {
     const SYNC: Duration = Duration::from_millis(500);
     const WRITES: usize = 8;
-    /// Usual age of a majority's last answer: heartbeats are 50 ms apart.
+    /// Limit for the median time since a quorum last responded. Heartbeats are 50 ms apart.
     const USUAL_MS: u64 = 300;
     if !has_compiler() {
         return skipped("a disk that is slow needs a C compiler");

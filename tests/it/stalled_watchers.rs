@@ -15,7 +15,7 @@ use tokio::time::timeout;
 const STALLED: usize = 20;
 const HEALTHY: usize = 5;
 const CLIENTS: u64 = 8;
-/// Keys of each client: written again and again, so that the state does not grow.
+/// Number of keys per client. They are overwritten repeatedly, so that the state does not grow.
 const KEYS: u64 = 50;
 const VALUE_BYTES: usize = 4_000;
 /// Initial backlog of a stalled watcher, in changes. Socket buffers hold only part of it.
@@ -24,7 +24,7 @@ const BEHIND: u64 = 900;
 const LOAD: Duration = Duration::from_secs(10);
 /// The budget is 32 MiB per 200 stalled watchers, plus 1 MiB for the rest of the process.
 const MOST_GROWTH: u64 = (32 << 20) * STALLED as u64 / 200 + (1 << 20);
-/// A client that accepts no byte for 30 s is closed.
+/// The server disconnects a client that reads nothing for 30 s.
 const CLOSED_WITHIN: Duration = Duration::from_secs(30 + 5);
 const SETTLED_WITHIN: Duration = Duration::from_secs(10);
 /// Timeout for the healthy watchers to receive the last write.
@@ -55,7 +55,7 @@ async fn watchers_that_never_read_cost_little_and_are_closed() {
     let last = *written.last().expect("writes");
     for mut one in healthy {
         let told = one.told_up_to(last).await;
-        assert!(told == written, "told {} of {}", told.len(), written.len());
+        assert!(told == written, "got {} of {}", told.len(), written.len());
     }
     let closed = closed(&stalled).await;
     measured(&format!(
@@ -82,7 +82,7 @@ async fn stall(node: &TestNode, since: u64) -> Vec<StalledClient> {
         let one = StalledClient::open(&node.http_address(), &target).await;
         stalled.push(one.expect("a connection"));
     }
-    wait_for("all of them watch", SETTLED_WITHIN, async || {
+    wait_for("all watchers connect", SETTLED_WITHIN, async || {
         match node.try_status().await?["watchers"].as_u64() {
             Some(watchers) if watchers == (STALLED + HEALTHY) as u64 => Ok(()),
             other => Err(format!("{other:?} watchers")),
@@ -111,23 +111,28 @@ async fn settled_memory(node: &TestNode) -> u64 {
     .await
 }
 
-/// Waits until the node has closed every stalled client. Returns their connection lifetimes, sorted.
+/// Waits until the node has closed every stalled client. Returns their connection lifetimes,
+/// sorted.
 async fn closed(stalled: &[StalledClient]) -> Vec<Duration> {
     let mut closed: Vec<Option<Duration>> = vec![None; stalled.len()];
-    wait_for("they are closed", CLOSED_WITHIN, async || {
-        let open = open_connections(stalled[0].server());
-        for (one, closed) in stalled.iter().zip(&mut closed) {
-            if !open.contains(&one.client()) {
-                closed.get_or_insert(one.opened().elapsed());
+    wait_for(
+        "stalled watchers are disconnected",
+        CLOSED_WITHIN,
+        async || {
+            let open = open_connections(stalled[0].server());
+            for (one, closed) in stalled.iter().zip(&mut closed) {
+                if !open.contains(&one.client()) {
+                    closed.get_or_insert(one.opened().elapsed());
+                }
             }
-        }
-        let left = closed.iter().filter(|closed| closed.is_none()).count();
-        if left == 0 {
-            Ok(())
-        } else {
-            Err(format!("{left} are open"))
-        }
-    })
+            let left = closed.iter().filter(|closed| closed.is_none()).count();
+            if left == 0 {
+                Ok(())
+            } else {
+                Err(format!("{left} are open"))
+            }
+        },
+    )
     .await;
     let mut closed: Vec<_> = closed.into_iter().flatten().collect();
     closed.sort_unstable();
@@ -169,14 +174,17 @@ struct HealthyWatcher {
 }
 
 impl HealthyWatcher {
-    /// Opens a stream, and returns when it has begun.
+    /// Opens a stream and waits for its `hello` event.
     async fn start(node: &TestNode) -> Self {
         let feed = RawFeed::open(&node.http_address(), TARGET).await;
         let mut feed = feed.expect("a stream");
         let mut has_begun = false;
         while !has_begun {
             let read = feed.read(|event| has_begun |= event.name == b"hello");
-            assert!(read.await.expect("a stream"), "it ended at once");
+            assert!(
+                read.await.expect("a stream"),
+                "the stream ended before `hello`"
+            );
         }
         let (sender, told) = watch::channel(Vec::new());
         let task = tokio::spawn(async move {
@@ -201,8 +209,8 @@ impl HealthyWatcher {
     async fn told_up_to(&mut self, revision: u64) -> Vec<u64> {
         let told = self.told.wait_for(|told| told.last() >= Some(&revision));
         let told = timeout(TOLD_WITHIN, told).await;
-        told.expect("told in time")
-            .expect("a stream that goes on")
+        told.expect("the revision arrives in time")
+            .expect("the stream stays open")
             .clone()
     }
 }

@@ -1,5 +1,5 @@
-//! A start with bad input fails quickly, with a non-zero exit code and one line that names the problem. Nodes started
-//! earlier are unaffected.
+//! A start with bad input fails quickly, with a non-zero exit code and one line that names the
+//! problem. Nodes started earlier are unaffected.
 
 use std::fs;
 use std::net::TcpListener;
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 /// Timeout for a node that cannot start to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Runs a start that must fail, with a data directory of its own.
+/// Starts a node in a new data directory and expects an error that mentions all of `names`.
 async fn refused(args: &[&str], names: &[&str]) -> Exit {
     let folder = TempDir::new().expect("a temporary folder");
     let data = text(&folder.path().join("data"));
@@ -233,7 +233,7 @@ async fn a_join_under_a_live_members_name_is_refused() {
     args.extend(["-join".to_owned(), cluster[0].http_address()]);
     let args: Vec<_> = args.iter().map(String::as_str).collect();
     refused(&args, &["node1"]).await;
-    // The refused node is no member, and the one that it imitated still is.
+    // The membership is unchanged, and the real node1 still works.
     cluster.wait_voters(2).await;
     cluster[1].put("/api/keys/a", "1").await.expect_status(201);
     cluster.assert_converged().await;
@@ -280,7 +280,7 @@ async fn a_follower_passes_a_join_on() {
     let follower = cluster.followers().await[0];
     let raft_address = cluster[follower].raft_address();
     let index = cluster.add_node();
-    // Either address of a member will do.
+    // `-join` accepts a member's Raft address as well as its HTTP address.
     cluster[index].add_args(["-join", &raft_address]);
     cluster[index].start().await;
     cluster.wait_voters(3).await;
@@ -378,7 +378,7 @@ async fn in_memory_writes_nothing_to_disk() {
         assert_eq!(files_below(&node.working_dir()), Vec::<PathBuf>::new());
     }
     cluster.assert_converged().await;
-    // Every start is a new identity that takes the old one's place.
+    // An in-memory node restarts with a new id and replaces its old member entry.
     let follower = cluster.followers().await[0];
     let old = cluster[follower].status_number("id").await;
     cluster[follower].kill();

@@ -1,7 +1,8 @@
-//! The house rules that no compiler checks. A violation names the file, the line and the rule.
+//! Repository conventions that the compiler cannot check. A violation names the file, the line and
+//! the rule.
 //!
-//! `tidy/tables.rs` lists the allowed dependencies of each `server/src` module.
-//! Add a new dependency there first. Unit tests are exempt.
+//! `tidy/tables.rs` lists the allowed dependencies of each `server/src` module. Add a new
+//! dependency there first. Unit tests are exempt.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -17,14 +18,13 @@ mod tables;
 /// Maximum lines per file, excluding tests.
 const LINES: usize = 500;
 
-/// One rule that one line breaks.
 struct TidyViolation {
     file: PathBuf,
     line: usize,
     rule: String,
 }
 
-/// A file of the repository: its path from the root, and its lines.
+/// A text file, with its path relative to the repository root.
 struct SourceFile {
     path: PathBuf,
     text: String,
@@ -110,7 +110,7 @@ fn read_source(root: &Path, path: &Path) -> Option<SourceFile> {
         extension,
         None | Some("rs" | "toml" | "md" | "sh" | "js" | "mjs" | "html" | "css" | "json" | "yml")
     );
-    // Other extensionless files are either not UTF-8 or harmless to check.
+    // Binary files without an extension are skipped here, because they are not UTF-8.
     let text = fs::read_to_string(path).ok().filter(|_| written)?;
     let path = path.strip_prefix(root).ok()?.to_owned();
     Some(SourceFile { path, text })
@@ -127,7 +127,7 @@ fn assert_none(violations: &[TidyViolation]) {
     let mut report = String::new();
     for violation in violations {
         let TidyViolation { file, line, rule } = violation;
-        writeln!(report, "{}:{line}: {rule}", file.display()).expect("a string takes all");
+        writeln!(report, "{}:{line}: {rule}", file.display()).expect("a writable string");
     }
     assert!(
         violations.is_empty(),
@@ -179,7 +179,7 @@ fn words_of_group(group: &str) -> Vec<String> {
     words
 }
 
-/// Returns the top-level modules that a file names, with their lines.
+/// Returns the top-level modules that a file refers to, with line numbers.
 fn named_modules(source: &SourceFile, module: &str) -> Vec<(usize, String)> {
     let depth = module.split('/').filter(|part| *part != "mod").count();
     let to_root = "super::".repeat(depth);
@@ -216,13 +216,13 @@ fn modules_of_the_server_use_only_what_the_table_allows() {
         let top = first_word(&module);
         let lines = MODULES.iter().filter(|(name, _)| is_within(&module, name));
         let Some((_, allowed)) = lines.max_by_key(|(name, _)| name.len()) else {
-            let rule = format!("module `{top}` is not in the table of tests/it/tidy.rs");
+            let rule = format!("module `{top}` is missing from tests/it/tidy/tables.rs");
             violations.push(source.violation(1, rule));
             continue;
         };
         for (line, used) in named_modules(&source, &module) {
             if used != top && !allowed.contains(&used.as_str()) {
-                let rule = format!("`{module}` must not know `{used}`");
+                let rule = format!("`{module}` must not depend on `{used}`");
                 violations.push(source.violation(line, rule));
             }
         }
@@ -242,7 +242,7 @@ fn foreign_crates_stay_with_their_owners() {
             for (name, owners) in OWNED_CRATES {
                 let used = after_paths(code, name).any(|rest| rest.starts_with("::"));
                 if used && !owners.iter().any(owns) {
-                    let rule = format!("`{name}` belongs to {owners:?}");
+                    let rule = format!("`{name}` may only be used in {owners:?}");
                     violations.push(source.violation(line, rule));
                 }
             }
@@ -297,7 +297,7 @@ fn files_open_with_what_they_own_and_are_short() {
     let mut violations = Vec::new();
     for source in sources().iter().filter(|source| source.is_rust()) {
         if !source.text.starts_with("//!") {
-            violations.push(source.violation(1, "a file opens with `//!`: what it owns"));
+            violations.push(source.violation(1, "the file must start with a `//!` summary"));
         }
         let lines = source.code().count();
         let is_tests = source.path.ends_with("tests.rs");
@@ -311,7 +311,7 @@ fn files_open_with_what_they_own_and_are_short() {
 
 #[test]
 fn nothing_is_left_for_later_and_no_test_is_switched_off() {
-    // Put together here, so that this file does not break its own rule.
+    // The words are split, so that this file does not break its own rule.
     let unfinished = [
         concat!("to", "do!("),
         concat!("un", "implemented!("),

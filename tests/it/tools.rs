@@ -11,7 +11,7 @@ use conclave_tests::{Cluster, Ports, Request};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Longest run of a tool on these small states, on a busy machine.
+/// Timeout for one command, on a busy machine.
 pub(crate) const DONE_WITHIN: Duration = Duration::from_secs(60);
 
 pub(crate) fn text(path: &Path) -> String {
@@ -77,14 +77,14 @@ async fn what_a_node_runs_on_is_not_touched() {
     let backup = ["backup", "--data-dir", &data, "--out", "b"];
     refused(&folder, &backup, 75, &["data", "in use"]).await;
 
-    // Cases: a closed port, a non-HTTP server, and an invalid request to a node.
+    // `--from` names a closed port, then a Raft port.
     let nobody = format!("localhost:{}", Ports::reserve().http);
     let backup = ["backup", "--from", &nobody, "--out", "b"];
     refused(&folder, &backup, 69, &[&nobody]).await;
     let raft = cluster[0].raft_address();
     let backup = ["backup", "--from", &raft, "--out", "b"];
     refused(&folder, &backup, 69, &[&raft]).await;
-    assert_eq!(names(&folder), before, "nothing is left of what failed");
+    assert_eq!(names(&folder), before, "a failed command left files");
 
     fs::write(folder.join("b"), "precious").expect("a written file");
     let backup = ["backup", "--from", &http, "--out", "b"];
@@ -146,11 +146,11 @@ async fn a_stopped_node_is_saved_and_damage_is_named() {
     assert_eq!(names(&folder.join("r")), ["new"]);
 
     nothing_used_is_overwritten(&folder, &data).await;
-    assert_eq!(contents(&data_dir), before, "it was only read");
+    assert_eq!(contents(&data_dir), before, "the source directory changed");
 
     damaged_backups(&folder).await;
     damaged_directories(&folder, &data_dir, &before).await;
-    assert_eq!(names(&folder), ["b", "r"], "nothing is left of what failed");
+    assert_eq!(names(&folder), ["b", "r"], "a failed command left files");
     cluster[0].start().await;
     assert_eq!(cluster[0].get("/api/keys/k99").await.text(), "y");
 }
@@ -222,12 +222,12 @@ async fn damaged_backups(folder: &Path) {
     let with_more = [&good[..], b"more"].concat();
     for (what, bytes) in [
         ("empty", Vec::new()),
-        ("a part of the head", good[..3].to_vec()),
+        ("a truncated header", good[..3].to_vec()),
         ("half of it", good[..good.len() / 2].to_vec()),
         ("all but a byte", good[..good.len() - 1].to_vec()),
         ("a flipped bit", flipped(good.len() / 2)),
         ("a flipped bit at the end", flipped(good.len() - 1)),
-        ("more than it", with_more),
+        ("trailing bytes", with_more),
         ("a text", b"this is no backup at all".to_vec()),
     ] {
         let bad = folder.join("bad");
@@ -287,9 +287,10 @@ async fn the_doctor_says_what_is_wrong_and_ends_so() {
         assert_ne!(verdict(&found, what).0, "FAIL", "{found:#?}");
     }
     assert!(verdict(&found, "disk sync").1.contains("p99"), "{found:#?}");
-    assert_eq!(names(folder.path()), [""; 0], "nothing was made");
+    assert_eq!(names(folder.path()), [""; 0], "doctor created files");
 
-    // Discovery prerequisites are checked when discovery is requested. `localhost` always works here.
+    // Discovery prerequisites are checked when discovery is requested. `localhost` always works
+    // here.
     let search = [
         "doctor",
         "--json",

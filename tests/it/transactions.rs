@@ -225,7 +225,7 @@ async fn transactions_hold_against_locks() {
         transact(node, &body(&first["token"])).await["succeeded"],
         false
     );
-    // The header guards the whole transaction: a failed guard is an error.
+    // `Conclave-Lock` fences the whole transaction: an outdated token is an error.
     let guarded = |token: &Value| {
         Request::post(
             "/api/txn",

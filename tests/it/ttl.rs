@@ -90,11 +90,11 @@ async fn another_put_takes_the_time_away_or_begins_it_anew() {
         .expect_status(200);
     assert!(
         began.elapsed() < Duration::from_secs(1),
-        "too slow to say anything"
+        "inconclusive: the writes took longer than the TTL"
     );
     wait_gone(&cluster[2], "gone", Duration::from_secs(1) + LATE).await;
     wait_for(
-        "more than the first time",
+        "the original TTL has passed",
         Duration::from_secs(10),
         async || {
             let passed = began.elapsed();
@@ -128,7 +128,7 @@ async fn a_time_to_live_has_its_limits() {
         let request = Request::put("/api/keys/k", "x").header("ttl", ttl);
         assert_problem(&node.send(&request).await, 400, "invalid_argument");
     }
-    assert!(!exists(node, "k").await, "a bad time was taken");
+    assert!(!exists(node, "k").await, "an invalid TTL was accepted");
     for ttl in ["1s", "1000ms", &format!("{year}s")] {
         let answer = node.put(&format!("/api/keys/k?ttl={ttl}"), "x").await;
         assert!(matches!(answer.status, 200 | 201), "{ttl}: {answer:?}");
@@ -168,7 +168,7 @@ async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
         let follower = (leader + 1 + round % 2) % 3;
         begun(&keys, 40).await;
         cluster[leader].start().await;
-        // This node may have become the leader.
+        // Count this kill as an outage too, because the follower may have become the leader.
         outages.begin();
         cluster[follower].kill();
         takes_writes(&cluster[leader]).await;
@@ -203,7 +203,7 @@ async fn takes_writes(node: &TestNode) {
     .await;
 }
 
-/// Waits until `more` additional keys have been started.
+/// Waits until the load has started creating `more` additional keys.
 async fn begun(keys: &TtlKeys, more: usize) {
     let goal = keys.started() + more;
     wait_for("further keys", Duration::from_secs(30), async || {

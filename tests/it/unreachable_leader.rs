@@ -8,7 +8,7 @@ use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::faults::links::DialRule;
 use conclave_tests::said::measured;
 
-/// Longest time without writes through a follower.
+/// Timeout for writes to succeed through the followers again.
 const GO_ON_WITHIN: Duration = Duration::from_secs(5);
 
 async fn write_through_followers(dials: DialRule) {

@@ -13,7 +13,8 @@ use tokio::net::TcpStream;
 
 /// Timeout for the next waiter to get the lock.
 const LOST_WITHIN: Duration = Duration::from_secs(25);
-/// A lock lost sooner than this was not lost by timeout: `TCP_USER_TIMEOUT` is 10 s.
+/// Minimum time until the lock is lost. `TCP_USER_TIMEOUT` is 10 s, so an earlier loss means that
+/// the node saw the connection close.
 const SILENCE: Duration = Duration::from_secs(5);
 const GRANTED_WITHIN: Duration = Duration::from_secs(10);
 
@@ -42,7 +43,7 @@ async fn a_lock_client_that_vanishes_loses_its_lock_to_the_next_one() {
         let granted = next.send(&request).await.expect("an answer");
         (granted, Instant::now())
     });
-    wait_for("two who wait", GRANTED_WITHIN, async || {
+    wait_for("two waiters", GRANTED_WITHIN, async || {
         let lock = lock(node).await;
         match lock["next"].as_array().map(Vec::len) {
             Some(2) => Ok(()),
@@ -53,7 +54,7 @@ async fn a_lock_client_that_vanishes_loses_its_lock_to_the_next_one() {
 
     host.vanish();
     let vanished = Instant::now();
-    let (granted, at) = next.await.expect("the one who waits does not panic");
+    let (granted, at) = next.await.expect("the waiter does not panic");
     let took = at.duration_since(vanished);
     let granted = granted.expect_status(200).json();
     assert!(granted["token"].as_u64() > token, "{granted}");
@@ -64,7 +65,7 @@ async fn a_lock_client_that_vanishes_loses_its_lock_to_the_next_one() {
     assert!(took <= LOST_WITHIN, "{took:?}");
     assert!(
         took >= SILENCE,
-        "{took:?}: somebody has told the node that the client is gone"
+        "{took:?}: too early for a timeout, so the node saw the connection close"
     );
     let shown = lock(node).await;
     assert_eq!(shown["holder"]["owner"], "next", "{shown}");
@@ -87,7 +88,10 @@ async fn claim(host: &FarHost, port: u16) -> (RawFeed, String) {
         let read = feed.read(|event| {
             first.get_or_insert(name(event));
         });
-        assert!(read.await.expect("a stream"), "it ended without an event");
+        assert!(
+            read.await.expect("a stream"),
+            "the stream ended without an event"
+        );
     }
     (feed, first.expect("an event"))
 }

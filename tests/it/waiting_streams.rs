@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::locks::{SOON, is_free, page};
 
-/// Longest time until a stream is open, whatever its node waits for.
+/// A stream must open within this time, even while the node is starting or has no leader.
 const OPEN_WITHIN: Duration = Duration::from_secs(3);
 /// Timeout for formation or an election, and for pending requests to proceed.
 const LED_WITHIN: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ fn claim(name: &str) -> Request {
     Request::get(&format!("/api/locks/{name}")).header("Accept", "text/event-stream")
 }
 
-/// Opens a stream as an `EventSource` does, and returns it with the time that this took.
+/// Opens a stream as an `EventSource` does, and checks that it opens within `OPEN_WITHIN`.
 async fn open(node: &TestNode, request: &Request) -> EventStream {
     let began = Instant::now();
     let stream = EventStream::expect_open(&node.http_address(), request).await;
@@ -156,7 +156,7 @@ async fn without_a_majority_locks_are_waited_for_and_who_leaves_claims_nothing()
     }
     let granted = stays.expect("granted", LED_WITHIN).await.json();
     assert_eq!(claims(alone, "l").await, (granted["session"].clone(), 0));
-    wait_for("nobody holds what was left", SOON, async || {
+    wait_for("the abandoned lock is free", SOON, async || {
         let is_free = is_free(alone, "left").await;
         is_free.then_some(()).ok_or_else(|| "it is held".to_owned())
     })

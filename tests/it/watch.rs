@@ -9,7 +9,7 @@ use conclave_tests::{Cluster, Request, Response, TestNode};
 use serde_json::Value;
 
 pub(crate) const SOON: Duration = Duration::from_secs(5);
-/// `progress` comes every five seconds.
+/// Timeout for a `progress` event, which an idle stream sends every five seconds.
 pub(crate) const IDLE: Duration = Duration::from_secs(9);
 
 pub(crate) async fn open(node: &TestNode, request: &Request) -> EventStream {
@@ -35,7 +35,8 @@ fn is_change(event: &Event) -> bool {
     )
 }
 
-/// Reads `wanted` changes, as (event name, key or lock name, revision, whether the event had an id).
+/// Reads `wanted` changes, as (event name, key or lock name, revision, whether the event had an
+/// id).
 async fn changes(stream: &mut EventStream, wanted: usize) -> Vec<(String, String, u64, bool)> {
     let mut seen = 0;
     let events = stream
@@ -235,7 +236,8 @@ async fn only_the_kinds_and_prefixes_that_are_asked_for_come() {
     }
 }
 
-/// With this many watchers, changes are batched, then filtered and rendered for all watchers together.
+/// With this many watchers, changes are batched, then filtered and rendered for all watchers
+/// together.
 #[tokio::test]
 async fn many_watchers_are_told_everything_in_order_whatever_they_ask_for() {
     const WATCHERS: usize = 120;

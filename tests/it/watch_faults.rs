@@ -34,7 +34,7 @@ fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
         ("b and c", all().prefix("b/").prefix("c/"), Break::Often),
         ("puts", all().types(&["put"]), Break::Often),
         (
-            "what ends",
+            "deletes and expiries",
             all().types(&["delete", "expire"]),
             Break::Often,
         ),
@@ -42,7 +42,7 @@ fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
         ("one key", all().prefix("d/3"), Break::Often),
         ("nothing", all().prefix("e/"), Break::Often),
         (
-            "or the state",
+            "c, snapshot fallback",
             all().prefix("c/").or_snapshot(),
             Break::Often,
         ),
@@ -96,7 +96,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
     for address in &addresses[1..] {
         assert!(
             canon == ReferenceLog::read(address, end).await,
-            "{address} tells another history"
+            "{address} has a different history"
         );
     }
     let mut known = written;

@@ -1,5 +1,5 @@
-//! Watchers that resume too late, on nodes with a short history or an installed snapshot. Every gap is reported, and
-//! the state sent instead of the history matches its revision.
+//! Watchers that resume too late, on nodes with a short history or an installed snapshot. Every gap
+//! is reported, and the state sent instead of the history matches its revision.
 
 use std::time::Duration;
 
@@ -26,9 +26,9 @@ const KEEPS_LITTLE: [&str; 6] = [
     "-snapshot-log-keep",
     "10",
 ];
-/// Acknowledged large writes between two faults: more than the history keeps.
+/// Number of large writes between two faults. Exceeds the retained history.
 const BETWEEN: u64 = 100;
-/// Clients that write as fast as they can while a node is away.
+/// Number of clients that write at full speed while a node is down.
 const FAST: usize = 24;
 const WRITTEN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -36,21 +36,21 @@ fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
     let asked = [
         ("all", all(), Break::Away),
-        ("all or the state", all().or_snapshot(), Break::Away),
+        ("all, or a snapshot", all().or_snapshot(), Break::Away),
         (
-            "a or the state",
+            "a, or a snapshot",
             all().prefix("a/").or_snapshot(),
             Break::Away,
         ),
         (
-            "names or the state",
+            "names, or a snapshot",
             all().names_only().or_snapshot(),
             Break::Away,
         ),
         ("b, slowly", all().prefix("b/"), Break::Slowly),
-        ("stays where it is", all(), Break::Never),
+        ("stays connected", all(), Break::Never),
         (
-            "stays, or the state",
+            "stays connected, or a snapshot",
             all().prefix("c/").or_snapshot(),
             Break::Never,
         ),
@@ -97,15 +97,15 @@ async fn a_gap_is_always_announced() {
         logs.push(watcher.finish(end).await);
     }
 
-    // Keys may have expired meanwhile.
+    // Keys may have expired after `end`, so the reference log must extend further.
     let later = cluster[0].put("/api/keys/z", "x").await;
     let later = later.json()["revision"].as_u64().expect("a revision");
     let witness = witness.finish(later).await;
 
-    assert!(is_whole(&witness), "the witness has missed something");
+    assert!(is_whole(&witness), "the reference watcher had a gap");
     let canon = ReferenceLog::of(witness.changes());
     let mut wrong = check(&witness, &canon, None).violations;
-    // The last put was not made by the writers.
+    // Ignore key `z`, which this test wrote itself.
     let unknown = |what: &&conclave_tests::watch::Violation| !what.what.contains("\"z\"");
     wrong.extend(canon.against(&known).iter().filter(unknown).cloned());
     let (mut gaps, mut resumes, mut states) = (0, 0, 0);
@@ -127,7 +127,10 @@ async fn a_gap_is_always_announced() {
     ));
     let told: Vec<_> = wrong.iter().map(ToString::to_string).collect();
     assert!(told.is_empty(), "{}", told.join("\n"));
-    assert!(gaps > 0 && states > 0, "nobody was late");
+    assert!(
+        gaps > 0 && states > 0,
+        "the run must cover a gap and a snapshot"
+    );
 }
 
 /// Repeatedly takes a node offline until it needs a snapshot. Returns the
@@ -143,7 +146,8 @@ async fn give_snapshots(
     for number in 0..faults {
         written(writers, BETWEEN).await;
         let missed = cluster[victim].status_number("last_log_index").await;
-        // A paused node resumes with its watchers still connected, but without the entries it missed.
+        // A paused node resumes with its watchers still connected, but without the entries it
+        // missed.
         let stopped = number % 2 == 0;
         if stopped {
             cluster[victim].pause();
@@ -174,7 +178,7 @@ fn count(log: &WatcherLog, wanted: impl Fn(&Message) -> bool) -> usize {
     messages.filter(|message| wanted(message)).count()
 }
 
-/// Writes until the others no longer have the log that a node has missed.
+/// Writes until the other nodes have purged the log entries that `victim` needs.
 async fn purge(cluster: &Cluster, victim: usize, missed: u64, seed: u64) -> Vec<WriteIntent> {
     let others: Vec<_> = (0..3).filter(|node| *node != victim).collect();
     let addresses = cluster.addresses_of(&others);

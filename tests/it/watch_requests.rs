@@ -36,7 +36,7 @@ async fn a_stream_begins_at_once_with_hello() {
         assert_eq!(head.expect_header("x-accel-buffering"), "no");
         assert_eq!(head.header("content-encoding"), None);
         let SseItem::Event(hello) = stream.next(Duration::from_secs(1)).await else {
-            panic!("nothing at once from {}", node.name());
+            panic!("no immediate event from {}", node.name());
         };
         let body = hello.json();
         // The `hello` event provides a resume point before any change occurs.
@@ -156,7 +156,8 @@ async fn a_watcher_that_leaves_is_forgotten() {
     .await;
 }
 
-/// Happens after a restore from backup: a client waiting for the future revision would miss earlier changes.
+/// After a restore from backup, a client's resume point can be ahead of the cluster. Waiting for
+/// that revision would silently skip all changes before it.
 #[tokio::test]
 async fn a_place_that_the_cluster_has_not_come_to_is_refused() {
     let cluster = Cluster::start().await;

@@ -1,4 +1,5 @@
-//! Sends requests and records what clients rely on in each response: status, headers, error code and JSON shape.
+//! Sends requests and records what clients rely on in each response: status, headers, error code
+//! and JSON shape.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -27,7 +28,8 @@ const UNSETTLED: [&str; 5] = [
     r#""disk":null"#,
 ];
 
-/// A request as (method and target, headers, body). `{name}` is a placeholder for an earlier response's value.
+/// A request as (method and target, headers, body). `{name}` is a placeholder for an earlier
+/// response's value.
 pub(crate) type RequestSpec = (&'static str, &'static str, &'static str);
 
 /// Response shapes, keyed by request.
@@ -79,7 +81,7 @@ impl Answers {
         let earlier = self.facts.insert(at, facts.into());
         assert!(
             earlier.is_none(),
-            "{line} is asked twice: it needs another key"
+            "{line} is recorded twice: vary its target, headers or body"
         );
     }
 
@@ -119,7 +121,6 @@ impl Answers {
         self.add(ask, facts);
     }
 
-    /// Sends several requests, one after the other.
     pub(crate) async fn ask_all(&mut self, node: &TestNode, asks: &[RequestSpec]) {
         for ask in asks {
             self.ask(node, *ask).await;
@@ -213,13 +214,12 @@ impl Answers {
         self.facts.insert(at.to_owned(), facts);
     }
 
-    /// Returns all recorded facts.
     pub(crate) fn into_facts(self) -> RecordedFacts {
         self.facts
     }
 }
 
-/// Returns `"N"` for `"17"`.
+/// Replaces each run of digits with `N`, so that `"17"` becomes `"N"`.
 fn without_digits(tag: &str) -> String {
     let mut form = String::new();
     for c in tag.chars() {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::recording::{self, RecordedFacts};
 use crate::shape::Shape;
 
-/// Longest run of a command, on a busy machine.
+/// Timeout for one command, on a busy machine.
 pub(crate) const DONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Command lines as recorded. `{http}`, `{raft}` and `{data}` are a node's
@@ -197,9 +197,9 @@ impl LoopbackNetwork {
         let network = Path::new("/var/run/netns").join(&self.name);
         // A process inherits the network namespace of the thread that spawns it.
         let inside = || {
-            let network = File::open(network).expect("the name of the network");
+            let network = File::open(network).expect("the namespace file");
             move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
-                .expect("root may do it");
+                .expect("permission to enter the namespace");
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build();

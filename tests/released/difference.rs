@@ -10,13 +10,13 @@ use toml::de::{DeTable, DeValue};
 
 use crate::shape::Shape;
 
-/// Facts whose value is a shape.
+/// Names of the fields that hold a JSON shape rather than a literal value.
 const SHAPES: [&str; 2] = ["json", "data"];
 
 /// One difference from the released behaviour.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Difference {
-    /// The request, the command or the name.
+    /// The request, command or name whose behaviour differs.
     pub(crate) at: String,
     /// The released value and the current value.
     pub(crate) change: String,
@@ -41,7 +41,7 @@ impl AllowedChange {
         for (name, entries) in file.get_ref() {
             let name: &str = name.get_ref();
             if !known.contains(&name) {
-                return Err(format!("`{name}` is no recording; there are {known:?}"));
+                return Err(format!("`{name}` is not a recording; use one of {known:?}"));
             }
             let entries = entries.get_ref().as_array();
             let entries = entries.ok_or_else(|| format!("an entry begins with [[{name}]]"))?;
@@ -193,7 +193,7 @@ impl fmt::Display for DiffReport {
         if !unwanted.is_empty() {
             writeln!(
                 f,
-                "{} differences from what is released. Whoever uses it would notice: keep it as it was, or \
+                "{} differences from the release would affect users. Restore the behaviour, or \
                  add the entry to tests/released/changes.toml with the reason.",
                 unwanted.len()
             )?;
@@ -208,7 +208,7 @@ impl fmt::Display for DiffReport {
         for AllowedChange { at, change } in stale {
             writeln!(
                 f,
-                "\ntests/released/changes.toml: there is no such difference any more, take it out of \
+                "\ntests/released/changes.toml: there is no such difference any more; remove it from \
                  `{recording}`: at `{at}`, change `{change}`"
             )?;
         }

@@ -1,9 +1,9 @@
-//! Data directories and a backup of a three-node cluster, written by a released
-//! server. The server under test must read them without loss.
+//! Data directories and a backup of a three-node cluster, written by a released server. The server
+//! under test must read them without loss.
 //!
-//! The directories store the members' Raft addresses, which cannot all change at once. So each node
-//! has a fixed, otherwise unused address in 127.0.0.0/8, and only one such cluster runs at a time.
-//! HTTP addresses change on every start.
+//! The directories store the members' Raft addresses. So each node has a fixed, otherwise unused
+//! Raft address in 127.0.0.0/8, and only one such cluster runs at a time. HTTP addresses change on
+//! every start.
 
 use std::fs;
 use std::io;
@@ -101,9 +101,10 @@ fn path(path: &Path) -> String {
     path.to_str().expect("plain characters").to_owned()
 }
 
-/// Waits for the expiry of a key that had a few seconds of TTL left when the directories were saved.
+/// Waits for the expiry of a key that had a few seconds of TTL left when the directories were
+/// saved.
 async fn wait_expired(node: &TestNode) {
-    wait_for("the deadline of a key", SOON, async || {
+    wait_for("the key's expiry", SOON, async || {
         let read = node.get("/api/keys/short-lived").await;
         match read.status {
             404 => Ok(()),

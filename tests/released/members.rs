@@ -1,4 +1,5 @@
-//! Routes that need several nodes: membership changes, leadership transfer and a follower's leader hints.
+//! Routes that need several nodes: membership changes, leadership transfer and a follower's leader
+//! hints.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -61,7 +62,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     answers.into_facts()
 }
 
-/// Returns whether a status is of a class, such as 2 for 2xx.
+/// Returns a predicate that matches a status class, such as 2 for 2xx.
 fn is(class: u16) -> impl Fn(&Response) -> bool {
     move |response| response.status / 100 == class
 }
@@ -162,7 +163,8 @@ async fn shrink(cluster: &Cluster, answers: &mut Answers) {
     answers.ask_until(&cluster[2], leave, is(2)).await;
 }
 
-/// Removal requests with their expected status class. During another membership change, 409 replaces 2xx.
+/// Promotion and removal requests with their expected status class. They are retried, because a
+/// membership change in progress causes 409.
 const REMOVALS: &[(RequestSpec, u16)] = &[
     (
         (

@@ -1,4 +1,4 @@
-//! Names, types and labels of what `/metrics` shows.
+//! Names, types and labels of the metrics at `/metrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ fn read(page: &str, metrics: &mut BTreeMap<String, MetricShape>) {
     }
 }
 
-/// Returns the names in `a="1",b="x,y"} 7`.
+/// Returns the label names in text such as `a="1",b="x,y"} 7`.
 fn label_names(text: &str) -> Vec<String> {
     // Splitting at quotes makes every second part a label value; skip those.
     let outside = text.split('"').step_by(2);

@@ -12,7 +12,7 @@ use crate::commands::DONE_WITHIN;
 use crate::recording::{self, RecordedFacts};
 
 const COMMANDS: [&str; 6] = ["", "config", "doctor", "backup", "restore", "recover"];
-/// The table of error codes, from the root of the repository.
+/// Source file that defines the error codes, relative to the repository root.
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
@@ -43,7 +43,7 @@ const SETTINGS: [(&str, &str); 24] = [
     ("data-dir", r#""elsewhere""#),
 ];
 
-/// The variables of consens.
+/// Valid and invalid combinations of the environment variables kept for compatibility with consens.
 const OF_CONSENS: [&[(&str, &str)]; 5] = [
     &[("PORT", "3000")],
     &[("PORT", "none")],
@@ -110,14 +110,15 @@ fn variables_in(help: &str) -> impl Iterator<Item = (String, Value)> {
     names.map(|name| (name.to_owned(), Value::Null))
 }
 
-/// Passes each setting by file, variable and flag, and returns the values that `conclave config` reports.
+/// Passes each setting by file, variable and flag, and returns the values that `conclave config`
+/// reports.
 async fn settings(folder: &Path) -> Value {
     let mut facts = Map::new();
     for (key, value) in SETTINGS {
         let text = value.replace(['[', ']', '"', ' '], "");
         fs::write(folder.join("n.toml"), format!("{key} = {value}\n")).expect("a file");
         let variable = format!("CONCLAVE_{}", key.replace('-', "_").to_uppercase());
-        // The only switch that takes no value.
+        // `-leave-on-stop` is the only flag here that takes no value.
         let flag = match key {
             "leave-on-stop" => format!("-{key}"),
             _ => format!("-{key}={text}"),
@@ -140,7 +141,7 @@ async fn settings(folder: &Path) -> Value {
     facts.into()
 }
 
-/// Checks that no setting is left out of what is recorded.
+/// Checks that `SETTINGS` covers every setting that `conclave config` prints.
 fn assert_complete(printed: &str) {
     let lines = printed.lines().map(|line| line.trim_start_matches("# "));
     let keys = lines.filter_map(|line| line.split_once(" =").map(|(key, _)| key));
@@ -165,15 +166,15 @@ fn effect(exit: &Exit, key: &str) -> Value {
     }
 }
 
-/// Returns each error code with its status. No command prints them, so they are read from the source. Recording uses
-/// the source of the recorded commit.
+/// Returns each error code with its status. No command prints them, so they are read from the
+/// source. Recording uses the source of the recorded commit.
 fn error_codes() -> Value {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
     let root = root.expect("the repository");
     let text = match recording::target() {
         None => fs::read_to_string(root.join(ERRORS)).expect(ERRORS),
         Some((_, commit)) => {
-            // The file was in another folder in 0.1.0.
+            // The wildcard also matches the file's location in 0.1.0.
             let file = "shared/src/*error.rs";
             let git = Command::new("git")
                 .current_dir(root)
@@ -185,7 +186,7 @@ fn error_codes() -> Value {
         }
     };
     let codes = read_error_codes(&text);
-    assert!(codes.len() > 20, "{ERRORS} has another form: {codes:?}");
+    assert!(codes.len() > 20, "cannot parse {ERRORS}: {codes:?}");
     codes.into()
 }
 

@@ -10,7 +10,7 @@ use crate::difference::{AllowedChange, compare, judge};
 
 /// Environment variable that enables recording and names the output folder.
 const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
-/// The commit of the server that is recorded.
+/// Environment variable that names the commit of the server being recorded.
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
 /// The recording names. Each has a file, and a list in `changes.toml`.
 const RECORDINGS: [&str; 5] = ["routes", "members", "commands", "names", "directories"];
@@ -18,7 +18,7 @@ const CHANGES: &str = include_str!("changes.toml");
 /// Preferred maximum line length in a recording.
 const WIDTH: usize = 150;
 
-/// Facts, keyed by subject.
+/// Observed behaviour ("facts"), keyed by request, command or name.
 pub(crate) type RecordedFacts = Map<String, Value>;
 
 /// Returns the folder of the recordings.

@@ -1,7 +1,7 @@
-//! The shape of JSON: which fields there are and of which types, at any depth, without any value.
+//! The shape of a JSON value: its field names and types at every depth, without the values.
 //!
-//! As it is recorded: `"string"`, `"integer|null"`, `{"name": …, "only_at_times?": …}`, `["integer"]`. An
-//! array has one shape for all its elements: the union of their fields and types.
+//! Examples of recorded shapes: `"string"`, `"integer|null"`, `{"name": …, "optional?": …}`,
+//! `["integer"]`. An array has one shape for all its elements: the union of their fields and types.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,7 +120,7 @@ impl Shape {
         *self != Self::default()
     }
 
-    /// Returns whether a type was seen: `null` and empty arrays show none.
+    /// Returns false if the only samples were `null`, or there were none, as in an empty array.
     fn has_type(&self) -> bool {
         let scalar = self.scalars.iter().any(|kind| kind != NULL);
         scalar || self.object.is_some() || self.elements.is_some()

@@ -11,7 +11,8 @@ use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
 use crate::{lock_checks, watch_checks};
 
-/// Checks the clients' records against the final states and the committed log. Returns the violations.
+/// Checks the clients' records against the final states and the committed log. Returns the
+/// violations.
 pub(crate) fn check(
     notes: &Notes,
     views: &BTreeMap<NodeId, StateView>,
@@ -36,7 +37,7 @@ pub(crate) fn check(
     wrong.extend(as_the_log_says(view, history));
     wrong.extend(lock_checks::check(&notes.locks, history));
     let watched = notes.watched.iter().enumerate();
-    // A claim may still expire while the watchers receive the last changes of this state.
+    // Check the watchers only up to this index: a lock claim may still expire after it.
     let last = view.applied_index;
     wrong.extend(
         watched.filter_map(|(number, watched)| watch_checks::check(number, watched, history, last)),
@@ -49,7 +50,7 @@ fn as_the_log_says(view: &StateView, history: &CommitHistory) -> Vec<String> {
     let mut wrong = history.wrong.clone();
     let index = view.applied_index;
     if history.hash_at(index) != Some(view.hash()) {
-        wrong.push(format!("the state at {index} is not what the log comes to"));
+        wrong.push(format!("the state at {index} differs from a log replay"));
     }
     wrong
 }
@@ -89,7 +90,7 @@ fn counted_once(notes: &Notes, view: &StateView) -> Vec<String> {
         let counted = notes.counted.get(counter).copied().unwrap_or(0);
         let open = notes.open_counts.get(counter).copied().unwrap_or(0);
         let right = (counted..=counted + open).contains(&value);
-        (!right).then(|| format!("{counter} is {value}: {counted} counted and {open} open"))
+        (!right).then(|| format!("{counter} is {value}: {counted} applied, {open} unknown"))
     };
     COUNTERS.iter().filter_map(judge).collect()
 }
@@ -107,8 +108,8 @@ fn known_at(events: &[&RegisterOp], moment: Instant) -> u64 {
     known.map(|event| proves(event.saw)).max().unwrap_or(0)
 }
 
-/// Revisions order all writes. So a register is linearizable if no linearizable read returns a revision older than one
-/// observed before the read began.
+/// Revisions order all writes. So a register is linearizable if no linearizable read returns a
+/// revision older than one observed before the read began.
 fn fresh_reads(events: &[&RegisterOp]) -> Vec<String> {
     let judge = |event: &&&RegisterOp| {
         let Observation::Read {
@@ -121,7 +122,7 @@ fn fresh_reads(events: &[&RegisterOp]) -> Vec<String> {
         let stale = level != ReadLevel::Stale && revision < known;
         stale.then(|| {
             format!(
-                "stale {level} read of `{}` on node {}: {revision}, and {known} was known",
+                "stale {level} read of `{}` on node {}: revision {revision} after {known} was seen",
                 event.key, event.node
             )
         })

@@ -25,7 +25,7 @@ pub(crate) enum Sabotage {
     Nothing,
     /// A restarted leader resumes leadership without an election.
     LeaderRestore,
-    /// A restarted voter does not wait for the lease that it may have granted.
+    /// A restarted voter votes before the leader lease that it may have granted has expired.
     NoSilence,
     /// The view reports an applied index that is too high by one.
     AppliedAhead,
@@ -105,7 +105,8 @@ pub(crate) struct SimPlan {
     pub(crate) size: u64,
     /// Number of changes that a node retains; `None` means the production default.
     pub(crate) kept: Option<usize>,
-    /// The round-trip setting that is rolled out node by node. The first node starts with it.
+    /// The `-round-trip` setting to roll out. Node 1 starts with it; other nodes adopt it when they
+    /// restart.
     pub(crate) round_trip: Duration,
     pub(crate) sabotage: Sabotage,
 }
@@ -128,7 +129,7 @@ fn options(round_trip: Duration) -> RaftOptions {
 }
 
 impl SimCluster {
-    /// Starts a cluster of nodes that know each other.
+    /// Starts all nodes and initialises the cluster with them as voters.
     pub(crate) async fn start(plan: SimPlan) -> Self {
         let cluster = Self {
             network: Network::default(),
@@ -155,8 +156,11 @@ impl SimCluster {
             cluster.boot(*id).await;
         }
         let members: BTreeMap<_, _> = cluster.ids.iter().map(|id| (*id, member(*id))).collect();
-        let first = cluster.network.process(cluster.ids[0]).expect("it runs");
-        first.raft.initialize(members).await.expect("it is empty");
+        let first = cluster
+            .network
+            .process(cluster.ids[0])
+            .expect("node 1 runs");
+        first.raft.initialize(members).await.expect("an empty log");
         cluster
     }
 
@@ -233,7 +237,7 @@ impl SimCluster {
 
     fn config(&self, options: &RaftOptions) -> openraft::Config {
         let mut config = openraft_config("simulation", options).expect("good settings");
-        // Use steps small enough to occur in a short run.
+        // Purge in small batches, so that purges occur in a short run.
         config.purge_batch_size = 16;
         if self.plan.sabotage == Sabotage::LeaderRestore {
             config.enable_leader_restore = Some(true);
@@ -254,13 +258,13 @@ impl SimCluster {
         }
         self.network.end_connections(id, &self.ids);
         if let Some(process) = process {
-            // Only the tasks of the process remain.
+            // The process is already cut off from disk and network; this only stops its tasks.
             drop(process.raft.shutdown().await);
         }
     }
 
-    /// Drops all processes and returns a handle to check that they were freed. The network and the processes form a
-    /// reference cycle, which would otherwise leak.
+    /// Drops all processes and returns a handle to check that they were freed. The network and the
+    /// processes form a reference cycle, which would otherwise leak.
     pub(crate) fn end(&self) -> WeakNet {
         for id in &self.ids {
             drop(self.network.stop(*id));

@@ -1,7 +1,7 @@
 //! A simulated disk. A crash may lose any suffix of the unsynced writes.
 //!
-//! Like the real log, it is one ordered stream of writes with one sync at a time. A sync covers everything written
-//! before it began.
+//! Like the real log, it is one ordered stream of writes with one sync at a time. A sync covers
+//! everything written before it began.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -109,7 +109,8 @@ impl SimDisk {
         })))
     }
 
-    /// Invalidates the running process's handle. Keeps the synced writes and a prefix of the unsynced ones.
+    /// Invalidates the running process's handle. Keeps the synced writes and a prefix of the
+    /// unsynced ones.
     pub(crate) fn crash(&self) {
         let mut inner = self.0.lock();
         let survives = random::below(inner.pending.len() as u64 + 1) as usize;
@@ -161,7 +162,8 @@ impl DiskLog {
     }
 }
 
-/// Returns the duration of a sync. During fault injection, some syncs take several heartbeat intervals.
+/// Returns the duration of a sync. During fault injection, some syncs take several heartbeat
+/// intervals.
 fn sync_micros(is_calm: bool) -> u64 {
     match random::below(BUSY_ONE_OF) {
         0 if !is_calm => random::below(800_000),

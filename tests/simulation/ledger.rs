@@ -1,8 +1,8 @@
 //! The complete committed log, including purged entries, and the result of applying it.
 //!
-//! Each disk records the entries that its node commits. This checks that no two nodes commit different entries at one
-//! index (Raft paper, State Machine Safety). After the run, the real state machine replays the log to find each entry's
-//! changes.
+//! Each disk records the entries that its node commits. This checks that no two nodes commit
+//! different entries at one index (Raft paper, State Machine Safety). After the run, the real state
+//! machine replays the log to find each entry's changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use futures::stream;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
-/// Entries to apply before collecting their changes. Must be below the retention limit.
+/// Entries to apply before collecting their changes. Must be below the number that `Events`
+/// retains.
 const STEP: usize = 1_000;
 /// Number of final entries whose digests are kept, since a node may be at any of them.
 const LAST: usize = 32;
@@ -41,7 +42,7 @@ impl Ledger {
                 continue;
             };
             if known.log_id != entry.log_id {
-                let what = format!("committed: {} as well as {}", known.log_id, entry.log_id);
+                let what = format!("conflicting commits: {} and {}", known.log_id, entry.log_id);
                 inner.wrong.push(what);
             }
         }
@@ -81,7 +82,7 @@ impl CommitHistory {
         let published = machine.published();
         let mut places = (0..).zip(self.entries.keys());
         if let Some((missing, _)) = places.find(|(place, index)| place != *index) {
-            let what = format!("nobody has said that {missing} is committed");
+            let what = format!("no node reported entry {missing} as committed");
             self.wrong.push(what);
             return;
         }
@@ -90,7 +91,7 @@ impl CommitHistory {
         for step in most.chunks(STEP).chain(last.chunks(1)) {
             let step = step.iter().map(|entry| Ok((entry.clone(), None)));
             if let Err(error) = machine.apply(stream::iter(step)).await {
-                self.wrong.push(format!("cannot be applied: {error}"));
+                self.wrong.push(format!("log replay failed: {error}"));
                 return;
             }
             let view = published.read(StateView::clone);

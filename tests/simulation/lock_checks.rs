@@ -1,5 +1,5 @@
-//! Lock invariants. A model, independent of the state machine, replays the committed log and checks each entry's
-//! changes. The clients' observations are then compared with the model.
+//! Lock invariants. A model, independent of the state machine, replays the committed log and checks
+//! each entry's changes. The clients' observations are then compared with the model.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,12 +14,12 @@ use crate::ledger::CommitHistory;
 use crate::lockers::{FencedWrite, LONGEST_TTL_MS, LockNotes, Tenure};
 use crate::workload::PutOutcome;
 
-/// A claim must end within this much log time after its deadline, in milliseconds. Allows for ticks lost in leader
-/// failures, and for the expiry checks that follow.
+/// A claim must end within this much log time (the clock carried by log entries) after its
+/// deadline. Allows for ticks lost in leader failures, and for the expiry checks that follow.
 const LATE_MS: u64 = 1_000;
-/// The most that one step of log time counts towards that limit, in milliseconds: a longer step may have had no leader.
-/// Only log time that the proposer had applied counts, because a leader without a quorum keeps appending but cannot end
-/// claims.
+/// Cap on what one entry adds towards `LATE_MS`, because the cluster may have had no leader during
+/// a longer interval. Only log time that the proposer had applied counts: a leader without a quorum
+/// keeps appending but cannot end claims.
 const STEP_MS: u64 = 100;
 
 /// Checks the lock history and the clients' observations. Returns the violations.
@@ -63,9 +63,9 @@ struct Model {
     now_ms: u64,
     /// Log time of each entry.
     times: BTreeMap<u64, u64>,
-    /// Log time up to which a proposer had applied.
+    /// Log time of the newest entry that any proposer had applied when it proposed.
     known_ms: u64,
-    /// How far the newest entry advanced `known_ms`, after capping.
+    /// How far the newest entry advanced `known_ms`, capped at `STEP_MS`.
     step_ms: u64,
     lines: BTreeMap<LockName, ModelLock>,
     claims: BTreeMap<SessionId, ModelClaim>,
@@ -93,7 +93,7 @@ impl Model {
             self.renew(&command.op);
             self.check_guard(index, command, changes);
         } else if let Some(changes) = changes {
-            self.complain(index, &format!("a repetition has changed {changes:?}"));
+            self.complain(index, &format!("a duplicate request changed {changes:?}"));
         }
         for change in changes.into_iter().flat_map(|set| &set.changes) {
             if let Change::Lock(change) = change
@@ -158,7 +158,7 @@ impl Model {
         if holds != changes.is_some() {
             let what = match holds {
                 true => format!("a write of the holder was refused: {command:?}"),
-                false => format!("the lock is {holder:?}'s, and applied was {command:?}"),
+                false => format!("holder {holder:?}, but a wrong token wrote: {command:?}"),
             };
             self.complain(index, &what);
         }
@@ -184,18 +184,18 @@ impl Model {
             LockChangeKind::Granted => self.grant(index, command, change),
             LockChangeKind::Left => {
                 let place = line.queue.iter().position(|waiter| *waiter == session);
-                line.queue.remove(place.ok_or("it does not wait")?);
-                let claim = self.claims.remove(&session).ok_or("it has no claim")?;
+                line.queue.remove(place.ok_or("the session is not queued")?);
+                let claim = self.claims.remove(&session).ok_or("unknown session")?;
                 match releases(&command.op, change) || is_due(&claim) {
                     true => Ok(()),
-                    false => Err("its place was taken away"),
+                    false => Err("a waiter was dropped without release or expiry"),
                 }
             }
             LockChangeKind::Released | LockChangeKind::Expired => {
-                let (holder, token) = line.holder.take().ok_or("nobody holds it")?;
-                let claim = self.claims.remove(&session).ok_or("it has no claim")?;
+                let (holder, token) = line.holder.take().ok_or("the lock has no holder")?;
+                let claim = self.claims.remove(&session).ok_or("unknown session")?;
                 if holder != session || change.token != Some(token) {
-                    return Err("somebody else holds it");
+                    return Err("the session or token is not the holder's");
                 }
                 let is_right = match change.kind {
                     LockChangeKind::Expired => is_due(&claim),
@@ -203,10 +203,10 @@ impl Model {
                 };
                 match is_right {
                     true => Ok(()),
-                    false => Err("its time was not over, or it has not given it back"),
+                    false => Err("the claim ended before its deadline or without a release"),
                 }
             }
-            LockChangeKind::Broken => Err("nobody breaks locks here"),
+            LockChangeKind::Broken => Err("no simulated client forces a release"),
         }
     }
 
@@ -224,7 +224,7 @@ impl Model {
             ..
         } = &command.op
         else {
-            return Err("nobody has claimed it");
+            return Err("the command makes no new claim");
         };
         let claim = ModelClaim {
             lock: lock.clone(),
@@ -235,7 +235,7 @@ impl Model {
         self.claims.insert(change.session, claim);
         match change.session == SessionId(index) && *lock == change.lock {
             true => Ok(()),
-            false => Err("it is another's claim"),
+            false => Err("the session or lock does not match the command"),
         }
     }
 
@@ -247,24 +247,24 @@ impl Model {
         change: &ClaimChange,
     ) -> Result<(), &'static str> {
         let line = self.lines.entry(change.lock.clone()).or_default();
-        let token = change.token.ok_or("without a token")?;
+        let token = change.token.ok_or("a grant without a token")?;
         if line.holder.replace((change.session, token)).is_some() {
-            return Err("two hold it");
+            return Err("the lock has two holders");
         }
         if token <= line.newest_token {
-            return Err("its token is not above the one before");
+            return Err("the token is not above the previous token");
         }
         line.newest_token = token;
         self.grants.insert((token, change.session));
         match line.queue.pop_front() {
             None => self.enter(index, command, change),
             Some(first) if first == change.session => {
-                let claim = self.claims.get_mut(&first).ok_or("it has no claim")?;
+                let claim = self.claims.get_mut(&first).ok_or("unknown session")?;
                 claim.deadline_ms = self.now_ms + claim.ttl_ms;
                 claim.overdue_ms = 0;
                 Ok(())
             }
-            Some(_) => Err("somebody else was the first to wait"),
+            Some(_) => Err("another session was the first to wait"),
         }
     }
 
@@ -285,12 +285,12 @@ impl Model {
         }
         for session in late {
             let claim = self.claims.remove(&session);
-            let what = format!("at log time {now_ms} there is {session}: {claim:?}");
+            let what = format!("at log time {now_ms}, overdue session {session}: {claim:?}");
             self.complain(index, &what);
         }
         let waited_for = |line: &ModelLock| line.holder.is_none() && !line.queue.is_empty();
         if self.lines.values().any(waited_for) {
-            self.complain(index, "nobody holds what somebody waits for");
+            self.complain(index, "a free lock has waiters");
         }
     }
 
@@ -298,7 +298,7 @@ impl Model {
     fn finish(&mut self) -> Vec<String> {
         let short = |claim: &&ModelClaim| claim.ttl_ms <= LONGEST_TTL_MS;
         if let Some(claim) = self.claims.values().find(short) {
-            let what = format!("locks: {claim:?} is left in the end");
+            let what = format!("locks: {claim:?} never expired");
             self.wrong.push(what);
         }
         std::mem::take(&mut self.wrong)
@@ -321,11 +321,11 @@ fn told_of_grants(notes: &LockNotes, model: &Model) -> Vec<String> {
     let grants = notes.grants.iter();
     let wrong = grants.filter(|grant| !model.grants.contains(grant));
     wrong
-        .map(|(token, session)| format!("locks: {session} was told that it has token {token}"))
+        .map(|(token, session)| format!("locks: {session} received the ungranted token {token}"))
         .collect()
 }
 
-/// No two clients can be certain to hold a lock at one moment of real time.
+/// The real-time intervals in which clients were certain to hold a lock must not overlap.
 fn one_at_a_time(tenures: &[Tenure]) -> Vec<String> {
     let mut tenures: Vec<_> = tenures.iter().filter(|one| one.from < one.until).collect();
     tenures.sort_by_key(|tenure| (tenure.lock, tenure.from));
@@ -337,7 +337,9 @@ fn one_at_a_time(tenures: &[Tenure]) -> Vec<String> {
             && last.token != tenure.token
             && tenure.from < last.until
         {
-            wrong.push(format!("locks: held at one time: {last:?} and {tenure:?}"));
+            wrong.push(format!(
+                "locks: overlapping holders: {last:?} and {tenure:?}"
+            ));
         }
         let is_longer = |last: &Tenure| last.lock != tenure.lock || last.until < tenure.until;
         if last.is_none_or(is_longer) {
@@ -365,7 +367,7 @@ fn guarded_write(guarded: &FencedWrite, history: &CommitHistory) -> Option<Strin
         PutOutcome::Not => !history.changes.values().any(|entry| puts(entry.set())),
         PutOutcome::Open => true,
     };
-    (!right).then(|| format!("locks: not what the history says: {guarded:?}"))
+    (!right).then(|| format!("locks: a write's outcome contradicts the log: {guarded:?}"))
 }
 
 #[cfg(test)]
@@ -404,7 +406,7 @@ mod tests {
 
     #[test]
     fn a_second_holder_is_noticed() {
-        assert_wrong("two hold it", |history| {
+        assert_wrong("the lock has two holders", |history| {
             history.alter(EXPIRY, |set| {
                 set.changes.retain(|change| {
                 !matches!(change, Change::Lock(change) if change.kind == LockChangeKind::Expired)
@@ -433,7 +435,7 @@ mod tests {
 
     #[test]
     fn a_release_by_somebody_else_is_noticed() {
-        assert_wrong("has not given it back", |history| {
+        assert_wrong("without a release", |history| {
             let by = Release::Claim {
                 session: Some(SessionId(1)),
                 token: None,
@@ -445,13 +447,13 @@ mod tests {
 
     #[test]
     fn a_claim_that_ends_too_early_or_too_late_is_noticed() {
-        assert_wrong("its time was not over", |history| {
+        assert_wrong("before its deadline", |history| {
             history.command(EXPIRY).log_time_ms = 1_899;
         });
-        assert_wrong("at log time 1900 there is 1:", |history| {
+        assert_wrong("at log time 1900, overdue session 1:", |history| {
             history.changes.remove(&EXPIRY);
         });
-        assert_wrong("at log time 2900 there is 1:", |history| {
+        assert_wrong("at log time 2900, overdue session 1:", |history| {
             // Many commands without a tick.
             history.changes.remove(&EXPIRY);
             let mut command = history.command(EXPIRY).clone();
@@ -462,18 +464,18 @@ mod tests {
                 history.write(index, command.clone());
             }
         });
-        assert_wrong("is left in the end", |history| {
+        assert_wrong("never expired", |history| {
             history.entries.remove(&LAST);
             history.changes.remove(&LAST);
         });
-        assert_wrong("nobody holds what", |history| {
+        assert_wrong("a free lock has waiters", |history| {
             history.alter(EXPIRY, |set| drop(set.changes.pop()));
         });
     }
 
     #[test]
     fn a_write_under_an_old_token_is_noticed_and_so_is_the_refusal_of_one_under_the_newest() {
-        assert_wrong("and applied was", |history| {
+        assert_wrong("a wrong token wrote", |history| {
             let written = history.changes[&WRITTEN].clone();
             history.changes.insert(REFUSED, written);
         });

@@ -1,5 +1,6 @@
-//! Lock clients. They acquire locks with or without queueing, then renew, release or let their claims expire. They
-//! write with current and outdated fencing tokens, and record when they were certain to hold a lock.
+//! Lock clients. They acquire locks with or without queueing, then renew, release or let their
+//! claims expire. They write with current and outdated fencing tokens, and record when they were
+//! certain to hold a lock.
 
 use std::time::{Duration, Instant};
 
@@ -49,7 +50,7 @@ pub(crate) struct LockNotes {
     pub(crate) guarded: Vec<FencedWrite>,
 }
 
-/// A client of locks.
+/// A simulated client that competes for locks.
 pub(crate) struct Locker {
     client: SimClient,
     end: Instant,
@@ -137,14 +138,14 @@ impl Locker {
                     return self.use_it(held).await;
                 }
                 Outcome::LockQueued { session, .. } => match random::below(6) {
-                    // The queue position is kept for one TTL.
+                    // Abandon the claim. It stays queued until its TTL expires.
                     0 => return,
                     1 => return self.release(lock, session).await,
                     _ if !self.goes_on() => return,
                     _ => claimed = self.acquire(lock, ttl_ms, Some(session), 1_000).await,
                 },
                 Outcome::Rejected(_) => return,
-                other => panic!("a claim came to {other:?}"),
+                other => panic!("unexpected claim outcome: {other:?}"),
             }
         }
     }
@@ -200,7 +201,7 @@ impl Locker {
         }
         let runs_out = random::once_in(2) && self.goes_on();
         if runs_out {
-            // The client pauses without noticing, then continues.
+            // Simulate a client that stalls past its TTL, then writes with its outdated token.
             runtime::sleep(held.ttl).await;
             rest(1_000).await;
             self.write_guarded(held.lock, held.token).await;
@@ -233,7 +234,7 @@ impl Locker {
                 true
             }
             Outcome::Rejected(_) => false,
-            other => panic!("a renewal came to {other:?}"),
+            other => panic!("unexpected renewal outcome: {other:?}"),
         }
     }
 
@@ -248,7 +249,7 @@ impl Locker {
             | RequestEnd::Settled(_)
             | RequestEnd::Not
             | RequestEnd::Open => {}
-            RequestEnd::Outcome(other) => panic!("a release came to {other:?}"),
+            RequestEnd::Outcome(other) => panic!("unexpected release outcome: {other:?}"),
         }
     }
 
@@ -324,7 +325,7 @@ async fn still_holds(hold: &mut Hold, token: u64) -> bool {
     runtime::timeout(moment, changed).await.is_err()
 }
 
-/// Returns the request options for a claim. The operation is unused.
+/// Returns a request that only carries a claim's request id. `Op::Tick` is a placeholder.
 fn framed(id: &RequestId) -> WriteRequest {
     WriteRequest {
         request_id: Some(id.clone()),

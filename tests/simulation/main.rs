@@ -1,11 +1,12 @@
-//! Deterministic simulation of whole clusters. The real state machine, read path, forwarding, locks, change streams and
-//! Raft run on a virtual clock. The network drops, delays and partitions; the disk loses unsynced writes. A run depends
-//! only on its random seed, which is printed on failure.
+//! Deterministic simulation of whole clusters. The real state machine, read path, forwarding,
+//! locks, change streams and Raft run on a virtual clock. The network drops, delays and partitions;
+//! the disk loses unsynced writes. A run depends only on its random seed, which is printed on
+//! failure.
 //!
 //! ```text
 //! cargo test -p conclave-server --features simulation --example simulation
-//! CONCLAVE_SIM_SEEDS=5000 …        as many runs
-//! CONCLAVE_SIM_SEED=17 …           one run
+//! CONCLAVE_SIM_SEEDS=5000 …        5,000 runs
+//! CONCLAVE_SIM_SEED=17 …           only the run with random seed 17
 //! ```
 
 mod checks;
@@ -47,16 +48,17 @@ use workload::{Notes, SimClient};
 const SEEDS: u64 = 200;
 /// Each deliberate defect must be detected within this many runs.
 const SABOTAGED: u64 = 300;
-/// Virtual time with faults.
+/// Duration of fault injection, in virtual time.
 const TROUBLE: Duration = Duration::from_secs(12);
 /// Virtual time after the faults, within which all nodes must converge.
 const PEACE: Duration = Duration::from_secs(8);
-/// Clients that read and write, in every run.
+/// Number of key-value clients in every run.
 const CLIENTS: u64 = 6;
-/// Number of lock clients. Only every second run has them: the leader commits ticks while any claim exists, and
-/// [`cut_off_and_forget`] needs a period without writes.
+/// Number of lock clients. Only every second run has them: the leader commits ticks while any claim
+/// exists, and [`cut_off_and_forget`] needs a period without writes.
 const LOCKERS: u64 = 4;
-/// Changes that a node retains in some runs, so that slow or disconnected watchers lose their resume point.
+/// Changes that a node retains in some runs, so that slow or disconnected watchers lose their
+/// resume point.
 const KEPT: usize = 64;
 /// Time for all nodes and watchers to reach the same entry.
 const ALIKE: Duration = Duration::from_secs(1);
@@ -127,7 +129,7 @@ fn simulate(seed: u64, sabotage: Sabotage) -> SimResult {
     drop(runtime);
     // Leaked nodes would keep their snapshot files open and exhaust the file descriptors.
     if remains.are_there() {
-        run.wrong.push("its nodes stay after the run".to_owned());
+        run.wrong.push("the run leaked its nodes".to_owned());
     }
     run
 }
@@ -175,9 +177,7 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     }
     if notes.done != started {
         let done = notes.done;
-        wrong.push(format!(
-            "{done} of {started} clients have come to their end"
-        ));
+        wrong.push(format!("{done} of {started} clients finished"));
     }
     let newest = views.values().next();
     let counts = SimCounts::of(&notes);
@@ -213,8 +213,8 @@ fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end
     CLIENTS + lockers
 }
 
-/// Returns whether writes continue when the leader reaches only one follower, then heals the links. With four voters,
-/// the other three need each other's votes, including that follower's.
+/// Returns whether writes continue when the leader reaches only one follower, then heals the links.
+/// With four voters, the other three need each other's votes, including that follower's.
 async fn gets_past_one_link(cluster: &SimCluster) -> bool {
     let Some(leader) = cluster.leader() else {
         return false;
@@ -330,8 +330,9 @@ async fn crash(cluster: &SimCluster, ids: &[u64], away_ms: u64) {
     }
 }
 
-/// Isolates the leader during its lease and restarts a voter that granted the lease. The third voter is waiting to
-/// campaign, and is up to date because writes are paused.
+/// Tries to get a second leader elected during the first leader's lease. Isolates the leader and
+/// restarts a voter that granted the lease. A third voter is ready to campaign, and its log is up
+/// to date because writes are paused.
 async fn cut_off_and_forget(cluster: &SimCluster) {
     let Some(leader) = cluster.leader() else {
         return;
@@ -396,11 +397,11 @@ fn every_promise_holds_for_every_seed() {
     assert!(all.operations > 0, "the runs have done nothing");
     if runs > 50 {
         let lost = all.replays > 0 && all.settled > 0;
-        assert!(lost, "no run has met a lost answer");
+        assert!(lost, "no run covered a lost response");
         let held = all.grants > 0 && all.guarded > 0;
-        assert!(held, "no run has had a lock");
+        assert!(held, "no run covered a lock grant and a fenced write");
         let watched = all.told > 0 && all.gaps > 0;
-        assert!(watched, "no run has met a gap");
+        assert!(watched, "no run covered a gap in a watch");
     }
 }
 

@@ -1,5 +1,5 @@
-//! The simulated network. Messages are delayed, lost, or held back by partitions and delivered late, as with TCP.
-//! Delivery does not depend on whether the sender still waits for the response.
+//! The simulated network. Messages are delayed, lost, or held back by partitions and delivered
+//! late, as with TCP. Delivery does not depend on whether the sender still waits for the response.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -211,7 +211,7 @@ impl Network {
 pub(crate) struct Endpoint {
     pub(crate) network: Network,
     pub(crate) id: NodeId,
-    /// Number of the process.
+    /// Identifies the process; a node gets a new number at each restart.
     pub(crate) number: u64,
 }
 
@@ -292,7 +292,7 @@ impl PeerClient for Endpoint {
     }
 }
 
-/// Makes openraft's clients.
+/// Creates openraft's network clients.
 #[derive(Clone)]
 pub(crate) struct SimLinks {
     pub(crate) endpoint: Endpoint,
@@ -328,9 +328,10 @@ impl RaftNetworkFactory<TypeConfig> for SimLinks {
 pub(crate) struct SimLink {
     links: SimLinks,
     to: NodeId,
-    /// Taken out during a heartbeat and put back after its answer.
+    /// The connection's id and heartbeat state. Dropped when a request fails, as a socket would be.
     connection: Option<(u64, BeatSender)>,
-    /// openraft sends only heartbeats over this client, and infers no log progress from the responses.
+    /// openraft sends only heartbeats over this client, and infers no log progress from the
+    /// responses.
     is_for_heartbeats: bool,
 }
 
@@ -370,7 +371,7 @@ impl SimLink {
 impl RaftNetworkV2<TypeConfig> for SimLink {
     type SnapshotData = SnapshotFile;
 
-    /// Sends a heartbeat or an append. Both carry the heartbeat data.
+    /// Sends a heartbeat or an append. Both carry the data that gives stale reads their age.
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,

@@ -77,8 +77,8 @@ fn entry(index: u64, log_time_ms: u64, op: Op, token: Option<u64>) -> Entry {
     }
 }
 
-/// Returns the example log and its changes. It has three claims: the first is renewed and then expires, the second is
-/// released, and the third expires.
+/// Returns the example log and its changes. It has three claims: the first is renewed and then
+/// expires, the second is released, and the third expires.
 pub(crate) fn history() -> CommitHistory {
     let blank = Entry {
         log_id: LogId::new_term_index(1, 0),
@@ -112,7 +112,7 @@ impl CommitHistory {
         self.changes.insert(index, entry);
     }
 
-    /// Replaces an entry with a no-op, or appends one.
+    /// Stores `command` at `index` as an entry without changes, replacing any existing entry.
     pub(crate) fn write(&mut self, index: u64, command: Command) {
         let mut entry = self.entries[&1].clone();
         entry.log_id = LogId::new_term_index(1, index);

@@ -1,5 +1,5 @@
-//! Watch invariants. Each matching change is delivered exactly once, complete and in log order. Any gap is reported to
-//! the watcher.
+//! Watch invariants. Each matching change is delivered exactly once, complete and in log order. Any
+//! gap is reported to the watcher.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,8 +12,8 @@ use conclave_server::state::{Change, Key, LockChangeKind, LockName, Record, Sess
 use crate::ledger::CommitHistory;
 use crate::watchers::{Delivery, DeliveryLog};
 
-/// Returns the first violation in a watcher's deliveries. The watcher had time to receive everything up to revision
-/// `last`.
+/// Returns the first violation in a watcher's deliveries. The watcher had time to receive
+/// everything up to revision `last`.
 pub(crate) fn check(
     number: usize,
     watched: &DeliveryLog,
@@ -62,7 +62,7 @@ impl SimReplay<'_> {
                 self.position = *revision;
                 match *revision > position {
                     true => Ok(()),
-                    false => Err(format!("{revision} is gone, and {position} was told")),
+                    false => Err(format!("gap ends at {revision}, not after {position}")),
                 }
             }
             Delivery::Reset => {
@@ -89,7 +89,9 @@ impl SimReplay<'_> {
             Some(known) if known.set() == entry.set() => Ok(()),
             known => {
                 let (known, told) = (known.map(|known| known.set()), entry.set());
-                Err(format!("{told:?} was told, and {revision} is {known:?}"))
+                Err(format!(
+                    "got {told:?}, but the log has {known:?} at {revision}"
+                ))
             }
         }
     }
@@ -98,7 +100,9 @@ impl SimReplay<'_> {
     fn move_to(&mut self, revision: u64) -> Result<(), String> {
         if revision < self.position {
             let position = self.position;
-            return Err(format!("a place at {revision} after {position}"));
+            return Err(format!(
+                "resume point moved back from {position} to {revision}"
+            ));
         }
         let wanted = |entry: &RingEntry| entry.set().changes.iter().any(|c| self.filter.matches(c));
         let range = (Bound::Excluded(self.position), Bound::Included(revision));
@@ -234,7 +238,7 @@ mod tests {
 
         let mut other = story::history();
         other.alter(EXPIRY, |set| drop(set.changes.pop()));
-        assert_wrong("was told, and", vec![Delivery::Changes(all(&other))]);
+        assert_wrong("but the log has", vec![Delivery::Changes(all(&other))]);
 
         let mut early = all(&story::history());
         early.pop();
@@ -266,7 +270,7 @@ mod tests {
         let token = |seen: &WatcherState| seen.locks.values().next().map(|(_, token)| *token);
         assert_eq!(token(&before), Some(EXPIRY));
         assert_eq!(before.keys.len(), 1);
-        assert_eq!(token(&seen(LAST)), None, "nobody holds it");
+        assert_eq!(token(&seen(LAST)), None, "the lock must be free");
 
         let keys = before.keys.into_iter().collect();
         let told = |keys| {

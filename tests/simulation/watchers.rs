@@ -1,5 +1,5 @@
-//! Watch clients. Each follows one node's change stream for a while, then resumes on another node after the last
-//! revision it received. Either node may fail meanwhile.
+//! Watch clients. Each follows one node's change stream for a while, then resumes on another node
+//! after the last revision it received. Either node may fail meanwhile.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::cluster::SimCluster;
 use crate::random;
 use crate::workload::Notes;
 
-/// Watchers of one run.
+/// Number of watchers in each run.
 pub(crate) const WATCHERS: usize = 3;
 /// Longest time that a watcher follows one stream, milliseconds.
 const FOLLOWED_MS: u64 = 2_500;
@@ -40,7 +40,7 @@ pub(crate) enum Delivery {
     Synced(u64),
     /// Changes up to this revision were compacted.
     Gone(u64),
-    /// An event that no stream may send.
+    /// A violation: an unexpected error or an event out of order.
     Wrong(String),
 }
 
@@ -49,11 +49,11 @@ pub(crate) enum Delivery {
 pub(crate) struct DeliveryLog {
     pub(crate) filter: Filter,
     pub(crate) told: Vec<Delivery>,
-    /// Streams that were opened.
+    /// Number of streams that the watcher opened.
     pub(crate) streams: u64,
 }
 
-/// One watcher.
+/// A simulated watch client.
 pub(crate) struct SimWatcher {
     number: usize,
     cluster: SimCluster,
@@ -156,7 +156,7 @@ impl SimWatcher {
                     self.take(event);
                 }
                 Ok(Some(event)) => {
-                    let what = format!("`{event:?}` at the wrong place");
+                    let what = format!("`{event:?}` arrived out of order");
                     return self.note(Delivery::Wrong(what));
                 }
                 Ok(None) => return,
@@ -180,7 +180,7 @@ impl SimWatcher {
                 self.position = entries.last().map_or(self.position, |e| e.revision());
                 Delivery::Changes(entries)
             }
-            // The stream ends after its final event. Later changes need a new stream.
+            // Both events give a resume point. After `Lagged`, the stream ends.
             WatchEvent::Progress(revision)
             | WatchEvent::Lagged {
                 resume: revision, ..

@@ -1,4 +1,5 @@
-//! Key-value clients. They write, read at all levels and increment counters, and record each result with its time.
+//! Key-value clients. They write, read at all levels and increment counters, and record each result
+//! with its time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub(crate) enum Observation {
     Wrote {
         revision: u64,
     },
-    /// The revision of the record read; 0 for none.
+    /// A read. `revision` is 0 if the key was absent.
     Read {
         level: ReadLevel,
         revision: u64,
@@ -78,7 +79,7 @@ pub(crate) enum PutOutcome {
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
     pub(crate) events: Vec<RegisterOp>,
-    /// Writes of keys that nobody else writes.
+    /// Outcomes by key, for keys that are written only once.
     pub(crate) singles: BTreeMap<String, PutOutcome>,
     /// Increments that were applied, and those of unknown outcome.
     pub(crate) counted: BTreeMap<&'static str, u64>,
@@ -92,7 +93,7 @@ pub(crate) struct Notes {
     pub(crate) done: u64,
 }
 
-/// One client.
+/// A simulated key-value client.
 pub(crate) struct SimClient {
     pub(crate) number: u64,
     pub(crate) cluster: SimCluster,
@@ -178,7 +179,8 @@ impl SimClient {
         RequestId::new(&id).expect("visible characters")
     }
 
-    /// Retries a write with one id until its outcome is known or no node is reachable.
+    /// Sends a write up to `ATTEMPTS` times with one id. Settles the id if the outcome stays
+    /// unknown.
     pub(crate) async fn send(&mut self, op: Op, guard: Option<Guard>) -> RequestEnd {
         let id = self.next_id();
         let request = WriteRequest {
@@ -333,6 +335,6 @@ pub(crate) fn fate(end: &RequestEnd) -> PutOutcome {
         | RequestEnd::Settled(_)
         | RequestEnd::Not => PutOutcome::Not,
         RequestEnd::Open => PutOutcome::Open,
-        RequestEnd::Outcome(other) => panic!("a put came to {other:?}"),
+        RequestEnd::Outcome(other) => panic!("unexpected put outcome: {other:?}"),
     }
 }

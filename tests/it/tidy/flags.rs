@@ -1,4 +1,5 @@
-//! The table of settings in `docs/configuration.md` has the flags, variables and keys of the program.
+//! The table in `docs/configuration.md` lists exactly the program's flags, environment variables
+//! and configuration keys.
 
 use std::collections::BTreeSet;
 use std::path::Path;

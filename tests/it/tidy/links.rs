@@ -1,4 +1,5 @@
-//! Relative links of the documentation lead to a file of the repository, and their anchors to a heading.
+//! Relative links of the documentation lead to a file of the repository, and their anchors to a
+//! heading.
 
 use std::collections::BTreeSet;
 use std::path::Path;

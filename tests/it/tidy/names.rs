@@ -1,4 +1,4 @@
-//! Every type of the workspace has a name of its own, so that a search for the name finds one thing.
+//! Type names are unique in the workspace, so that a search finds exactly one definition.
 
 use std::collections::BTreeMap;
 

@@ -355,8 +355,8 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
     },
     FixedBug {
         what: "a wholly garbled history passed for a new one, as sled opens such a log as an empty one",
-        found_by: "`past::a_damaged_history_is_set_aside_and_the_node_serves`",
-        guards: &["tests/it/past.rs::a_damaged_history_is_set_aside_and_the_node_serves"],
+        found_by: "`key_history::a_damaged_history_is_set_aside_and_the_node_serves`",
+        guards: &["tests/it/key_history.rs::a_damaged_history_is_set_aside_and_the_node_serves"],
     },
     FixedBug {
         what: "a JSON array was taken for an object whose fields may all be missing",

@@ -103,7 +103,7 @@ async fn a_value_is_read_as_it_was_at_a_time() {
     let after_one = wall_time(&cluster[0], "k").await;
     // The next write must be at a later millisecond.
     wait_for(
-        "the clock to go on",
+        "the clock to advance",
         std::time::Duration::from_secs(5),
         async || {
             let now = cluster[0].status_number("now_ms").await;
@@ -187,7 +187,7 @@ async fn older_than_what_is_kept_is_410_with_what_is() {
     put(node, "k", "new").await;
     let wanted = format!("/api/keys/k?revision={first}");
     let gone = wait_for(
-        "old revisions to go",
+        "old revisions to be compacted",
         std::time::Duration::from_secs(30),
         async || {
             let answer = node.get(&wanted).await;
@@ -242,7 +242,7 @@ async fn a_damaged_history_is_set_aside_and_the_node_serves() {
         .collect();
     assert_eq!(lines.len(), 1, "{log}");
     let value = node.get("/api/keys/k?consistent").await.text();
-    assert!(value.starts_with("199x"), "the state is whole");
+    assert!(value.starts_with("199x"), "the newest value was lost");
     let revision = put(node, "k", "after").await;
     assert_eq!(
         value_at(node, "k", revision).await.as_deref(),

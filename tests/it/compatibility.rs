@@ -1,5 +1,5 @@
-//! Compatibility APIs: the original commands of raftdb, keyval, Tansu, consens and `YzmaDB`, run against nodes started
-//! as those projects start theirs.
+//! Compatibility APIs: the original commands of raftdb, keyval, Tansu, consens and `YzmaDB`, run
+//! against nodes started as those projects start theirs.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const TANSU: &str = include_str!("../golden/tansu.txt");
 const CONSENS: &str = include_str!("../golden/consens.txt");
 const YZMA: &str = include_str!("../golden/yzma.txt");
 
-/// Returns the addresses of a cluster under the names node0, node1, ….
+/// Returns each node's name and HTTP address, to fill a transcript's placeholders.
 fn places(cluster: &Cluster) -> Vec<(&str, String)> {
     cluster
         .nodes()
@@ -154,7 +154,7 @@ async fn tansu_stream_embeds_a_json_value_as_json() {
     assert_eq!(set.json()["value"], value, "{set:?}");
 }
 
-/// Three shells ask for the lock "abc"; `^C` on the holder gives it to one of the others, and so on.
+/// Three shells request the lock "abc". Each `^C` on the holder passes the lock to the next waiter.
 #[tokio::test]
 async fn tansu_locks_pass_on_when_their_holder_is_interrupted() {
     const SHELLS: usize = 3;
@@ -184,7 +184,7 @@ async fn tansu_locks_pass_on_when_their_holder_is_interrupted() {
             assert_eq!(granted.name, "granted", "{granted:?}");
             for other in &mut shells[1..] {
                 while let Some(event) = other.next(Duration::from_millis(100)).await {
-                    assert_ne!(event.name, "granted", "two shells have it");
+                    assert_ne!(event.name, "granted", "two shells hold the lock");
                 }
             }
         }
@@ -305,7 +305,8 @@ async fn consens_one_node_disconnected_still_writes_and_majority_gone_does_not()
     last.put("/mykey", "two down").await.expect_status(503);
 }
 
-/// Writes `YzmaDB`'s configuration file for the ports of a node, and returns the flags that name it.
+/// Writes `YzmaDB`'s configuration file for the ports of a node, and returns the flags that name
+/// it.
 fn yzma_file(node: &TestNode) -> Vec<String> {
     let (http, raft) = (node.ports().http, node.ports().raft);
     let file = format!(
@@ -369,7 +370,7 @@ async fn yzma_keys_on_every_node() {
         places.extend([("raft0", raft0), ("dat", dat.display().to_string())]);
         transcript.play("creating keys", &places, engine).await;
         wait_for(
-            "the other node has it",
+            "the key on node1",
             Duration::from_secs(5),
             async || match cluster[second].get("/keys/foo").await.status {
                 200 => Ok(()),
