@@ -10,7 +10,8 @@ use crate::http::{Request, Response, SendFailure};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     Conclave,
-    /// etcd's JSON gateway. Level `stale` maps to serializable reads, all other levels to linearizable reads.
+    /// etcd's JSON gateway. Level `stale` maps to serializable reads, all other levels to
+    /// linearizable reads.
     Etcd,
 }
 
@@ -23,7 +24,7 @@ impl Dialect {
         }
     }
 
-    /// Returns how an operation ended.
+    /// Classifies a response as a result, a definite failure or an unknown outcome.
     ///
     /// # Panics
     ///
@@ -53,12 +54,12 @@ fn request(key: &str, call: &Call, level: &str) -> Request {
     }
 }
 
-/// Classifies a response. 200, 201, 412 and a 404 for the key are results. `"applied":"no"` and unsent requests are
-/// failures. Any other outcome is unknown (open).
+/// Classifies a response. 200, 201, 412 and a 404 for the key are results. `"applied":"no"` and
+/// unsent requests are failures. Any other outcome is unknown (open).
 ///
 /// # Panics
 ///
-/// The response lacks a required field.
+/// The response lacks a required field, or its status is not valid for the call.
 #[must_use]
 pub fn classify(call: &Call, answer: &Result<Response, SendFailure>, at: u64) -> CallEnd {
     let response = match answer {

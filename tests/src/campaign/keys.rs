@@ -12,12 +12,13 @@ const OPERATIONS: usize = 200;
 /// A key is also retired after this many unknown outcomes, since each doubles the search space.
 const OPEN: usize = 8;
 
-/// A key that a client may use once.
+/// The key picked for one operation.
 #[derive(Debug, Clone)]
 pub(super) struct Ticket {
     pub(super) key: Arc<str>,
     slot: usize,
-    /// The newest revision that any client saw, and the one before; 0 for none.
+    /// The last two distinct revisions that clients saw for the key, latest first; 0 means absent.
+    /// Compare-and-set calls use them as the expected revision.
     pub(super) seen: [u64; 2],
 }
 

@@ -15,18 +15,17 @@ use crate::wait::before_retry;
 
 /// A client switches nodes after about this many operations, even without a failure.
 const STAY: usize = 100;
-/// Time allowed for a key to accept a write after all faults are healed.
+/// Time allowed for a client to read and write its share of the keys after all faults are healed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Parameters of the client workload.
 #[derive(Debug, Clone)]
 pub(super) struct LoadPlan {
     pub(super) seed: u64,
-    /// The API that clients use.
     pub(super) dialect: Dialect,
     /// Key prefix used only by these clients.
     pub(super) prefix: String,
-    /// Level of the reads.
+    /// Read level: `consistent`, `default` or `stale`.
     pub(super) level: &'static str,
     pub(super) clients: u32,
     /// Target number of responses, and the time in which to get them.
@@ -43,8 +42,8 @@ pub(super) struct Load {
     tasks: Vec<JoinHandle<CallHistory>>,
 }
 
-/// Rate limit that leaves CPU for other tests. Clients run at most a third ahead of the target rate, and catch up after
-/// a fault.
+/// Rate limit that leaves CPU for other tests. Clients run at most a third ahead of the target
+/// rate, and catch up after a fault.
 #[derive(Debug, Clone)]
 struct Pace {
     answered: Arc<AtomicUsize>,
@@ -141,14 +140,15 @@ pub(super) async fn joined(
 ) -> CallHistory {
     let mut history = CallHistory::default();
     for task in tasks {
-        history.extend(task.await.expect("a client gets answers of the contract"));
+        history.extend(task.await.expect("responses follow the API contract"));
     }
     history
 }
 
 impl LoadContext {
     fn worker(&self, number: u32) -> Worker {
-        // Clients of the settling phase are numbered after the load clients, so their values differ.
+        // The clients of `FinishedLoad::settle` are numbered after the load clients, so that all
+        // written values stay unique. Hence twice the number of clients.
         let worker = Worker::new(number, 2 * self.clients, self.clock, &self.addresses);
         worker.speaking(self.dialect)
     }

@@ -1,8 +1,9 @@
 //! Campaigns: run a cluster under load and faults, and record the clients' history.
 //!
-//! Clients work on a few keys while nodes are killed, paused and partitioned, one fault at a time. The schedule derives
-//! from the random seed. After healing, every key must be writable and readable. Pass the history to `history::check`.
-//! See [`chaos`] for concurrent faults and mixed workloads.
+//! Clients work on a few keys while nodes are killed, paused and partitioned, one fault at a time.
+//! The schedule derives from the random seed. After healing, every key must be writable and
+//! readable. Pass the history to `history::check`. See [`chaos`] for concurrent faults and mixed
+//! workloads.
 
 pub mod chaos;
 mod dialect;
@@ -25,11 +26,11 @@ pub use paused::{Clocks, PauseReport, pause_leaders};
 pub use system::System;
 pub use worker::Worker;
 
-/// On a busy machine a campaign may run this many times its length to reach its target of responses.
+/// On a busy machine a campaign may run this many times its length to collect enough responses.
 const LONGER: u32 = 3;
-/// Lower bound of the extended time limit (see `LONGER`), for short campaigns.
+/// Even a short campaign may run this long to collect enough responses.
 const LONGER_AT_LEAST: Duration = Duration::from_secs(60);
-/// A campaign must get at least its target number of responses divided by this.
+/// A campaign passes with `1 / LEAST_SHARE` of its target number of responses.
 const LEAST_SHARE: usize = 5;
 /// Maximum number of campaigns run to find a stale read.
 const STALE_WITHIN: usize = 10;
@@ -67,8 +68,9 @@ impl Campaign {
         self
     }
 
-    /// Sets the minimum duration. The campaign continues until every fault has occurred and the response target is met,
-    /// up to about three times `length` or one minute. A fifth of the target is enough to pass.
+    /// Sets the minimum duration. The campaign continues until every kind of fault has occurred and
+    /// a fifth of the response target is met. It stops waiting for responses after three times
+    /// `length` or one minute, whichever is longer.
     #[must_use]
     pub const fn length(mut self, length: Duration) -> Self {
         self.length = length;
@@ -101,8 +103,8 @@ impl Campaign {
         }
     }
 
-    /// Runs the clients while `work` runs, without injecting faults. The cluster must be healthy before and after.
-    /// Returns the result of `work` and the clients' history.
+    /// Runs the clients while `work` runs, without injecting faults. The cluster must be healthy
+    /// before and after. Returns the result of `work` and the clients' history.
     ///
     /// # Panics
     ///
@@ -163,8 +165,8 @@ impl Campaign {
     }
 }
 
-/// Runs short campaigns with `stale` reads and paused nodes until the checker finds a stale read. Returns that campaign
-/// and the checker's report.
+/// Runs short campaigns with `stale` reads and paused nodes until the checker finds a stale read.
+/// Returns that campaign and the checker's report.
 ///
 /// # Panics
 ///
@@ -195,7 +197,7 @@ pub struct CampaignRecord {
     pub level: &'static str,
     /// Duration of the load and fault phase.
     pub took: Duration,
-    /// Operations during the faults; `history` also includes the settling phase.
+    /// Operations during the faults; `history` also has the final reads and writes after healing.
     pub counts: Counts,
     /// Target number of responses.
     pub answers: usize,
@@ -205,7 +207,8 @@ pub struct CampaignRecord {
 }
 
 impl CampaignRecord {
-    /// Checks coverage: each kind of fault hit both the leader and another node, and enough operations completed.
+    /// Checks coverage: each kind of fault hit both the leader and another node, and enough
+    /// operations completed.
     ///
     /// # Panics
     ///
@@ -220,7 +223,7 @@ impl CampaignRecord {
         }
         assert!(
             self.counts.answered >= self.answers / LEAST_SHARE,
-            "a fifth of {} answers is wanted: {self}",
+            "got less than a fifth of the target of {} responses: {self}",
             self.answers
         );
     }

@@ -55,7 +55,7 @@ pub(super) enum CutShape {
     Deaf,
     /// The node's outgoing traffic is blocked.
     Mute,
-    /// The link to one other node is cut; both still reach the third node.
+    /// The link to one other node is cut; both still reach the remaining nodes.
     OneLink,
 }
 
@@ -75,7 +75,8 @@ pub struct InjectedFault {
     pub led: bool,
 }
 
-/// An endless fault schedule. Each round has every kind once at the leader and once at another node, shuffled.
+/// An endless fault schedule. Each round has every kind once at the leader and once at another
+/// node, shuffled.
 #[derive(Debug)]
 pub struct Schedule {
     random: Random,
@@ -94,7 +95,7 @@ impl Schedule {
         }
     }
 
-    /// Returns the length of a round.
+    /// Returns the number of faults in a round.
     #[must_use]
     pub const fn round(&self) -> usize {
         2 * self.kinds.len()

@@ -1,7 +1,7 @@
 //! Pauses a leader with reads pending, and resumes it after another leader is elected.
 //!
-//! The reads wait in the paused process's sockets. Some are sent before the pause. Late reads are sent after the new
-//! leader has acknowledged writes, and must not return an older value.
+//! The reads wait in the paused process's sockets. Some are sent before the pause. Late reads are
+//! sent after the new leader has acknowledged writes, and must not return an older value.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -24,17 +24,18 @@ const READERS: u32 = 8;
 const NEWER_WRITES: usize = 3;
 /// Timeout for the new leader's writes; allows for an election on a busy machine.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
-/// A read must outlast the pause.
+/// Read timeout, long enough for a read to wait out the leader's pause.
 const READ_WITHIN: Duration = Duration::from_secs(30);
 
 /// How a leader's clocks behave while it is paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clocks {
     Run,
-    /// The clocks stop, as in a suspended virtual machine. Needs [`Builder::clocks`](crate::cluster::Builder::clocks).
+    /// The clocks stop, as in a suspended virtual machine. Needs
+    /// [`Builder::clocks`](crate::cluster::Builder::clocks).
     StandStill,
-    /// The clocks stop, and the leader is isolated until the late reads return, so it cannot learn of the new term.
-    /// Needs [`Builder::links`](crate::cluster::Builder::links).
+    /// The clocks stop, and the leader is isolated until the late reads return, so it cannot learn
+    /// of the new term. Needs [`Builder::links`](crate::cluster::Builder::links).
     StandStillAlone,
 }
 
@@ -51,7 +52,7 @@ pub struct PauseReport {
 ///
 /// # Panics
 ///
-/// No other leader takes writes during a pause.
+/// No new leader acknowledges writes during a pause.
 pub async fn pause_leaders(
     cluster: &Cluster,
     level: &'static str,
@@ -67,7 +68,7 @@ pub async fn pause_leaders(
     for number in 0..rounds {
         let leader = cluster.leader().await;
         let round = PauseRound {
-            // A test may call this more than once with the same random seed.
+            // Not derived from `seed`: a test may reuse its seed, and each round needs a new key.
             key: format!("paused/{:x}/{number}", fresh_seed()).into(),
             level,
             leader,
@@ -110,7 +111,7 @@ struct PauseRound {
     addresses: Vec<String>,
     clock: Stopwatch,
     over: Arc<AtomicBool>,
-    /// Acknowledged writes.
+    /// Number of writes acknowledged in this round.
     newer: Arc<AtomicUsize>,
 }
 
@@ -131,7 +132,7 @@ impl PauseRound {
         let late: Vec<_> = (READERS + 1..=2 * READERS)
             .map(|number| tokio::spawn(self.clone().read_late(number, Arc::clone(&frozen))))
             .collect();
-        // The timing varies per round; all late readers are connected by then.
+        // Wait until all late readers are connected, then pause the leader at a random moment.
         frozen.wait().await;
         wait::pass(Duration::from_micros(random.number() % 60_000)).await;
 
@@ -141,7 +142,7 @@ impl PauseRound {
             links.isolate(self.leader);
         }
         let before = self.newer.load(Ordering::SeqCst);
-        // One write may have been acknowledged by the frozen leader and noted only now.
+        // Add one: the old leader may have acknowledged a write that is not counted yet.
         self.wait_writes(before + 1 + NEWER_WRITES).await;
         frozen.wait().await;
         wait::pass(Duration::from_micros(5_000 + random.number() % 30_000)).await;
@@ -175,7 +176,7 @@ impl PauseRound {
         worker
     }
 
-    /// Writes through the nodes that are not frozen.
+    /// Writes through a node other than the leader that gets paused.
     async fn write(self) -> CallHistory {
         let mut worker = self.worker(0);
         worker.turn_to(self.leader + 1);
@@ -187,7 +188,7 @@ impl PauseRound {
             if matches!(end, CallEnd::Answered { .. }) {
                 self.newer.fetch_add(1, Ordering::SeqCst);
             }
-            // Slow enough for the checker: a key has a few hundred writes.
+            // Limits the key to a few hundred writes, which the linearizability checker can handle.
             before_retry().await;
         }
         worker.into_history()

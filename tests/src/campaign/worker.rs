@@ -13,7 +13,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Worker {
     process: u32,
-    /// Added to the process number after an unknown outcome: in the history, that process never returns.
+    /// Total number of workers. An operation with an unknown outcome never returns in the history,
+    /// so the worker adds this to `process` and continues as a new process.
     processes: u32,
     clock: Stopwatch,
     dialect: Dialect,

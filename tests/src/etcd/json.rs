@@ -1,4 +1,5 @@
-//! Protobuf's JSON mapping: bytes are base64, 64-bit numbers are strings, and default values are omitted.
+//! Protobuf's JSON mapping: bytes are base64, 64-bit numbers are strings, and default values are
+//! omitted.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

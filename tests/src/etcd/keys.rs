@@ -40,8 +40,8 @@ fn put(key: &str, value: &str) -> Value {
     json!({"key": key, "value": encode(value.as_bytes())})
 }
 
-/// Classifies a response. 200 is a result; dropped proposals and unsent requests are failures. Any other outcome is
-/// unknown (open).
+/// Classifies a response. 200 is a result; dropped proposals and unsent requests are failures. Any
+/// other outcome is unknown (open).
 ///
 /// # Panics
 ///

@@ -11,7 +11,6 @@ use tempfile::TempDir;
 use crate::cluster::Ports;
 use crate::cluster::process::Process;
 
-/// Members of a cluster.
 pub(super) const MEMBERS: usize = 3;
 
 /// The members of one cluster, running or not. Dropping this value kills them and removes their
@@ -44,7 +43,7 @@ impl Members {
         let member = |number: usize| {
             let name = format!("e{number}");
             let folder = root.path().join(&name);
-            fs::create_dir(&folder).expect("a folder in an empty one");
+            fs::create_dir(&folder).expect("the member's directory can be created");
             EtcdMember {
                 ports: Ports::reserve(),
                 process: Process::new(&name, &folder),
@@ -146,7 +145,7 @@ impl Members {
         ports.map(|port| format!("127.0.0.1:{port}")).collect()
     }
 
-    /// Returns the name and the process of each member.
+    /// Returns the name and process id of each member.
     ///
     /// # Panics
     ///

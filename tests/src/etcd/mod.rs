@@ -1,4 +1,5 @@
-//! Runs etcd under the same harness, to validate the checkers against false alarms and missed violations.
+//! Runs etcd under the same harness, to validate the checkers against false alarms and missed
+//! violations.
 //!
 //! [`Members`] manages the etcd processes, and [`EtcdCluster`] implements [`System`] for campaigns.
 //! Clients and watchers use each member's JSON gateway (`/v3/…`), where keys and values are base64
@@ -35,7 +36,7 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 /// Timeout for one polling request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
-/// Returns the etcd server that is on PATH.
+/// Returns the path of the `etcd` binary, if it is on `PATH`.
 #[must_use]
 pub fn binary() -> Option<PathBuf> {
     settings::on_path("etcd")
@@ -66,7 +67,7 @@ impl EtcdCluster {
         cluster
     }
 
-    /// Waits until a member takes part in the cluster.
+    /// Waits until a member's `/health` reports that it is healthy.
     async fn wait_healthy(&mut self, index: usize) {
         let address = self.members.addresses()[index].clone();
         wait_for("the member is healthy", READY_WITHIN, async || {

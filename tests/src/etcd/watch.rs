@@ -1,8 +1,8 @@
 //! Translates etcd's `/v3/watch` (one JSON object per line) into Conclave watch messages.
 //!
-//! Watch creation becomes `hello`. Each change becomes a message, and the last of a revision carries the id. If etcd
-//! splits a revision over two responses, both parts get the id. The checker then reports the revision as incomplete and
-//! duplicated.
+//! Watch creation becomes `hello`. Each change becomes a message, and the last of a revision
+//! carries the id. If etcd splits a revision over two responses, both parts get the id. The checker
+//! then reports the revision as incomplete and duplicated.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -27,18 +27,21 @@ const EVERYTHING: &[u8] = &[0];
 ///
 /// etcd does not support the subscription: several prefixes or kinds, names only, or a snapshot.
 pub(crate) fn watch_request(asked: &Subscription, after: u64) -> Request {
-    assert!(!asked.names_only && !asked.snapshot, "{asked:?} of etcd");
+    assert!(
+        !asked.names_only && !asked.snapshot,
+        "etcd does not support {asked:?}"
+    );
     let (key, end) = match asked.prefixes.as_slice() {
         [] => (EVERYTHING.to_vec(), EVERYTHING.to_vec()),
         [prefix] => (prefix.as_bytes().to_vec(), behind(prefix)),
-        _ => panic!("{asked:?} of etcd"),
+        _ => panic!("etcd does not support {asked:?}"),
     };
     let kinds: Vec<_> = asked.types.iter().map(String::as_str).collect();
     let filters = match kinds.as_slice() {
         [] => json!([]),
         ["put"] => json!(["NODELETE"]),
         ["delete"] => json!(["NOPUT"]),
-        _ => panic!("{asked:?} of etcd"),
+        _ => panic!("etcd does not support {asked:?}"),
     };
     let create = json!({
         "key": encode(&key),
@@ -109,7 +112,7 @@ impl WatchStream {
     }
 }
 
-/// Reads one line.
+/// Parses one line of the watch response.
 fn heard(line: &[u8]) -> Vec<WatchItem> {
     let line = String::from_utf8_lossy(line);
     let body: Value = match serde_json::from_str(&line) {
@@ -130,7 +133,7 @@ fn heard(line: &[u8]) -> Vec<WatchItem> {
 ///
 /// # Errors
 ///
-/// The response is not that of an active watch.
+/// The watch was cancelled, or the response is malformed.
 pub(super) fn messages(response: &Value) -> Result<Vec<Message>, String> {
     let revision = number(&response["header"]["revision"]).ok_or("no revision")?;
     if response["canceled"] == true {

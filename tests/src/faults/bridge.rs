@@ -1,5 +1,5 @@
-//! Several hosts on one bridge, each a network namespace in which nodes can run. The hosts receive each other's
-//! multicast and are reachable from this host. Needs root and `ip`, like `far_host`.
+//! Several hosts on one bridge, each a network namespace in which nodes can run. The hosts receive
+//! each other's multicast and are reachable from this host. Needs root and `ip`, like `far_host`.
 //!
 //! ```text
 //! this host ── veth ── [bridge, in a namespace of its own] ── veth ── [host 0], [host 1], …
@@ -61,7 +61,8 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Creates a bridge with `count` hosts; see [`crate::faults::far_host::missing`].
+    /// Creates a bridge with `count` hosts. Check the prerequisites with
+    /// [`crate::faults::far_host::missing`] first.
     ///
     /// # Panics
     ///

@@ -1,8 +1,8 @@
 //! Fakes the clocks of nodes with libfaketime: either all clocks or only the wall clock.
 //!
-//! [`hold_back`] simulates a suspended virtual machine, which `SIGSTOP` alone cannot do. [`WallClock`] simulates an
-//! operator or time server setting the time, and leaves the monotonic clock alone. The library intercepts every clock
-//! read and takes the offset from a file.
+//! [`hold_back`] simulates a suspended virtual machine, which `SIGSTOP` alone cannot do.
+//! [`WallClock`] simulates an operator or time server setting the time, and leaves the monotonic
+//! clock alone. The library intercepts every clock read and takes the offset from a file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -75,7 +75,7 @@ pub fn hold_back(node: &TestNode, by: Duration) {
 /// The wall clock of one node.
 #[derive(Debug)]
 pub struct WallClock {
-    /// Holds the offset.
+    /// The file from which libfaketime reads the clock offset.
     file: PathBuf,
 }
 

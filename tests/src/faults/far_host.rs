@@ -4,8 +4,9 @@
 //! this host ── veth ── [bridge, in a namespace of its own] ── veth ── [far host]
 //! ```
 //!
-//! Once detached from the bridge, the far host silently stops sending and receiving. This host's link stays up, and no
-//! FIN or RST arrives. The far end of a connection is an ordinary socket of this process.
+//! Once detached from the bridge, the far host silently stops sending and receiving. This host's
+//! link stays up, and no FIN or RST arrives. The far end of a connection is an ordinary socket of
+//! this process.
 
 use std::fs::{self, File};
 use std::io;
@@ -56,7 +57,7 @@ pub fn missing() -> Option<&'static str> {
 }
 
 impl FarHost {
-    /// Makes a host.
+    /// Creates the host and connects it to the local host.
     ///
     /// # Panics
     ///
@@ -75,7 +76,8 @@ impl FarHost {
             middle: format!("{PREFIX}{process}-{number}m"),
             // Interface names are limited to 15 characters.
             near: format!("far{high:02x}{low:02x}{number:02x}"),
-            // A rarely used part of 10.0.0.0/8, distinct within a process and between most processes.
+            // A rarely used part of 10.0.0.0/8, distinct within a process and between most
+            // processes.
             network: [10, 128 | (low & 0x7f), number ^ high],
         };
         host.wire()?;
@@ -103,7 +105,8 @@ impl FarHost {
         ] {
             ip(&line)?;
         }
-        // Pin the neighbour entry: a real router would still answer ARP after the host behind it vanished.
+        // Pin the neighbour entry: a real router would still answer ARP after the host behind it
+        // vanished.
         let link = ip(&format!("-n {name} -br link show eth0"))?;
         let link = link.split_whitespace().nth(2).unwrap_or_default();
         ip(&format!(
@@ -124,7 +127,7 @@ impl FarHost {
         Ipv4Addr::new(a, b, c, 2)
     }
 
-    /// Connects from the far host to a port of this one.
+    /// Connects from the far host to a port of the local host.
     ///
     /// # Errors
     ///
@@ -148,7 +151,7 @@ impl FarHost {
     ///
     /// # Panics
     ///
-    /// The system call fails.
+    /// An `ip` command fails.
     pub fn vanish(&self) {
         let cut = ip(&format!("-n {} link set far nomaster", self.middle));
         cut.unwrap_or_else(|error| panic!("{error}"));
@@ -157,14 +160,15 @@ impl FarHost {
 
 impl Drop for FarHost {
     fn drop(&mut self) {
-        // Deleting a namespace also deletes both ends of its links. It may never have been created.
+        // Deleting a namespace also deletes both ends of its links. Errors are ignored, because a
+        // failed setup may not have created the namespace.
         for name in [&self.middle, &self.name] {
             drop(ip(&format!("netns del {name}")));
         }
     }
 }
 
-/// Removes the hosts of processes that have died.
+/// Deletes the namespaces left behind by test processes that have died.
 pub(super) fn remove_leftovers(prefix: &str) {
     let names = fs::read_dir(NAMES).into_iter().flatten().flatten();
     for name in names.filter_map(|entry| entry.file_name().into_string().ok()) {

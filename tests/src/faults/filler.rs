@@ -31,7 +31,7 @@ impl Filler {
             .collect();
         let filled = threads.into_iter().map(|thread| {
             let filled = thread.join().expect("it does not panic");
-            filled.expect("a disk that does not fail")
+            filled.expect("writes fail only because the disk is full")
         });
         filled.collect()
     }

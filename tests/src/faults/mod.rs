@@ -1,7 +1,7 @@
 //! Fault injection: cut links, faked clocks, stalled disks and power cuts.
 //!
-//! Kills and pauses are methods of [`TestNode`](crate::TestNode). [`Faults`] injects and records short random faults. A
-//! [`campaign`](crate::campaign) schedules its own faults, including kills.
+//! Kills and pauses are methods of [`TestNode`](crate::TestNode). [`Faults`] injects and records
+//! short random faults. A [`campaign`](crate::campaign) schedules its own faults, including kills.
 
 pub mod bridge;
 pub mod clocks;

@@ -1,4 +1,5 @@
-//! Small C programs for faults that safe Rust cannot inject. Each is compiled at run time into the test's directory.
+//! Small C programs for faults that safe Rust cannot inject. Each is compiled at run time into the
+//! test's directory.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -67,7 +68,7 @@ impl NativeProgram {
     pub fn compile(&self, folder: &Path) -> PathBuf {
         let source = folder.join(format!("{}.c", self.name));
         let output = folder.join(self.name);
-        std::fs::write(&source, self.source).expect("room for a source file");
+        std::fs::write(&source, self.source).expect("the source file is writable");
         let made = Command::new("cc")
             .args(["-O1", "-Wall", "-o"])
             .arg(&output)

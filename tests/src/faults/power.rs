@@ -1,9 +1,9 @@
 //! Power cuts of nodes that keep their data on a [`LoopDisk`](crate::faults::loop_disk::LoopDisk).
 //!
-//! The kernel shuts the file systems down without flushing their journals, so unsynced data is lost. A sync in progress
-//! would still return 0, which cannot happen in a real power failure. The processes are therefore paused first, so such
-//! a sync never returns to the node. Thus every acknowledged write must survive, and all nodes lose power at the same
-//! logical moment.
+//! The kernel shuts the file systems down without flushing their journals, so unsynced data is
+//! lost. A sync in progress would still return 0, which cannot happen in a real power failure. The
+//! processes are therefore paused first, so such a sync never returns to the node. Thus every
+//! acknowledged write must survive, and all nodes lose power at the same logical moment.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -48,7 +48,7 @@ impl PowerSwitch {
         }
     }
 
-    /// Cuts power simultaneously to `nodes` and to the `others` that share their disks, then
+    /// Cuts the power of all `nodes` at once, stops the `others` that share their disks, and
     /// remounts the disks. The nodes stay down.
     ///
     /// # Panics
@@ -68,15 +68,15 @@ impl PowerSwitch {
         // The neighbours also have files open on the disks.
         drop(others);
         for &node in nodes {
-            let disk = cluster[node].disk().expect("a disk of its own");
+            let disk = cluster[node].disk().expect("the node has its own disk");
             disk.remount().await;
         }
         Cut { at, in_disk }
     }
 }
 
-/// Simulates another program on a node's disk. It syncs its own file continuously, which forces journal commits at
-/// arbitrary moments. It ends when the disk fails.
+/// Simulates another program on a node's disk. It syncs its own file continuously, which forces
+/// journal commits at arbitrary moments. It ends when the disk fails.
 #[derive(Debug)]
 pub struct Neighbour(Option<JoinHandle<()>>, Arc<AtomicBool>);
 
@@ -88,7 +88,7 @@ impl Neighbour {
     /// The node has no disk of its own.
     #[must_use]
     pub fn of(node: &TestNode) -> Self {
-        let disk = node.disk().expect("a disk of its own");
+        let disk = node.disk().expect("the node has its own disk");
         let path = disk.folder().join("neighbour");
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
@@ -115,7 +115,7 @@ impl Drop for Neighbour {
     }
 }
 
-/// The running tool, with the disks open.
+/// The running power-cut program. It has opened the disks and waits for a byte on stdin.
 struct Trigger {
     child: Child,
     says: BufReader<ChildStdout>,
@@ -124,7 +124,7 @@ struct Trigger {
 impl Trigger {
     fn prepare(tool: &Path, cluster: &Cluster, nodes: &[usize]) -> Self {
         let disks = nodes.iter().map(|&node| cluster[node].disk());
-        let folders = disks.map(|disk| disk.expect("a disk of its own").folder());
+        let folders = disks.map(|disk| disk.expect("the node has its own disk").folder());
         let mut child = Command::new(tool)
             .args(folders)
             .stdin(Stdio::piped())
@@ -143,19 +143,25 @@ impl Trigger {
         input.flush().expect("the tool waits");
         self.expect("cut");
         let ended = self.child.wait();
-        assert!(ended.is_ok_and(|status| status.success()), "the tool fails");
+        assert!(
+            ended.is_ok_and(|status| status.success()),
+            "the power cut failed"
+        );
     }
 
     fn expect(&mut self, wanted: &str) {
         let mut line = String::new();
         let read = self.says.read_line(&mut line);
-        assert!(read.is_ok(), "the tool says nothing: {read:?}");
-        assert_eq!(line.trim(), wanted, "of the tool that cuts the power");
+        assert!(
+            read.is_ok(),
+            "cannot read from the power-cut program: {read:?}"
+        );
+        assert_eq!(line.trim(), wanted, "output of the power-cut program");
     }
 }
 
-/// Waits until no thread of a paused node runs in user space, and returns how many are in disk I/O. It spins instead of
-/// sleeping, so that the cut hits those threads mid-operation.
+/// Waits until no thread of a paused node runs in user space, and returns how many are in disk I/O.
+/// It spins instead of sleeping, so that the cut hits those threads mid-operation.
 fn frozen(cluster: &Cluster, node: usize) -> usize {
     let end = Instant::now() + FROZEN_WITHIN;
     loop {
@@ -163,7 +169,7 @@ fn frozen(cluster: &Cluster, node: usize) -> usize {
         if states.iter().all(|state| matches!(state, 'T' | 'D')) {
             return states.iter().filter(|state| **state == 'D').count();
         }
-        assert!(Instant::now() < end, "threads go on: {states:?}");
+        assert!(Instant::now() < end, "threads did not stop: {states:?}");
         std::thread::yield_now();
     }
 }

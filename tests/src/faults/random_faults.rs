@@ -38,7 +38,7 @@ pub enum Fault {
     Freeze(usize),
 }
 
-/// Something that happened to the cluster.
+/// The start or end of a round of faults, kept for failure reports.
 #[derive(Debug, Clone)]
 struct FaultEvent {
     at: Instant,
@@ -141,7 +141,8 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Waits a random time in the range. Short waits are favoured, because most bugs show at transitions.
+    /// Waits a random time in the range. Short waits are favoured, because most bugs show at
+    /// transitions.
     async fn wait(&mut self, (least, more): (u64, usize)) {
         let more = self.random.below(more).min(self.random.below(more));
         let more = u64::try_from(more).unwrap_or(0);

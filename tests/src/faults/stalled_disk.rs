@@ -1,5 +1,5 @@
-//! A stalled or slow disk: blocks or delays one node's syncs. A write acknowledged during a stall did not depend on
-//! that disk.
+//! A stalled or slow disk: blocks or delays one node's syncs. A write acknowledged during a stall
+//! did not depend on that disk.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ impl StalledDisk {
     ///
     /// The control file cannot be written.
     pub fn stop(&self) {
-        File::create(&self.file).expect("room for an empty file");
+        File::create(&self.file).expect("the control file is writable");
     }
 
     /// Makes each sync take `sync`.
@@ -49,8 +49,8 @@ impl StalledDisk {
     pub fn slow_down(&self, sync: Duration) {
         // Write and rename: a briefly empty file would stall the disk.
         let new = self.file.with_extension("new");
-        fs::write(&new, sync.as_millis().to_string()).expect("room for a small file");
-        fs::rename(new, &self.file).expect("a file gets its name");
+        fs::write(&new, sync.as_millis().to_string()).expect("the control file is writable");
+        fs::rename(new, &self.file).expect("the control file can be renamed");
     }
 
     /// Ends the stall or slowdown, if any.

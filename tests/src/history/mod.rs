@@ -1,9 +1,10 @@
 //! Client histories and the linearizability checker.
 //!
-//! A [`CallHistory`] holds single-key operations with start and end times from one clock. For each key, [`check`]
-//! searches for an order that respects those times and explains all results (Herlihy and Wing 1990). An operation with
-//! an unknown outcome is open: it may take effect at any later time, or never. If a search reaches its limit, the key
-//! is undecided and the history is not accepted.
+//! A [`CallHistory`] holds single-key operations with start and end times from one clock. For each
+//! key, [`check`] searches for an order that respects those times and explains all results (Herlihy
+//! and Wing 1990). An operation with an unknown outcome is open: it may take effect at any later
+//! time, or never. If a search reaches its limit, the key is undecided and the history is not
+//! accepted.
 
 mod model;
 mod precheck;
@@ -29,7 +30,7 @@ pub enum Call {
     Put {
         value: String,
     },
-    /// Writes when the record has the expected revision; 0 means that there must be none.
+    /// Writes if the key is at the expected revision; 0 means that the key must not exist.
     Cas {
         expected: u64,
         value: String,
@@ -281,8 +282,8 @@ impl fmt::Display for CheckSummary {
     }
 }
 
-/// Checks that each key is linearizable, and that acknowledged writes across all keys have unique revisions that
-/// increase in real time.
+/// Checks that each key is linearizable, and that acknowledged writes across all keys have unique
+/// revisions that increase in real time.
 ///
 /// # Panics
 ///

@@ -1,7 +1,8 @@
 //! The sequential model of one key: a register with revisions.
 //!
-//! The model is pure. Each write has a higher revision than all earlier changes. For a write without a response, only a
-//! lower bound is known until another operation observes the revision. Two such writes still use two revisions.
+//! The model is pure. Each write has a higher revision than all earlier changes. For a write
+//! without a response, only a lower bound is known until another operation observes the revision.
+//! Two such writes still use two revisions.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,7 +11,7 @@ use super::{Call, CallResult, ClientOp};
 /// One key's record, or its absence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct ModelState {
-    /// The position of the write that set the current value.
+    /// The write that set the current value, as an index into the key's operations.
     pub(super) content: Option<usize>,
     /// Revision of the last change, or its lower bound if unknown.
     pub(super) newest: u64,
@@ -63,7 +64,8 @@ impl ModelState {
     }
 }
 
-/// What one operation claims, with values replaced by the positions of their writes.
+/// What an operation's result implies about the key. Each value is represented by the index of the
+/// operation that wrote it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Assertion {
     Found {
@@ -88,7 +90,7 @@ pub(super) enum Assertion {
     Nonsense,
 }
 
-/// Returns the claims of one key's operations, by position.
+/// Returns one `Assertion` per operation of a key, in the same order.
 ///
 /// # Panics
 ///
@@ -106,7 +108,8 @@ pub(super) fn claims(operations: &[&ClientOp]) -> Vec<Assertion> {
     operations.iter().map(claim).collect()
 }
 
-/// Returns each value's revision where all reads agree. This reveals the revisions of open writes.
+/// Returns the revision of each value whose reads all report the same one. This reveals the
+/// revisions of writes with an unknown outcome.
 fn revealed<'a>(operations: &[&'a ClientOp]) -> HashMap<&'a str, u64> {
     let mut revealed = HashMap::new();
     let mut disputed = HashSet::new();
@@ -161,9 +164,11 @@ fn claim(
     }
 }
 
-/// Returns the state after the operation at `position`, or `None` if its result contradicts the state.
+/// Returns the state after the operation at `position`, or `None` if its result contradicts the
+/// state.
 ///
-/// An open operation without effect is rejected, because omitting it is equivalent.
+/// An operation with an unknown outcome is rejected if it would have no effect. The search covers
+/// that case by leaving the operation out.
 pub(super) fn step(state: ModelState, position: usize, claim: Assertion) -> Option<ModelState> {
     match claim {
         Assertion::Found { write, revision } => {

@@ -1,4 +1,5 @@
-//! Cheap checks that find violations by sorting instead of searching, and name the two conflicting operations.
+//! Cheap checks that find violations by sorting instead of searching, and name the two conflicting
+//! operations.
 //!
 //! Each rule follows from the model: a history that breaks one is never linearizable.
 
@@ -7,8 +8,8 @@ use std::collections::{BTreeMap, HashMap};
 use super::report::line;
 use super::{CallResult, ClientOp};
 
-/// Checks acknowledged writes across all keys. Revisions follow log order, so they must be unique and increase in real
-/// time.
+/// Checks acknowledged writes across all keys. Revisions follow log order, so they must be unique
+/// and increase in real time.
 pub(super) fn across_keys(keys: &BTreeMap<String, Vec<ClientOp>>) -> Vec<String> {
     let all = keys
         .iter()
@@ -71,7 +72,7 @@ pub(super) fn one_key(operations: &[&ClientOp]) -> Option<String> {
             return Some(pair("a read has a refused value", write, operation));
         }
         if write.invoked > operation.returned() {
-            let text = "a read has a value from its future";
+            let text = "a read returned the value of a future write";
             return Some(pair(text, operation, write));
         }
         if let Some(before) = is_older(*revision) {

@@ -67,7 +67,7 @@ pub(super) fn stuck(operations: &[&ClientOp], claims: &[Assertion], longest: &[u
     let returns = left.iter().map(|&at| operations[at].returned());
     let first_return = returns.min().unwrap_or(u64::MAX);
     left.retain(|&at| operations[at].invoked <= first_return);
-    text.push_str("\nand none of those that had to come next fits or leads on:");
+    text.push_str("\nand no candidate for the next operation leads to a valid order:");
     for &at in left.iter().take(AROUND) {
         let _infallible = write!(text, "\n  {}", line(operations[at]));
     }

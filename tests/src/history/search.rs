@@ -1,7 +1,8 @@
 //! The search for a linearization: Wing and Gong's algorithm (1993) with Lowe's memoization (2017).
 //!
-//! One key's calls and returns form a linked list in time order. Any operation called before the first return may come
-//! next; its call and return are then lifted out of the list. No (set of operations, state) pair is explored twice.
+//! One key's calls and returns form a linked list in time order. Any operation called before the
+//! first return may come next; its call and return are then lifted out of the list. No (set of
+//! operations, state) pair is explored twice.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -28,7 +29,8 @@ impl Default for SearchLimits {
     }
 }
 
-/// Searches for a linearization of one key's operations. Returns the verdict and the number of steps.
+/// Searches for a linearization of one key's operations. Returns the verdict and the number of
+/// steps.
 pub(super) fn search(operations: &[&ClientOp], limits: SearchLimits) -> (Verdict, u64) {
     let claims = model::claims(operations);
     let mut search = OrderSearch::new(operations, &claims);
@@ -39,7 +41,7 @@ pub(super) fn search(operations: &[&ClientOp], limits: SearchLimits) -> (Verdict
             Verdict::Violated(stuck)
         }
         SearchResult::Limit => Verdict::Undecided(format!(
-            "{} operations, given up after {} steps with {} in order",
+            "{} operations, search limit reached after {} steps with {} linearized",
             operations.len(),
             search.steps,
             search.longest.len()
@@ -57,7 +59,7 @@ enum SearchResult {
 /// The sentinel that is both head and end of the list; real entries start at index 1.
 const HEAD: usize = 0;
 
-/// A call or a return in the list of those not yet lifted.
+/// A call or a return in the linked list of operations that are not yet linearized.
 #[derive(Debug, Clone, Copy)]
 struct SearchEntry {
     operation: usize,
@@ -84,7 +86,7 @@ impl<'a> OrderSearch<'a> {
     fn new(operations: &[&ClientOp], claims: &'a [Assertion]) -> Self {
         let mut events = Vec::new();
         for (position, operation) in operations.iter().enumerate() {
-            // At the same instant calls come first: the two may have overlapped.
+            // A call sorts before a return at the same instant: the operations may have overlapped.
             events.push((operation.invoked, false, position));
             if operation.answer().is_some() {
                 events.push((operation.returned(), true, position));
@@ -159,7 +161,8 @@ impl<'a> OrderSearch<'a> {
         SearchResult::Order
     }
 
-    /// Returns the state after applying the operation; `None` if that is invalid or was already explored.
+    /// Returns the state after applying the operation; `None` if that is invalid or was already
+    /// explored.
     fn enter(&mut self, operation: usize, state: ModelState) -> Option<ModelState> {
         let after = model::step(state, operation, self.claims[operation])?;
         self.chosen[operation / 64] |= 1 << (operation % 64);

@@ -1,4 +1,4 @@
-//! Histories made by hand, and a comparison with an oracle that tries every order.
+//! Tests the checker on fixed histories, and against a brute-force oracle and a second checker.
 
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::Action;
@@ -294,7 +294,7 @@ fn a_counterexample_shows_the_order_and_what_does_not_fit() {
             "  [0.000000 .. 1.500000] process 1: put a => written at revision 1",
             "  [2.000000 .. ?] process 2: put lost => open",
             "then the key is lost at revision at least 2",
-            "and none of those that had to come next fits or leads on:",
+            "and no candidate for the next operation leads to a valid order:",
             "  [3.000000 .. 4.000000] process 1: get => absent",
         ]
     );
@@ -326,8 +326,8 @@ fn a_long_history_of_open_and_concurrent_operations_is_decided() {
 
 /// Tries every order by brute force, then checks the constraints on revisions.
 ///
-/// Independent of the model: an order is a list of changes, results fix some of their revisions, and an increasing
-/// assignment must exist for the rest.
+/// Independent of the model: an order is a list of changes, results fix some of their revisions,
+/// and an increasing assignment must exist for the rest.
 fn oracle(operations: &[ClientOp]) -> bool {
     let operations: Vec<_> = operations.iter().filter(|op| op.counts()).collect();
     every_order(&operations, &mut Vec::new())
@@ -416,8 +416,8 @@ fn explains(operations: &[&ClientOp], order: &[usize]) -> bool {
     true
 }
 
-/// Generates 2 to `most` operations, each starting and ending within `spread` of its linearization point. Some are then
-/// corrupted, so that both verdicts are frequent.
+/// Generates 2 to `most` operations, each starting and ending within `spread` of its linearization
+/// point. Some are then corrupted, so that both verdicts are frequent.
 fn some_history(random: &mut Random, most: usize, spread: usize) -> Vec<ClientOp> {
     let mut operations = Vec::new();
     let (mut record, mut revision) = (None::<(String, u64)>, 0);
@@ -516,11 +516,14 @@ fn the_verdicts_are_those_of_an_oracle_that_tries_every_order() {
         );
     }
     let share = HISTORIES / 5..HISTORIES * 4 / 5;
-    assert!(share.contains(&good), "seed {seed}: {good} are good");
+    assert!(
+        share.contains(&good),
+        "seed {seed}: {good} are linearizable"
+    );
 }
 
-/// The model of one key for the second checker, which supports only completed operations. The state is the record and
-/// the newest revision.
+/// The model of one key for the checker of `todc_utils`, which supports only completed operations.
+/// The state is the record and the newest revision.
 struct Register;
 
 impl Specification for Register {
@@ -599,6 +602,6 @@ fn the_verdicts_on_longer_histories_are_those_of_another_checker() {
     }
     assert!(
         (HISTORIES / 10..HISTORIES * 9 / 10).contains(&good),
-        "seed {seed}: {good} are good"
+        "seed {seed}: {good} are linearizable"
     );
 }

@@ -1,5 +1,5 @@
-//! A low-overhead event stream reader, for many concurrent watchers that need only ids and a little data. Anything
-//! other than a Conclave event is an error.
+//! A low-overhead event stream reader, for many concurrent watchers that need only ids and a little
+//! data. Anything other than a Conclave event is an error.
 
 use std::io;
 use std::time::Instant;
@@ -33,7 +33,7 @@ pub struct RawFeed {
     left: usize,
     /// Decoded body bytes not yet parsed.
     text: Vec<u8>,
-    /// The bytes that arrived with the headers are not parsed yet.
+    /// True until the body bytes that arrived together with the headers are parsed.
     is_new: bool,
 }
 
@@ -112,7 +112,9 @@ impl RawFeed {
 
     async fn fill(&mut self) -> io::Result<()> {
         if self.raw.len() + self.text.len() > MOST_BYTES {
-            return Err(bad("an event or a head without an end"));
+            return Err(bad(
+                "an event or the response headers exceed the size limit",
+            ));
         }
         self.raw.reserve(READ_BYTES);
         match self.stream.read_buf(&mut self.raw).await? {
@@ -135,7 +137,7 @@ impl RawFeed {
                 };
                 let size = std::str::from_utf8(&rest[2..2 + length]).ok();
                 let size = size.and_then(|size| usize::from_str_radix(size, 16).ok());
-                self.left = size.ok_or_else(|| bad("no size of a chunk"))?;
+                self.left = size.ok_or_else(|| bad("invalid chunk size"))?;
                 at += length + 4;
                 goes_on = self.left > 0;
                 if !goes_on {
@@ -158,7 +160,6 @@ pub fn request(host: &str, target: &str) -> String {
     format!("GET {target} HTTP/1.1\r\nHost: {host}\r\nAccept: text/event-stream\r\n\r\n")
 }
 
-/// The fields of an event.
 #[derive(Debug, Default)]
 struct EventFields<'a> {
     name: Option<&'a [u8]>,
@@ -175,7 +176,7 @@ impl<'a> EventFields<'a> {
         } else if let Some(rest) = line.strip_prefix(b"id: ") {
             let number = std::str::from_utf8(rest).ok();
             self.id = number.and_then(|number| number.parse().ok());
-            self.id.ok_or_else(|| bad("an id that is no number"))?;
+            self.id.ok_or_else(|| bad("the event id is not a number"))?;
         }
         Ok(())
     }
@@ -186,7 +187,7 @@ impl<'a> EventFields<'a> {
         match (name, data) {
             (Some(name), Some(data)) => Ok(Some(FeedEvent { name, id, data, at })),
             (None, None) if id.is_none() => Ok(None),
-            _ => Err(bad(&format!("half an event: {self:?}"))),
+            _ => Err(bad(&format!("incomplete event: {self:?}"))),
         }
     }
 }

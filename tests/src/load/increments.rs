@@ -1,8 +1,10 @@
-//! Clients that increment counters by compare-and-set with an `Idempotency-Key`, and resolve every unknown outcome.
+//! Clients that increment counters by compare-and-set with an `Idempotency-Key`, and resolve every
+//! unknown outcome.
 //!
-//! An increment reads a counter and conditionally writes the next value. If the outcome is unknown, the client retries
-//! with the same id through another node, or settles the id there. Each increment must count exactly once under any
-//! fault.
+//! An increment reads a counter and conditionally writes the next value. If the outcome is unknown,
+//! the client turns to another node. There it retries with the same id, or settles the id:
+//! `DELETE /api/requests/{id}` makes the outcome final and returns it. Each increment must count
+//! exactly once under any fault.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +20,8 @@ use crate::load::repeats::under;
 use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
 
-/// Client timeout. It is shorter than the node's, so clients time out while their writes are in flight.
+/// Client timeout. It is shorter than the node's, so clients time out while their writes are in
+/// flight.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// One in this many unknown outcomes is settled; the rest are retried.
 const SETTLED_ONE_IN: usize = 4;
@@ -137,9 +140,9 @@ pub struct CounterTally {
     pub replays: u64,
     /// Attempts with an unknown outcome.
     pub unclear: u64,
-    /// Unknown outcomes settled as (applied, not applied).
+    /// Number of settled request ids whose write was (applied, not applied).
     pub settled: (u64, u64),
-    /// Increments that lost the race to another client.
+    /// Writes that lost the race to another client, or were settled as not applied.
     pub refused: u64,
 }
 
@@ -164,8 +167,8 @@ impl CounterTally {
         self.refused += other.refused;
     }
 
-    /// Checks on `node` that each counter equals its number of applied increments, that each added one, and that their
-    /// revisions increase.
+    /// Checks on `node` that each counter equals its number of applied increments, that each added
+    /// one, and that their revisions increase.
     ///
     /// # Panics
     ///
@@ -192,7 +195,10 @@ impl CounterTally {
             let each_once = steps.iter().map(|(value, _)| *value).eq(1..=value);
             let in_order = steps.windows(2).all(|pair| pair[0].1 < pair[1].1);
             if !each_once || !in_order {
-                wrong.push(format!("{counter} is {value} after {}", values.len()));
+                wrong.push(format!(
+                    "{counter} is {value} after {} increments",
+                    values.len()
+                ));
             }
         }
         let successes = self.successes();
@@ -318,7 +324,7 @@ impl CounterClient {
         }
     }
 
-    /// Settles a request id. Returns the write's revision if it was applied.
+    /// Makes the outcome of a request final. Returns the write's revision if it was applied.
     async fn settle(&mut self, id: &str) -> Option<u64> {
         let request = Request::delete(&format!("/api/requests/{id}"));
         loop {
@@ -345,7 +351,7 @@ impl CounterClient {
                 self.tally.settled.1 += 1;
                 None
             }
-            _ => panic!("no settlement: {settled}"),
+            _ => panic!("unexpected status of a settled request: {settled}"),
         }
     }
 
@@ -362,5 +368,5 @@ fn applied(problem: &Response) -> String {
 
 fn number(text: &str) -> u64 {
     text.parse()
-        .unwrap_or_else(|_| panic!("a counter is `{text}`"))
+        .unwrap_or_else(|_| panic!("the counter is not a number: `{text}`"))
 }

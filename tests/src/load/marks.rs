@@ -1,4 +1,5 @@
-//! Keys that are always written together. A node that shows only some, or a mix of two writes, violates atomicity.
+//! Marks: keys that are always written in one transaction. A node that shows only some of them, or
+//! a mix of two writes, violates atomicity.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -66,7 +67,7 @@ async fn run(mut addresses: Vec<String>, stop: Arc<AtomicBool>) -> u64 {
     acknowledged
 }
 
-/// Checks the marks on one node, however stale. Returns false if the node is unreachable.
+/// Checks the marks on one node with a `stale` read. Returns false if the read fails.
 ///
 /// # Panics
 ///

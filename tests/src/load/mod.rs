@@ -1,6 +1,6 @@
 //! Client workloads and their checks, one module per workload.
 //!
-//! A load that is judged by the checker of linearizability is a [`campaign`](crate::campaign).
+//! The workload for the linearizability checker is in [`campaign`](crate::campaign).
 
 pub mod feed;
 pub mod increments;

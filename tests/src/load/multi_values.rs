@@ -95,7 +95,8 @@ async fn write(
                 (written.acknowledged, written.writes) = (written.tried, written.writes + 1);
                 tokio::time::sleep(PACE).await;
             }
-            // Writes with unknown outcomes have left too many values; the next write replaces them all.
+            // Writes with unknown outcomes have left too many concurrent values. A write without a
+            // context replaces them all.
             Ok(answer) if answer.status == 413 => context = None,
             Ok(_) | Err(_) => before_retry().await,
         }
@@ -145,8 +146,7 @@ pub async fn assert_kept(cluster: &Cluster, written: &[ClientWrites]) {
 }
 
 impl ClientWrites {
-    /// Reports a lost write unless the last acknowledged value or a later one is present. Only later writes may replace
-    /// it.
+    /// Reports a lost write unless the key has the last acknowledged value or a later one.
     async fn wrong_at(&self, node: &TestNode) -> Option<String> {
         let shown = node
             .get(&format!("/api/multi/keys/{}?format=json", self.key))
@@ -166,7 +166,7 @@ impl ClientWrites {
         let is_there = self.acknowledged == 0 || kept.iter().any(is_kept);
         (!is_there).then(|| {
             let (key, last) = (&self.key, self.acknowledged);
-            format!("multi-master key {key}: {last} was acknowledged, and there is {kept:?}")
+            format!("multi-master key {key}: {last} was acknowledged, but the key has {kept:?}")
         })
     }
 }

@@ -29,8 +29,9 @@ pub fn under(id: &str, request: Request) -> Request {
     request.header(IDEMPOTENCY_KEY, id)
 }
 
-/// Sends one write of every kind through every API, including refused writes, with ids prefixed by `run`. Afterwards,
-/// executing any of them again would change the state or return a different response.
+/// Sends one write of every kind through every API, including refused writes, with ids prefixed by
+/// `run`. Then changes the keys, so that a retry that is executed instead of replayed would alter
+/// the state or get a different response.
 ///
 /// # Panics
 ///
@@ -85,14 +86,16 @@ pub async fn send_every_kind(node: &TestNode, run: &str) -> Vec<SentWrite> {
     sent
 }
 
-/// Retries every request at `node`. Checks that the original outcome is returned, that looking up the id agrees, that
-/// reusing the id for another request is refused, and that the state is unchanged.
+/// Retries every request at `node`. Checks that the original outcome is returned, that looking up
+/// the id agrees, that reusing the id for another request is refused, and that the state is
+/// unchanged.
 ///
 /// # Panics
 ///
 /// A check fails, or the node was not up to date.
 pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
-    // A node becomes ready before it has applied its whole log; a `consistent` read waits until it has.
+    // A node becomes ready before it has applied its whole log; a `consistent` read waits until it
+    // has.
     node.get("/api/keys/none?level=consistent").await;
     let before = node.status().await["state_hash"].clone();
     assert!(before["hash"].is_string(), "{before}");
@@ -105,7 +108,7 @@ pub async fn assert_repeated(node: &TestNode, sent: &[SentWrite]) {
         assert_problem(&node.send(&other).await, 422, "idempotency_key_reused");
     }
     let after = node.status().await["state_hash"].clone();
-    assert_eq!(after, before, "repetitions changed the state");
+    assert_eq!(after, before, "retries changed the state");
 }
 
 /// Compares the response to a retry with the original response.
@@ -120,7 +123,11 @@ pub fn assert_same_outcome(one: &SentWrite, again: &Response) {
     assert_eq!(again.expect_header("conclave-request-id"), id);
     if again.status >= 400 {
         // A refusal changed nothing: it has no revision of its own.
-        assert_eq!(again.header("etag"), None, "no record: {again:?}");
+        assert_eq!(
+            again.header("etag"),
+            None,
+            "a replay has a record: {again:?}"
+        );
     } else {
         for name in SAME_HEADERS {
             let (was, is) = (first.header(name), again.header(name));
@@ -129,12 +136,18 @@ pub fn assert_same_outcome(one: &SentWrite, again: &Response) {
     }
     assert_eq!(outcome(again), outcome(first), "{first:?}\n{again:?}");
     let body = parsed(again);
-    assert!(body["previous"].is_null(), "no record: {again:?}");
-    assert!(body["current"].is_null(), "no record: {again:?}");
+    assert!(
+        body["previous"].is_null(),
+        "a replay has a record: {again:?}"
+    );
+    assert!(
+        body["current"].is_null(),
+        "a replay has a record: {again:?}"
+    );
 }
 
-/// Returns the part of a body that a replay must preserve. It excludes records and error fields about the current
-/// state.
+/// Returns the part of a body that a replay must preserve. It excludes records and error fields
+/// about the current state.
 fn outcome(response: &Response) -> Value {
     let mut body = parsed(response);
     if let Some(members) = body.as_object_mut() {

@@ -1,8 +1,8 @@
 //! Stale reads during faults, and the check that no read was older than its reported age.
 //!
-//! The readers follow one counter that is written as fast as possible. Every attempt writes a higher number,
-//! conditional on the last revision read. So a delayed write cannot overwrite a later one, and the counter never
-//! decreases.
+//! The readers follow one counter that is written as fast as possible. Every attempt writes a
+//! higher number, conditional on the last revision read. So a delayed write cannot overwrite a
+//! later one, and the counter never decreases.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct AckedWrite {
     pub at: Instant,
 }
 
-/// An answered stale read.
+/// A stale read that got a response.
 #[derive(Debug, Clone, Copy)]
 pub struct StaleRead {
     pub node: usize,
@@ -117,7 +117,8 @@ fn client_of(addresses: &[String]) -> Client {
     Client::new(address).with_timeout(WRITTEN_WITHIN)
 }
 
-/// Writes if the key is at revision `over` (0 for absent). Returns the new revision if acknowledged.
+/// Writes if the key is at revision `over` (0 for absent). Returns the new revision if
+/// acknowledged.
 async fn put(client: &mut Client, key: &str, over: u64, value: u64) -> Option<u64> {
     let request = Request::put(
         &format!("/api/keys/{key}?cas={over}"),
@@ -253,7 +254,7 @@ fn value_of(response: &Response) -> u64 {
     match response.status {
         200 => response.text().parse().expect("a number"),
         404 => 0,
-        _ => panic!("a stale read waits for nothing: {response:?}"),
+        _ => panic!("a stale read must return 200 or 404: {response:?}"),
     }
 }
 
@@ -322,7 +323,7 @@ pub fn judge(written: &[AckedWrite], reads: &[StaleRead], allowance: Duration) -
 }
 
 impl StaleReport {
-    /// Lists some violations, each with the `context` at its time.
+    /// Lists some violations. `context` describes what was happening when each read was sent.
     #[must_use]
     pub fn report(&self, context: impl Fn(Instant) -> String) -> String {
         let mut text = String::new();
@@ -331,12 +332,12 @@ impl StaleReport {
             let said = lie.read.age.unwrap_or_default();
             let line = writeln!(
                 text,
-                "  node{} said {said:?}, was {:.0?} old ({})",
+                "  node{} reported an age of {said:?}, but the read was {:.0?} old ({})",
                 lie.read.node,
                 lie.true_age,
                 context(lie.read.began),
             );
-            line.expect("a string takes all");
+            line.expect("writing to a string cannot fail");
         }
         text
     }

@@ -64,7 +64,8 @@ impl StalledClient {
         self.opened
     }
 
-    /// Returns the client's port; see [`open_connections`](crate::cluster::usage::open_connections).
+    /// Returns the client's port; see
+    /// [`open_connections`](crate::cluster::usage::open_connections).
     #[must_use]
     pub const fn client(&self) -> u16 {
         self.client

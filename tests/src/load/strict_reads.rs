@@ -1,8 +1,8 @@
-//! Reads at every level on every node, for tests in which no request may fail. Each response is checked on arrival. The
-//! key is a counter incremented by conditional writes.
+//! Reads at every level on every node, for tests in which no request may fail. Each response is
+//! checked on arrival. The key is a counter incremented by conditional writes.
 //!
-//! A `default` or `consistent` read must see every write acknowledged before it was sent. A `stale` read may lag by its
-//! reported age. No reader may see the counter decrease.
+//! A `default` or `consistent` read must see every write acknowledged before it was sent. A `stale`
+//! read may lag by its reported age. No reader may see the counter decrease.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -139,7 +139,8 @@ impl StrictContext {
     }
 }
 
-/// Increments the counter with conditional writes, and checks that a write on an outdated revision fails.
+/// Increments the counter with conditional writes, and checks that a write on an outdated revision
+/// fails.
 async fn write(shared: Arc<StrictContext>, addresses: Vec<String>) {
     let mut clients: Vec<_> = addresses.into_iter().map(Client::new).collect();
     let mut revision: Option<String> = None;
@@ -167,7 +168,7 @@ async fn write(shared: Arc<StrictContext>, addresses: Vec<String>) {
         let old = Request::put(KEY, "old").header("If-Match", "\"1\"");
         match client.send(&old).await {
             Ok(answer) if answer.status == 412 => {}
-            other => shared.complain(format!("old at {}: {other:?}", client.address())),
+            other => shared.complain(format!("expected 412 at {}: {other:?}", client.address())),
         }
         if let Some(answers) = shared.answers.last() {
             answers.fetch_add(1, Ordering::Relaxed);
@@ -205,9 +206,9 @@ fn judge(
 ) -> Result<u64, String> {
     let age = answer.header("conclave-last-contact");
     let age = age.and_then(|age| age.parse().ok());
-    let age = Duration::from_millis(age.ok_or("no age")?);
+    let age = Duration::from_millis(age.ok_or("no valid `Conclave-Last-Contact` header")?);
     if age > MOST_AGE {
-        return Err(format!("an age of {age:?}"));
+        return Err(format!("the reported age of {age:?} is too high"));
     }
     let moment = if level == "stale" {
         sent.checked_sub(age + MESSAGE).unwrap_or(sent)
@@ -220,9 +221,13 @@ fn judge(
         return Ok(0);
     }
     if answer.status != 200 {
-        return Err("no success".to_owned());
+        return Err("the status is not 200".to_owned());
     }
-    let number = answer.text().parse().ok().ok_or("no number")?;
+    let number = answer
+        .text()
+        .parse()
+        .ok()
+        .ok_or("the value is not a number")?;
     let most = shared.sent.load(Ordering::SeqCst);
     if (least..=most).contains(&number) {
         Ok(number)

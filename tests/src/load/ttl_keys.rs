@@ -1,8 +1,8 @@
 //! Keys that expire: each is written with a time to live and watched until it is gone.
 //!
-//! The client checks two bounds. A read *answered* within the TTL after the put was *sent* must find the key. A read
-//! *sent* more than the TTL plus three seconds after the put was *acknowledged* must not find it. Time without a leader
-//! extends the second bound.
+//! The client checks two bounds. A read *answered* within the TTL after the put was *sent* must
+//! find the key. A read *sent* more than the TTL plus three seconds after the put was
+//! *acknowledged* must not find it. Time without a leader extends the second bound.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ const TTL_SECONDS: (u64, usize) = (1, 5);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Polling interval for a key that is about to expire.
 const LOOK: Duration = Duration::from_millis(150);
-/// Timeout for a key that never expires.
+/// How long after a key's TTL the client gives up waiting for a conclusive read.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 /// Maximum number of violations kept.
 const COMPLAINTS: usize = 20;
@@ -70,7 +70,7 @@ pub struct TtlKeys {
 /// The clients' results.
 #[derive(Debug, Default)]
 pub struct TtlReport {
-    /// Keys that expired, with and without a second put.
+    /// Keys that expired, including those whose TTL was restarted by a second put.
     pub expired: usize,
     /// Keys whose TTL was removed, so they must not expire.
     pub kept: Vec<String>,
@@ -243,7 +243,8 @@ impl TtlClient {
         })
     }
 
-    /// Puts the key; `None` if the write was not acknowledged.
+    /// Puts the key. Returns when the write was sent and acknowledged, or `None` if it failed or
+    /// its outcome is unknown.
     async fn put(&mut self, query: &str) -> Option<(Instant, Instant)> {
         let request = Request::put(&format!("/api/keys/{}{query}", self.key), "x");
         let sent = Instant::now();
@@ -270,7 +271,7 @@ impl TtlClient {
         (sent, found)
     }
 
-    /// Reads the key periodically, and shortly before `end`.
+    /// Reads the key at shrinking intervals until `end`, and reports it if it expires early.
     async fn watch_until(&mut self, put: TtlPut, end: Instant) {
         loop {
             let now = Instant::now();
@@ -284,7 +285,7 @@ impl TtlClient {
             match self.read().await.1 {
                 KeyPresence::Absent if Instant::now() < put.sent + put.ttl => {
                     let early = put.sent + put.ttl - Instant::now();
-                    let what = format!("{} is gone {early:?} before its time: {put:?}", self.key);
+                    let what = format!("{} is gone {early:?} before its expiry: {put:?}", self.key);
                     return self.shared.complain(what);
                 }
                 KeyPresence::Present => locked(&self.shared.lives).present += 1,
@@ -302,7 +303,7 @@ impl TtlClient {
             let late = sent.saturating_duration_since(over).saturating_sub(outage);
             match found {
                 KeyPresence::Present if late > LATE => {
-                    let what = format!("{} is there {late:?} after its time: {put:?}", self.key);
+                    let what = format!("{} is there {late:?} after its expiry: {put:?}", self.key);
                     return self.shared.complain(what);
                 }
                 KeyPresence::Absent => {
@@ -314,7 +315,7 @@ impl TtlClient {
                 KeyPresence::Present | KeyPresence::Nothing => {}
             }
             if over.elapsed() > GIVEN_UP_AFTER {
-                let what = format!("nobody says whether {} is there: {put:?}", self.key);
+                let what = format!("no read showed whether {} expired: {put:?}", self.key);
                 return self.shared.complain(what);
             }
             wait::pass(LOOK).await;
@@ -409,11 +410,11 @@ mod tests {
     async fn a_key_that_is_gone_at_once_or_never_is_noticed() {
         let (early, late) = tokio::join!(wrong_with("404 Not Found"), wrong_with("200 OK"));
         assert!(
-            early.iter().any(|what| what.contains("before its time")),
+            early.iter().any(|what| what.contains("before its expiry")),
             "{early:?}"
         );
         assert!(
-            late.iter().any(|what| what.contains("after its time")),
+            late.iter().any(|what| what.contains("after its expiry")),
             "{late:?}"
         );
     }

@@ -1,7 +1,7 @@
 //! Clients that generate changes for watchers: puts, deletes, transactions and expiring keys.
 //!
-//! The clients share a few keys and write unique values. Each write is recorded as a [`WriteIntent`] with its effects
-//! and its outcome: a revision, refused or unknown.
+//! The clients share a few keys and write unique values. Each write is recorded as a
+//! [`WriteIntent`] with its effects and its outcome: a revision, refused or unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::watch::WriteIntent;
 
 /// Key prefixes; watchers subscribe to some of them.
 pub const FOLDERS: [&str; 4] = ["a/", "b/", "c/", "d/"];
-/// Keys in each folder.
+/// Number of keys under each prefix of `FOLDERS`.
 const KEYS: usize = 8;
 /// Response timeout.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
@@ -39,7 +39,8 @@ pub struct WatchedWrites {
 }
 
 impl WatchedWrites {
-    /// Starts `clients` clients that pause about `pace` between writes. Values are unique to the random seed.
+    /// Starts `clients` clients that pause about `pace` between writes. Values are unique to the
+    /// random seed.
     #[must_use]
     pub fn start(addresses: &[String], clients: usize, pace: Duration, seed: u64) -> Self {
         Self::begin("", addresses, clients, pace, seed, PADDING)
@@ -129,7 +130,8 @@ impl Drop for WatchedWrites {
     }
 }
 
-/// Returns the keys under `prefix` with their records. Meant for the few keys that these tests write.
+/// Returns the keys under `prefix` with their records. Meant for the few keys that these tests
+/// write.
 ///
 /// # Errors
 ///
@@ -157,7 +159,7 @@ pub async fn keys_below(prefix: &str, node: &TestNode) -> Result<BTreeMap<String
 ///
 /// A key still has a TTL after fifteen seconds.
 pub async fn wait_expired(prefix: &str, node: &TestNode) {
-    wait_for("no key that expires", EXPIRED_WITHIN, async || {
+    wait_for("all TTL keys expired", EXPIRED_WITHIN, async || {
         let keys = keys_below(prefix, node).await?;
         let expires = |one: &Value| one.get("ttl_ms").is_some_and(Value::is_u64);
         let left: Vec<_> = keys.values().filter(|one| expires(one)).collect();

@@ -17,7 +17,8 @@ use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::{Random, fresh_seed};
 use crate::wait::{before_retry, wait_for};
 
-/// Keys per folder: one page, and within the limit of a recursive delete.
+/// Keys per folder (key prefix). This many fit in one page of a listing and in one recursive
+/// delete.
 const FOLDER: usize = 1_000;
 /// A writer's response timeout.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -237,7 +238,7 @@ pub struct WriteLog {
 }
 
 impl WriteLog {
-    /// Adds another log.
+    /// Appends the writes of another log.
     pub fn extend(&mut self, other: Self) {
         self.attempts.extend(other.attempts);
     }
@@ -249,7 +250,8 @@ impl WriteLog {
         self.attempts.iter().filter(acknowledged).count()
     }
 
-    /// Returns the number of writes acknowledged in the window of length `last` that ends at `moment`.
+    /// Returns the number of writes acknowledged in the window of length `last` that ends at
+    /// `moment`.
     #[must_use]
     pub fn acknowledged_before(&self, moment: Instant, last: Duration) -> usize {
         let counts = |a: &&Attempt| {
@@ -293,8 +295,8 @@ impl WriteLog {
         ends
     }
 
-    /// Checks that `node` has every acknowledged write at its revision, no refused write, and no key that was never
-    /// written.
+    /// Checks that `node` has every acknowledged write at its revision, no refused write, and no
+    /// key that was never written.
     ///
     /// # Panics
     ///
@@ -347,7 +349,7 @@ impl WriteLog {
     }
 }
 
-/// A key's value and revision.
+/// The value and revision of each key.
 type StoredValues = BTreeMap<String, (String, u64)>;
 
 /// Lists the keys in a folder, with their values and revisions.
@@ -369,7 +371,7 @@ async fn list(client: &mut Client, folder: &str, level: &str) -> Result<StoredVa
             let (key, value) = (entry["key"].as_str(), entry["value"].as_str());
             let revision = entry["mod_revision"].as_u64();
             let ((Some(key), Some(value)), Some(revision)) = ((key, value), revision) else {
-                return Err(format!("no key: {entry}"));
+                return Err(format!("malformed entry in the listing: {entry}"));
             };
             found.insert(key.to_owned(), (value.to_owned(), revision));
         }

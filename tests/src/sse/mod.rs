@@ -1,7 +1,7 @@
 //! A server-sent events client that exposes every event and can disconnect at any byte.
 //!
-//! It never reconnects by itself, because tests of resuming must control each connection. [`Subscription`] builds the
-//! request and [`EventStream`] reads the response.
+//! It never reconnects by itself, because tests of resuming must control each connection.
+//! [`Subscription`] builds the request and [`EventStream`] reads the response.
 
 mod parser;
 mod subscription;
@@ -97,7 +97,7 @@ impl EventStream {
         &self.last_id
     }
 
-    /// Returns the number of blocks without data, which no server may send.
+    /// Returns the number of event blocks without a `data` field, which Conclave must never send.
     #[must_use]
     pub const fn without_data(&self) -> usize {
         self.parser.without_data()
@@ -146,7 +146,7 @@ impl EventStream {
                 SseItem::Event(event) if event.name == name => return event,
                 SseItem::Event(event) => seen.push(event),
                 other => panic!(
-                    "no `{name}` from {} within {bound:?}: {other:?}; before it {seen:#?}",
+                    "no `{name}` from {} within {bound:?}: {other:?}; earlier events: {seen:#?}",
                     self.address
                 ),
             }
@@ -177,7 +177,7 @@ impl EventStream {
                     }
                 }
                 other => panic!(
-                    "{what}: not from {} within {bound:?}: {other:?}; before it {seen:#?}",
+                    "{what}: not from {} within {bound:?}: {other:?}; earlier events: {seen:#?}",
                     self.address
                 ),
             }

@@ -1,7 +1,7 @@
 //! An event stream parser (WHATWG HTML §9.2.5 and §9.2.6).
 //!
-//! Input may be split anywhere. A browser ignores blocks without data; this parser counts them, because Conclave must
-//! not send any.
+//! Input may be split anywhere. A browser ignores blocks without data; this parser counts them,
+//! because Conclave must not send any.
 
 /// Maximum size of a line and of one event's data; a server that sends more is broken.
 const EVENT_BYTES: usize = 64 << 20;
@@ -23,7 +23,7 @@ pub struct EventParser {
     line: Vec<u8>,
     /// The last byte was a CR, so a following LF belongs to the same line ending.
     after_return: bool,
-    /// Input has started, so a byte order mark is no longer stripped.
+    /// The first line is complete, so a byte order mark is no longer stripped.
     begun: bool,
     block: EventBlock,
     last_id: String,
@@ -75,7 +75,7 @@ impl EventParser {
             }
         }
         let held = self.line.len() + self.block.data.len();
-        assert!(held <= EVENT_BYTES, "an event of {held} bytes");
+        assert!(held <= EVENT_BYTES, "event too large: {held} bytes");
         events
     }
 
@@ -89,7 +89,7 @@ impl EventParser {
         if line.is_empty() {
             return self.end_block();
         }
-        // A comment.
+        // A line that starts with a colon is a comment.
         if line.starts_with(':') {
             return None;
         }

@@ -11,7 +11,7 @@ pub struct Subscription {
     pub types: Vec<String>,
     /// Omits the previous and new records from events.
     pub names_only: bool,
-    /// Requests a snapshot instead of a 410.
+    /// Requests a snapshot instead of a 410 if the resume point has been compacted.
     pub snapshot: bool,
 }
 
@@ -36,7 +36,7 @@ impl Subscription {
         self
     }
 
-    /// Leaves the records out.
+    /// Omits the previous and new records from events.
     #[must_use]
     pub const fn names_only(mut self) -> Self {
         self.names_only = true;
@@ -50,7 +50,8 @@ impl Subscription {
         self
     }
 
-    /// Returns whether a change matches the subscription. Membership changes have no name.
+    /// Returns whether a change matches the subscription. Prefixes do not filter membership
+    /// changes, which have no name.
     #[must_use]
     pub fn matches(&self, kind: &str, name: &str) -> bool {
         let of_kind = self.types.is_empty() || self.types.iter().any(|one| one == kind);
@@ -59,13 +60,13 @@ impl Subscription {
         of_kind && (named || kind == "member")
     }
 
-    /// Returns the request that begins with the next change.
+    /// Returns the request for a stream that begins with the next change.
     #[must_use]
     pub fn request(&self) -> Request {
         self.with("")
     }
 
-    /// Returns the request that begins after a revision.
+    /// Returns the request for a stream that begins after `revision`.
     #[must_use]
     pub fn since(&self, revision: u64) -> Request {
         self.with(&format!("since={revision}"))

@@ -1,4 +1,5 @@
-//! The reference log: the full history from one node's stream, checked against the writers' records.
+//! The reference log: the full history from one node's stream, checked against the writers'
+//! records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -20,7 +21,7 @@ pub struct WriteIntent {
     pub effects: Vec<(&'static str, String, Option<String>)>,
     /// Set if the write was acknowledged.
     pub revision: Option<u64>,
-    /// Certainly not applied.
+    /// Whether the write was definitely not applied.
     pub refused: bool,
 }
 
@@ -111,14 +112,14 @@ impl ReferenceLog {
                         let whole = std::mem::take(&mut group);
                         let one = whole.iter().all(|change| change.revision == revision);
                         let newest = canon.last().is_none_or(|last| last < revision);
-                        assert!(one && newest, "{revision} in {whole:?}");
+                        assert!(one && newest, "id {revision} is wrong for {whole:?}");
                         canon.revisions.insert(revision, whole);
                     }
                     id
                 }
                 Message::Progress { revision } => Some(revision),
                 Message::Hello { .. } | Message::Other(_) => None,
-                other => panic!("{other:?} in a whole history"),
+                other => panic!("unexpected {other:?} while reading the history"),
             };
             if reached.is_some_and(|revision| revision >= until) {
                 canon.revisions.split_off(&(until + 1));
@@ -155,7 +156,7 @@ impl ReferenceLog {
             .collect()
     }
 
-    /// Returns the first revision with a matching change in a range that excludes its start.
+    /// Returns the first revision in `(after, until]` with a change that matches the subscription.
     pub(super) fn first_between(
         &self,
         after: u64,
@@ -198,8 +199,9 @@ impl ReferenceLog {
         state.revision = revision;
     }
 
-    /// Checks the log against the writers' records. Acknowledged writes must appear atomically at their revisions, and
-    /// refused writes must not appear. Every change must come from a write and carry the correct previous record.
+    /// Checks the log against the writers' records. Acknowledged writes must appear atomically at
+    /// their revisions, and refused writes must not appear. Every change must come from a write and
+    /// carry the correct previous record.
     #[must_use]
     pub fn against(&self, written: &[WriteIntent]) -> Vec<Violation> {
         let mut complaints = Violations::default();
@@ -257,8 +259,8 @@ impl ReferenceLog {
         values
     }
 
-    /// Checks that every put and delete comes from a write. A delete with an unknown outcome explains at most one
-    /// change.
+    /// Checks that every put and delete comes from a write. A delete with an unknown outcome
+    /// explains at most one change.
     fn check_explained(
         &self,
         explained: &BTreeSet<u64>,
@@ -306,7 +308,7 @@ impl ReferenceLog {
             if change.previous() != before {
                 complaints.add(
                     Guarantee::Previous,
-                    format!("{change:?}, but before it {before}"),
+                    format!("{change:?}, but the previous record was {before}"),
                 );
             }
             let record = change.record();

@@ -18,11 +18,12 @@ pub struct WatchReport {
     pub delivered: usize,
     /// Streams that were opened after the first.
     pub resumes: usize,
-    /// Gaps that were announced.
+    /// Gaps in the history that the server announced with a 410, `lagged` or `reset`.
     pub gaps: usize,
 }
 
-/// Checks a log against every [`Guarantee`]. `silence`, if set, is the longest allowed time without a message.
+/// Checks a log against every [`Guarantee`]. `silence`, if set, is the longest allowed time without
+/// a message.
 #[must_use]
 pub fn check(log: &WatcherLog, canon: &ReferenceLog, silence: Option<Duration>) -> WatchReport {
     let mut replay = Replay::new(log, canon);
@@ -50,15 +51,15 @@ struct Replay<'a> {
     log: &'a WatcherLog,
     canon: &'a ReferenceLog,
     complaints: Violations,
-    /// No change up to this revision is outstanding.
+    /// The resume point: every change up to this revision should have been delivered.
     position: u64,
     /// Revisions received completely.
     whole: BTreeSet<u64>,
     /// Changes of a revision that is not complete yet.
     pending: Vec<WatchChange>,
-    /// Newest revision of this connection.
+    /// The highest revision seen on the current connection.
     newest: u64,
-    /// No revision was completed on this connection.
+    /// True until the current connection delivers a complete revision, `progress` or `synced`.
     fresh: bool,
     /// The snapshot received after a `reset`.
     snapshot: Option<BTreeMap<String, Value>>,
@@ -151,14 +152,14 @@ impl<'a> Replay<'a> {
         match message {
             Message::Hello { place, .. } => {
                 if let Some(place) = place.filter(|place| *place != self.position) {
-                    let text = format!("after {}, and begins after {place}", self.position);
+                    let text = format!("resumed after {}, but `hello` has {place}", self.position);
                     self.complain(Guarantee::Resumable, &text);
                 }
             }
             Message::Other(_) => {}
             Message::Change { change, .. } if self.snapshot.is_some() => self.state(change),
             Message::Change { snapshot: true, .. } => {
-                self.complain(Guarantee::Form, &format!("{message:?} after no `reset`"));
+                self.complain(Guarantee::Form, &format!("{message:?} without `reset`"));
             }
             Message::Change { change, id, .. } => self.change(change, *id),
             Message::Progress { revision } => self.progress(*revision),
@@ -209,7 +210,7 @@ impl<'a> Replay<'a> {
             let text = format!("{revision} after resuming at {}", self.position);
             self.complain(Guarantee::Resumable, &text);
         } else {
-            let text = format!("{revision} after a mark at {}", self.position);
+            let text = format!("{revision} after resume point {}", self.position);
             self.complain(Guarantee::Bookmarkable, &text);
         }
     }
@@ -232,7 +233,7 @@ impl<'a> Replay<'a> {
                 self.compare(change, wanted);
             }
         } else {
-            let text = format!("{revision} is {wanted:?} and came as {came:?}");
+            let text = format!("revision {revision}: expected {wanted:?}, got {came:?}");
             self.complain(Guarantee::Atomic, &text);
         }
         self.delivered += group.len();
@@ -256,7 +257,10 @@ impl<'a> Replay<'a> {
             return self.compare_rest(came, &wanted);
         }
         if came.previous() != wanted.previous() {
-            let text = format!("{came:?}, but before it {}", wanted.previous());
+            let text = format!(
+                "{came:?}, but the previous record was {}",
+                wanted.previous()
+            );
             self.complain(Guarantee::Previous, &text);
         }
         self.compare_rest(came, &wanted);
@@ -310,7 +314,7 @@ impl<'a> Replay<'a> {
 
     fn synced(&mut self, revision: u64) {
         let Some(state) = self.snapshot.take() else {
-            self.complain(Guarantee::Form, "`synced` after no `reset`");
+            self.complain(Guarantee::Form, "`synced` without `reset`");
             return;
         };
         let asked = &self.log.subscription;

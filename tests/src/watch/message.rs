@@ -11,7 +11,7 @@ const OBSERVATIONS: [&str; 3] = ["leader", "hb", "lagged"];
 /// Record fields whose values depend on the time of sending.
 const PASSING: [&str; 1] = ["ttl_ms"];
 
-/// One change.
+/// A change to a key, a lock or the membership.
 #[derive(Debug, Clone, PartialEq)]
 pub struct WatchChange {
     pub kind: String,
@@ -48,7 +48,7 @@ impl WatchChange {
     }
 }
 
-/// One message.
+/// A parsed message of a change stream.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Message {
     Hello {
@@ -73,7 +73,7 @@ pub enum Message {
         revision: u64,
     },
     Lagged,
-    /// `leader` and `hb`.
+    /// A `leader` or `hb` (heartbeat) event, by name.
     Other(String),
 }
 
@@ -89,19 +89,21 @@ impl Message {
         }
     }
 
-    /// Reads an event.
+    /// Parses a server-sent event.
     ///
     /// # Errors
     ///
     /// The event violates the API contract.
     pub fn parse(event: &Event) -> Result<Self, String> {
         let id = event.id.as_deref().map(str::parse::<u64>).transpose();
-        let id = id.map_err(|_error| format!("the id is no revision: {event:?}"))?;
+        let id = id.map_err(|_error| format!("the id is not a number: {event:?}"))?;
         let body: Value =
             serde_json::from_str(&event.data).map_err(|error| format!("{error}: {event:?}"))?;
         let name = event.name.as_str();
         if OBSERVATIONS.contains(&name) && id.is_some() {
-            return Err(format!("an observation with an id: {event:?}"));
+            return Err(format!(
+                "a node status event must not have an id: {event:?}"
+            ));
         }
         let number = |field: &str| {
             let number = body[field].as_u64();

@@ -1,9 +1,9 @@
 //! Watchers of change streams, and the checker of what they saw.
 //!
-//! A [`Watcher`] reads a stream, disconnects, resumes at another node, and records everything in a [`WatcherLog`]. One
-//! node's whole stream is the [`ReferenceLog`], which is checked against the writers' records
-//! ([`ReferenceLog::against`]) and the state. [`check()`] then compares each watcher's log with it. The guarantees and
-//! their names are etcd's: see [`Guarantee`].
+//! A [`Watcher`] reads a stream, disconnects, resumes at another node, and records everything in a
+//! [`WatcherLog`]. One node's whole stream is the [`ReferenceLog`], which is checked against the
+//! writers' records ([`ReferenceLog::against`]) and the state. [`check()`] then compares each
+//! watcher's log with it. The guarantees and their names are etcd's: see [`Guarantee`].
 
 mod canon;
 mod check;

@@ -9,7 +9,7 @@ use crate::sse::{Event, Subscription};
 
 const IDLE: Duration = Duration::from_secs(8);
 
-/// A history of ten revisions on three keys: revision 13 has two changes, 16 a delete.
+/// Eight changes to two keys: revision 13 has two changes, and revision 16 is a delete.
 fn history() -> Vec<Value> {
     let record = |key: &str, value: &str, revision: u64, version: u64| json!({"key": key, "value": value, "mod_revision": revision, "version": version, "ttl_ms": revision});
     let put = |revision: u64, now: Value, before: Value| {
@@ -153,7 +153,8 @@ fn ordered() {
 #[test]
 fn unique() {
     let twice = with(&[vec![opened(9)], sent(&[0, 1, 1, 2, 3, 4, 5, 6, 7])]);
-    // Adjacent duplicates are sent as one revision with a single id. The next case sends the duplicate separately.
+    // Adjacent duplicates are sent as one revision with a single id. The next case sends the
+    // duplicate separately.
     assert!(!broken(twice).is_empty());
     let again = with(&[
         vec![opened(9)],
@@ -387,7 +388,8 @@ fn a_history_is_compared_with_its_writers() {
         put("a/1", "never", None),
     ];
     assert_eq!(canon().against(&all), []);
-    // Cases: acknowledged but missing; wrong revision; never written; not atomic; refused but present.
+    // Cases: acknowledged but missing; wrong revision; never written; not atomic; refused but
+    // present.
     let changed = |change: &dyn Fn(&mut Vec<WriteIntent>)| {
         let mut other = all.clone();
         change(&mut other);

@@ -32,7 +32,8 @@ const ENTRIES: usize = 2_000_000;
 /// When a watcher disconnects on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Break {
-    /// About once a second: after a random number of messages, a random time, or in the middle of a message.
+    /// About once a second: after a random number of messages, a random time, or in the middle of a
+    /// message.
     Often,
     /// Never: only faults end its streams.
     Never,
@@ -178,8 +179,8 @@ impl Watcher {
         .await;
     }
 
-    /// Reads up to revision `end` without deliberate disconnects, and returns the log. After thirty seconds the watcher
-    /// stops early, which the log shows.
+    /// Reads up to revision `end` without deliberate disconnects, and returns the log. After thirty
+    /// seconds the watcher stops reconnecting, and the checker reports the log as incomplete.
     ///
     /// # Panics
     ///
@@ -216,7 +217,8 @@ enum LeaveReason {
 }
 
 impl WatcherLog {
-    /// Returns the received changes in order, without duplicates, snapshots or incomplete revisions.
+    /// Returns the received changes in order, without duplicates, snapshots or incomplete
+    /// revisions.
     #[must_use]
     pub fn changes(&self) -> Vec<super::WatchChange> {
         let mut changes = Vec::new();
@@ -389,7 +391,7 @@ impl WatcherTask {
                 }
                 WatchItem::Silence if heard.elapsed() > DEAD_AFTER => {
                     let silence = heard.elapsed();
-                    // The node may have been paused until a moment ago.
+                    // Read once more before reporting silence: the node may just have been resumed.
                     if self.is_served().await
                         && matches!(stream.next(LOOK).await, WatchItem::Silence)
                     {

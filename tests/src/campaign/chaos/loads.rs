@@ -1,4 +1,5 @@
-//! The workloads that run concurrently during a leg; [`super::verdict`] checks their results.
+//! The workloads that run concurrently during a leg (one round of a chaos campaign);
+//! [`super::verdict`] checks their results.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,10 +16,12 @@ use crate::load::writers::{WriteLog, Writers};
 use crate::sse::Subscription;
 use crate::watch::{self, Break, Watcher, WriteIntent};
 
-/// Clients that record a history, and their target responses per second. The rate leaves CPU for other workloads.
+/// Number of clients whose history is checked for linearizability, and their combined target of
+/// responses per second. The rate leaves CPU for other workloads.
 const REGISTERS: u32 = 10;
 const ANSWERS_PER_SECOND: u64 = 300;
-/// Client counts for unique-key writes, counter increments and watched writes.
+/// In order: clients that write unique keys, clients that increment counters, the counters that
+/// they share, and clients that write watched keys.
 const WRITERS: usize = 3;
 const COUNTING: usize = 3;
 const COUNTERS: usize = 6;
@@ -60,7 +63,7 @@ pub(super) struct Leg {
 }
 
 impl Leg {
-    /// Returns the prefix of all keys of the leg, except the guarded key.
+    /// Returns the prefix of all keys of the leg, except the key that the lock guards.
     pub(super) fn folder(&self) -> String {
         format!("leg-{}/", self.number)
     }
@@ -70,7 +73,7 @@ impl Leg {
         format!("{}watched/", self.folder())
     }
 
-    /// Returns the prefix of the lock name and the guarded key.
+    /// Returns the prefix of the lock's name and of the key that the lock guards.
     pub(super) fn fence(&self) -> String {
         format!("fence-{}.", self.number)
     }
@@ -113,7 +116,6 @@ impl Leg {
 }
 
 impl Loads {
-    /// Starts all workloads.
     pub(super) fn start(leg: Leg, cluster: &Cluster) -> Self {
         let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
         let folder = leg.folder();

@@ -22,13 +22,14 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Timeout for a leadership transfer.
 const TRANSFERRED_WITHIN: Duration = Duration::from_secs(20);
 const PROBED_WITHIN: Duration = Duration::from_secs(2);
-/// Messages of a joining node that exits because no leader reached it, which looks like a wrong address. The harness
-/// restarts the node and reports the number of restarts.
+/// Errors with which a joining node exits when a fault keeps the leader from reaching it. The node
+/// cannot distinguish this from a wrong address. The harness restarts the node and counts the
+/// restarts.
 const GAVE_UP: [&str; 2] = [
     "is not waiting to join a cluster: cannot connect",
     "is not waiting to join a cluster: it did not accept the invitation",
 ];
-/// Number of addresses given to a joining node.
+/// Number of member addresses that a joining node is given to contact.
 const THROUGH: usize = 3;
 
 impl ChaosRig<'_> {
@@ -89,7 +90,7 @@ impl ChaosRig<'_> {
         true
     }
 
-    /// Requests a leadership transfer.
+    /// Transfers leadership to a random member. Returns false if no attempt succeeds in time.
     pub(super) async fn transfer(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         let began = Instant::now();
@@ -121,7 +122,8 @@ impl ChaosRig<'_> {
         leader.filter(may).or(one)
     }
 
-    /// Repeats the removal until no member has the node's name. During a replacement the old member is removed first.
+    /// Repeats the removal until no member has the node's name. During a replacement two members
+    /// share the name, and the first request removes only the old one.
     async fn take_out(&self, node: usize, event: &ChaosFault) {
         let name = self.node(node).name().to_owned();
         let target = format!("/api/cluster/members/{name}");
@@ -139,7 +141,7 @@ impl ChaosRig<'_> {
         }
     }
 
-    /// Starts a node with an empty directory and waits until it votes.
+    /// Starts a node with an empty data directory and waits until it is a voter.
     async fn join_empty(&self, node: usize) {
         let through = self.members();
         let through: Vec<_> = through.into_iter().take(THROUGH).collect();
@@ -154,8 +156,9 @@ impl ChaosRig<'_> {
         self.set_back(node);
     }
 
-    /// Returns whether a node is a voter. A ready node may still be a learner that is replacing a wiped member. Until
-    /// then the wiped member counts as an unreachable voter.
+    /// Returns whether a node is a voter, and restarts it if it gave up joining. Readiness is not
+    /// enough: a ready node may still be a learner that is replacing a wiped member. Until the
+    /// learner is promoted, the wiped member counts as an unreachable voter.
     async fn is_voter(&self, node: usize) -> bool {
         let exited = self.cluster_mut()[node].exited();
         if let Some(status) = exited {
@@ -163,7 +166,7 @@ impl ChaosRig<'_> {
             let last = log.lines().last().unwrap_or_default();
             let gave_up =
                 last.contains("refused the join") && GAVE_UP.iter().any(|it| last.contains(it));
-            assert!(gave_up, "who joins ended with {status}:\n{log}");
+            assert!(gave_up, "the joining node exited with {status}:\n{log}");
             self.gave_up.set(self.gave_up.get() + 1);
             self.cluster_mut()[node].spawn();
         }

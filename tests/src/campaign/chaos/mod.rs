@@ -1,10 +1,11 @@
 //! Chaos campaigns: concurrent faults under all workloads, for a configurable time.
 //!
-//! The cluster has five nodes and a spare that joins and leaves. Tracks of faults run in parallel: kills, pauses,
-//! partitions, degraded links, clock offsets and membership changes. The quorum may be lost, but every fault is
-//! eventually undone. A campaign runs in rounds called legs. Each leg is planned from its own random seed and begins
-//! without faults. At its end all faults are healed, the results are checked, and the keys are deleted to bound memory
-//! use. Legs use consecutive seeds, so a leg can be rerun alone.
+//! The cluster has five nodes and a spare that joins and leaves. Tracks of faults run in parallel:
+//! kills, pauses, partitions, degraded links, clock offsets and membership changes. The quorum may
+//! be lost, but every fault is eventually undone. A campaign runs in rounds called legs. Each leg
+//! is planned from its own random seed and begins without faults. At its end all faults are healed,
+//! the results are checked, and the keys are deleted to bound memory use. Legs use consecutive
+//! seeds, so a leg can be rerun alone.
 
 mod loads;
 mod members;
@@ -32,10 +33,11 @@ const NODES: usize = 5;
 const FLAGS: [&str; 4] = ["-history-revisions", "1000000", "-join-timeout", "10m"];
 /// Fault-free time at the start of a leg.
 const QUIET: Duration = Duration::from_secs(5);
-/// Responses that the history-recording clients must get before the first fault, and the further time allowed for them.
+/// Responses that the history-recording clients must get before the first fault, and how long to
+/// wait for them after `QUIET`.
 const QUIET_ANSWERS: usize = 250;
 const QUIET_ANSWERS_WITHIN: Duration = Duration::from_secs(20);
-/// Maximum and minimum duration of a leg.
+/// Maximum and minimum length of a leg's fault plan.
 const LEG: Duration = Duration::from_secs(180);
 const LEAST: Duration = Duration::from_secs(10);
 
@@ -69,7 +71,8 @@ impl Chaos {
     ///
     /// # Panics
     ///
-    /// A guarantee is violated or a node exits unexpectedly. The message includes the leg's random seed.
+    /// A guarantee is violated or a node exits unexpectedly. The message includes the leg's random
+    /// seed.
     pub async fn run(self) -> ChaosRecord {
         let cluster = Cluster::builder().nodes(NODES + 1).args(&FLAGS).links();
         let mut cluster = cluster.prepare().await;

@@ -17,7 +17,7 @@ pub enum Class {
     /// `SIGSTOP`, and `SIGCONT` some time later.
     PauseLeader,
     PauseOther,
-    /// A node is cut off in both directions.
+    /// A node is cut off from all others, in both directions.
     Isolate,
     /// The node's incoming traffic is blocked.
     Deaf,
@@ -25,9 +25,9 @@ pub enum Class {
     Mute,
     /// Two nodes do not reach each other.
     OneLink,
-    /// Every node reaches a different majority.
+    /// The nodes form a ring and reach only their neighbours, so each sees a different majority.
     Ring,
-    /// The leader and fewer than half of the others are cut off.
+    /// A partition leaves the leader on the minority side.
     LeaderInMinority,
     /// The leader reaches one other node only.
     LastLink,
@@ -35,9 +35,9 @@ pub enum Class {
     Slow,
     /// All links lose packets at random.
     Flaky,
-    /// All connections break, again and again.
+    /// All connections between nodes are reset repeatedly.
     Reset,
-    /// All links have a limited rate.
+    /// All links have limited bandwidth.
     Narrow,
     /// Large packets from the leader are lost.
     LostLarge,
@@ -47,7 +47,7 @@ pub enum Class {
     ClosedPort,
     /// A node's wall clock is offset by up to an hour.
     Clock,
-    /// Another node joins, and is removed some time later.
+    /// The spare node joins, and is removed some time later.
     Add,
     /// A member is removed, and joins with an empty directory some time later.
     Remove,
@@ -83,7 +83,7 @@ impl Class {
     }
 }
 
-/// A fault that is planned.
+/// One planned fault of a track.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ChaosFault {
     /// Delay after the end of the previous fault in the track.
@@ -101,8 +101,8 @@ pub(super) struct FaultTrack {
     pub(super) events: Vec<ChaosFault>,
 }
 
-/// A track's name, the range of gaps between faults in milliseconds, and the classes of one round. Each round is
-/// shuffled; a class may be listed more than once.
+/// A track's name, the range of gaps between faults in milliseconds, and the classes of one round.
+/// Each round is shuffled; a class may be listed more than once.
 type TrackSpec = (&'static str, (usize, usize), &'static [Class]);
 
 const KINDS: [TrackSpec; 6] = [

@@ -29,7 +29,7 @@ pub struct ChaosRecord {
     pub took: Duration,
     /// Operations of the history-recording clients during the faults.
     pub operations: Counts,
-    /// Number of operations checked, including those after the faults.
+    /// Operations checked for linearizability, including those after the faults.
     pub checked: usize,
     pub keys: usize,
     /// Acknowledged writes of all clients.
@@ -39,7 +39,8 @@ pub struct ChaosRecord {
     pub increments: u64,
     /// Acknowledged writes of multi-master keys.
     pub multi_writes: u64,
-    /// Replayed responses, and attempts with an unknown outcome.
+    /// Retried increments that got the stored response of an earlier attempt. `unclear` counts the
+    /// attempts with an unknown outcome.
     pub replays: u64,
     pub unclear: u64,
     pub fence: Fence,
@@ -51,17 +52,18 @@ pub struct ChaosRecord {
     pub gaps: usize,
     /// How often each class was planned, and how often it happened.
     pub faults: BTreeMap<Class, (usize, usize)>,
-    /// Restarts of joining nodes that exited because the outcome of the join was unknown.
+    /// Restarts of joining nodes that exited because the leader could not reach them.
     pub gave_up: usize,
     /// Total time with at least one active fault, and with at least two.
     pub faulty: Duration,
     pub overlapping: Duration,
-    /// The longest time without an acknowledged write at each fault.
+    /// For each fault, the longest gap between acknowledged writes that overlaps it.
     pub pauses: Vec<Duration>,
     pub longest_pause: Duration,
     /// For each leg, the time from the end of the last fault until the nodes converged.
     pub converged: Vec<Duration>,
-    /// Lowest responses per second of the history-recording clients before a leg's faults.
+    /// Responses per second of the history-recording clients in the fault-free start of a leg; the
+    /// minimum over all legs.
     pub quiet: Option<usize>,
 }
 
@@ -121,7 +123,8 @@ impl ChaosRecord {
         self.stops += stops;
     }
 
-    /// Checks that every planned class occurred, that faults overlapped, and that every kind of client made progress.
+    /// Checks that every planned class occurred, that faults overlapped, and that every kind of
+    /// client made progress.
     ///
     /// # Panics
     ///
@@ -133,7 +136,7 @@ impl ChaosRecord {
         }
         assert!(
             self.overlapping > Duration::ZERO,
-            "no two faults at once:\n{told}"
+            "no two faults overlapped:\n{told}"
         );
         let clients = [self.unique, self.fence.grants, self.delivered];
         assert!(
@@ -141,7 +144,7 @@ impl ChaosRecord {
                 && [self.increments, self.multi_writes, self.resumes]
                     .iter()
                     .all(|count| *count > 0),
-            "some client has done nothing:\n{told}"
+            "a workload made no progress:\n{told}"
         );
     }
 
@@ -193,7 +196,7 @@ impl ChaosRecord {
                 self.delivered, self.changes, self.resumes, self.gaps
             ),
             format!(
-                "without an acknowledged write at a fault: {}; at any time at most {:.1} s",
+                "longest write gap per fault: {}; at any time at most {:.1} s",
                 Spread::of(self.pauses.iter().copied()),
                 self.longest_pause.as_secs_f64()
             ),
@@ -204,7 +207,7 @@ impl ChaosRecord {
                     .as_secs_f64()
             ),
             format!(
-                "at least {} answers in a quiet second",
+                "at least {} responses per second without faults",
                 self.quiet.unwrap_or(0)
             ),
         ]

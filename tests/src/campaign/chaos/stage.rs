@@ -1,7 +1,8 @@
 //! Injects concurrent faults into a cluster. Each fault undoes only its own changes.
 //!
-//! All tracks run in one task, so the code between two awaits is atomic for the other tracks. Faults may overlap on a
-//! node: a node killed while paused is not resumed, and a running node is not started again.
+//! All tracks run in one task, so the code between two awaits is atomic for the other tracks.
+//! Faults may overlap on a node: a node killed while paused is not resumed, and a running node is
+//! not started again.
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeSet;
@@ -27,7 +28,7 @@ const STATUS_WITHIN: Duration = Duration::from_millis(400);
 const DELAY_MS: usize = 150;
 /// Probability that a lossy link loses a chunk.
 const LOSS: f64 = 0.2;
-/// Minimum rate limit of a link, and the maximum random addition, in bytes per second.
+/// A throttled link carries `LEAST_RATE` bytes per second, plus a random part of `MORE_RATE`.
 const LEAST_RATE: u64 = 125_000;
 const MORE_RATE: usize = 1_000_000;
 /// Largest chunk that passes when large packets are lost, in bytes.
@@ -37,7 +38,7 @@ const RESET_EVERY: Duration = Duration::from_millis(700);
 /// Maximum clock offset, in seconds.
 const HOUR: usize = 3_600;
 
-/// A fault that has happened.
+/// The class of an injected fault, and when it was active.
 #[derive(Debug, Clone, Copy)]
 pub struct FaultPeriod {
     pub class: Class,
@@ -55,7 +56,7 @@ pub(super) struct ChaosRig<'a> {
     /// Indexes of nodes that are currently not members. Faults do not kill, pause or start them.
     away: RefCell<BTreeSet<usize>>,
     happened: RefCell<Vec<FaultPeriod>>,
-    /// Restarts of joining nodes that exited because the outcome of the join was unknown.
+    /// Restarts of joining nodes that exited because the leader could not reach them.
     pub(super) gave_up: Cell<usize>,
     /// The node that joins only temporarily.
     pub(super) spare: usize,
@@ -77,7 +78,8 @@ impl<'a> ChaosRig<'a> {
         }
     }
 
-    /// Injects and undoes all planned faults. Returns the faults that occurred and the number of abandoned joins.
+    /// Injects and undoes all planned faults. Returns the faults that occurred and the number of
+    /// abandoned joins.
     ///
     /// # Panics
     ///
@@ -449,7 +451,7 @@ impl<'a> ChaosRig<'a> {
         let node = &mut cluster[node];
         if let Some(status) = node.exited() {
             let (name, log) = (node.name(), node.log_tail());
-            panic!("{name} ended by itself with {status}:\n{log}");
+            panic!("{name} exited unexpectedly with {status}:\n{log}");
         }
         !node.is_started()
     }

@@ -64,7 +64,7 @@ impl LoadReports {
         let shown: Vec<_> = wrong.iter().take(SHOWN).map(String::as_str).collect();
         assert!(
             wrong.is_empty(),
-            "leg {} with seed {}: {} things are wrong:\n{}\n{plan}",
+            "leg {} with seed {}: {} violations:\n{}\n{plan}",
             leg.number,
             leg.seed,
             wrong.len(),
@@ -89,7 +89,7 @@ fn at_longest_pause(log: &WriteLog, happened: &[FaultPeriod]) -> String {
         .filter(|(_, pause)| *pause == longest);
     let met = met.map(|(one, _)| format!("{:?} {:.1?}", one.class, one.ended - one.began));
     format!(
-        "{longest:.1?} without a write met: {}",
+        "{longest:.1?} without an acknowledged write, during: {}",
         met.collect::<Vec<_>>().join(", ")
     )
 }
@@ -103,7 +103,8 @@ struct WatchEvidence<'a> {
 }
 
 impl WatchEvidence<'_> {
-    /// Checks the watchers against the nodes' history, and the contenders against the lock's history.
+    /// Checks the watchers against the nodes' history, and the contenders against the lock's
+    /// history.
     async fn check(
         mut self,
         entries: &[ContenderEntry],
@@ -151,7 +152,8 @@ impl WatchEvidence<'_> {
     }
 }
 
-/// Reads the history from every node that has all of it. The histories must be equal.
+/// Reads the leg's changes from every node that retains all of them. Returns the first node's
+/// history, and one violation per node whose history differs.
 async fn histories(
     leg: &Leg,
     addresses: &[String],

@@ -1,14 +1,15 @@
 //! Finds which node's process owns the other end of a connection.
 //!
-//! The socket's inode comes from `sock_diag`. Where that is not permitted, the fallback is the table in `/proc/net`,
-//! which is much slower because it also lists recently closed connections.
+//! The socket's inode comes from `sock_diag`. Where that is not permitted, the fallback is the
+//! table in `/proc/net`, which is much slower because it also lists recently closed connections.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
-/// Number of lookup attempts: reading the kernel's table can skip a row while sockets open and close.
+/// Number of lookup attempts: reading the kernel's table can skip a row while sockets open and
+/// close.
 const LOOKS: usize = 3;
 
 /// Returns the index of the node that connected from `client` to `proxy`, or `None` if no process
@@ -20,12 +21,14 @@ pub(super) fn dialler(client: SocketAddr, proxy: SocketAddr, pids: &[u32]) -> Op
     pids.iter().position(|&pid| pid != 0 && holds(pid, &link))
 }
 
-/// Looks up a socket's inode with `sock_diag`; `None` if there is no such socket or the query fails.
+/// Looks up a socket's inode with `sock_diag`; `None` if there is no such socket or the query
+/// fails.
 fn asked_inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     const SOCK_DIAG_BY_FAMILY: u16 = 20;
     const REQUEST: u16 = 1;
     const TCP: u8 = 6;
-    /// The size of `struct nlmsghdr`, and the offset of `idiag_inode` in the `struct inet_diag_msg` that follows.
+    /// The size of `struct nlmsghdr`, and the offset of `idiag_inode` in the `struct inet_diag_msg`
+    /// that follows.
     const HEADER: usize = 16;
     const INODE: usize = HEADER + 68;
     let family = if local.is_ipv4() {
@@ -72,7 +75,8 @@ fn address(ip: IpAddr) -> [u8; 16] {
     bytes
 }
 
-/// Returns the inode of the socket with these ports. The port pair identifies the client within an address family.
+/// Returns the inode of the socket with these ports. The port pair identifies the client within an
+/// address family.
 fn listed_inode(client: SocketAddr, port: u16) -> Option<u64> {
     let name = if client.is_ipv4() { "tcp" } else { "tcp6" };
     let table = fs::read_to_string(format!("/proc/net/{name}")).ok()?;

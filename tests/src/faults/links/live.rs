@@ -1,5 +1,5 @@
-//! Tracks open connections and simulates a firewall that forgets them. The kernel drops packets from both nodes before
-//! TCP can acknowledge them, and the proxy stops writing.
+//! Tracks open connections and simulates a firewall that forgets them. The kernel drops packets
+//! from both nodes before TCP can acknowledge them, and the proxy stops writing.
 
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
@@ -28,19 +28,21 @@ impl LiveConnection {
         self.is_forgotten.load(Ordering::Relaxed)
     }
 
-    /// Call with the rules locked, so that no data passes afterwards.
+    /// Marks the connection as forgotten. Call with the rules locked, so that no data passes
+    /// afterwards.
     pub(super) fn forget(&self) {
         self.is_forgotten.store(true, Ordering::Relaxed);
     }
 
-    /// Starts the program that makes the sockets drop incoming packets; `None` if the connection has ended.
+    /// Starts the program that makes the sockets drop incoming packets; `None` if the connection
+    /// has ended.
     fn deafen(&self, program: &Path) -> Option<std::process::Child> {
         let [one, other] = self.sockets.each_ref().map(|socket| {
             let socket = socket.upgrade()?;
             socket.as_fd().try_clone_to_owned().ok().map(Stdio::from)
         });
         let child = Command::new(program).stdin(one?).stdout(other?).spawn();
-        Some(child.expect("a program that was compiled"))
+        Some(child.expect("the socket filter program starts"))
     }
 }
 
@@ -94,7 +96,10 @@ impl LiveConnections {
             let started: Vec<_> = connections.iter().map(|it| it.deafen(path)).collect();
             for mut child in started.into_iter().flatten() {
                 let status = child.wait().expect("a child");
-                assert!(status.success(), "a socket cannot be made deaf: {status}");
+                assert!(
+                    status.success(),
+                    "cannot attach the socket filter: {status}"
+                );
             }
         }
         connections

@@ -1,9 +1,11 @@
-//! Faults between the nodes of a cluster: cuts, one way or both, delays, losses, limited rates, resets,
-//! large packets that vanish, connections that a firewall forgets, ports that cannot be dialled.
+//! Faults between the nodes of a cluster: cuts, one way or both, delays, losses, limited rates,
+//! resets, large packets that vanish, connections that a firewall forgets, ports that cannot be
+//! dialled.
 //!
-//! A TCP proxy sits in front of each node's peer port. It identifies the dialling node through the kernel (see
-//! `dialler`), so it need not parse the protocol. Faults follow TCP semantics: a loss is a delay, and bytes held by a
-//! cut arrive in order after healing. The proxies run on their own thread.
+//! A TCP proxy sits in front of each node's peer port. It identifies the dialling node through the
+//! kernel (see `dialler`), so it need not parse the protocol. Faults follow TCP semantics: a loss
+//! is a delay, and bytes held by a cut arrive in order after healing. The proxies run on their own
+//! thread.
 
 mod dialler;
 mod link;
@@ -79,7 +81,7 @@ impl Drop for LinksInner {
 }
 
 impl Links {
-    /// Starts the thread; there are no proxies yet.
+    /// Starts the thread that runs the proxies; `add` creates them.
     ///
     /// # Panics
     ///
@@ -116,12 +118,15 @@ impl Links {
                 return ports;
             }
         }
-        panic!("{PORTS_TRIED} ports were taken before a proxy had them");
+        panic!("cannot bind a port for the proxy after {PORTS_TRIED} attempts");
     }
 
     fn try_add(&self, index: usize, process: ProcessId, ports: Ports) -> std::io::Result<()> {
         let inner = &self.0;
-        let runtime = inner.runtime.as_ref().expect("it runs until it is dropped");
+        let runtime = inner
+            .runtime
+            .as_ref()
+            .expect("the runtime is set until drop");
         let proxy = Proxy::bind(inner.shared.clone(), index, ports)?;
         let mut nodes = lock(&inner.shared.nodes);
         let mut proxies = lock(&inner.proxies);
@@ -162,14 +167,14 @@ impl Links {
         self.change(&pairs.collect::<Vec<_>>(), |rule| rule.cut = true);
     }
 
-    /// Delays traffic from one node to another, preserving order. A new connection takes an extra round trip for the
-    /// TCP handshake.
+    /// Delays traffic from one node to another, preserving order. A new connection takes an extra
+    /// round trip for the TCP handshake.
     pub fn delay(&self, from: usize, to: usize, by: Duration) {
         self.change(&[(from, to)], |rule| rule.delay = by);
     }
 
-    /// Loses each chunk from one node to another with `probability`. The chunk and everything after it arrive 200 ms
-    /// later, as after a TCP retransmission.
+    /// Loses each chunk from one node to another with `probability`. The chunk and everything after
+    /// it arrive 200 ms later, as after a TCP retransmission.
     pub fn loss(&self, from: usize, to: usize, probability: f64) {
         self.change(&[(from, to)], |rule| rule.loss = probability);
     }
@@ -185,8 +190,9 @@ impl Links {
         self.change(&[(from, to)], |rule| rule.rate = rate);
     }
 
-    /// Simulates an MTU black hole: holds back any chunk larger than `bytes`, and all later data on its connection.
-    /// `None` removes the limit. Small writes that arrive together may count as one chunk.
+    /// Simulates an MTU black hole: holds back any chunk larger than `bytes`, and all later data on
+    /// its connection. `None` removes the limit. Small writes that arrive together may count as one
+    /// chunk.
     ///
     /// # Panics
     ///
@@ -196,14 +202,15 @@ impl Links {
         self.change(&[(from, to)], |rule| rule.largest = bytes);
     }
 
-    /// Sets the rule for new connections from one node to another. Existing connections and those dialled in the other
-    /// direction are unaffected.
+    /// Sets the rule for new connections from one node to another. Existing connections and those
+    /// dialled in the other direction are unaffected.
     pub fn dials(&self, from: usize, to: usize, dials: DialRule) {
         self.change(&[(from, to)], |rule| rule.dials = dials);
     }
 
-    /// Silently drops all traffic on the existing connections between two nodes, like a restarted firewall. Healing
-    /// does not restore them; new connections work. Nothing is acknowledged, unless the machine has no C compiler.
+    /// Silently drops all traffic on the existing connections between two nodes, like a restarted
+    /// firewall. Healing does not restore them; new connections work. Suppressing TCP
+    /// acknowledgements needs a C compiler; without one, the kernel still acknowledges the data.
     ///
     /// # Panics
     ///
@@ -228,13 +235,15 @@ impl Links {
         shared.rules.send_modify(forget);
     }
 
-    /// Returns how many bytes one node has delivered to another so far, over all connections together.
+    /// Returns how many bytes one node has delivered to another so far, over all connections
+    /// together.
     #[must_use]
     pub fn carried(&self, from: usize, to: usize) -> u64 {
         self.0.shared.shares.of(from, to).carried()
     }
 
-    /// Resets all connections between two nodes, cut or not. Both sides see the reset, and data in flight is lost.
+    /// Resets all connections between two nodes, cut or not. Both sides see the reset, and data in
+    /// flight is lost.
     pub fn reset(&self, one: usize, other: usize) {
         self.0
             .shared

@@ -29,7 +29,8 @@ const EARLY_BYTES: usize = 64 << 10;
 const RECEIVE_BUFFER: u32 = 64 << 10;
 /// Maximum number of connections per proxy.
 const CONNECTIONS: usize = 1_024;
-/// How long the sockets of a forgotten connection stay open; long enough for the nodes to abandon it.
+/// How long the sockets of a forgotten connection stay open; long enough for the nodes to abandon
+/// it.
 const FORGOTTEN_FOR: Duration = Duration::from_secs(60);
 /// The simulated TCP retransmission timeout.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
@@ -43,7 +44,7 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    /// Binds every address that `localhost` may have; a machine without IPv6 has one.
+    /// Binds the IPv4 loopback address, and the IPv6 one if available: `localhost` may mean either.
     pub(super) fn bind(shared: ProxyContext, node: usize, ports: Ports) -> io::Result<Self> {
         let mut listeners = vec![TcpListener::bind((Ipv4Addr::LOCALHOST, ports.raft))?];
         match TcpListener::bind((Ipv6Addr::LOCALHOST, ports.raft)) {
@@ -162,8 +163,8 @@ async fn serve(
     }
 }
 
-/// Waits until the nodes may connect, plus one round trip. Returns the bytes that the dialler sent meanwhile, or how
-/// the connection ended.
+/// Waits until the nodes may connect, plus one round trip. Returns the bytes that the dialler sent
+/// meanwhile, or how the connection ended.
 async fn handshake(
     shared: &ProxyContext,
     from: usize,
@@ -217,7 +218,8 @@ async fn connect(port: u16) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Carries bytes both ways until both directions have ended, one is reset, or the connection is forgotten.
+/// Carries bytes both ways until both directions have ended, one is reset, or the connection is
+/// forgotten.
 async fn carry(
     shared: &ProxyContext,
     (dialler, dialling): (usize, &Arc<TcpStream>),
@@ -322,8 +324,8 @@ impl Direction<'_> {
         }
     }
 
-    /// Waits until the source has data that may pass, and returns the rule and the chunk size. Blocked data stays
-    /// unread, as if awaiting retransmission.
+    /// Waits until the source has data that may pass, and returns the rule and the chunk size.
+    /// Blocked data stays unread, as if awaiting retransmission.
     async fn admission(&self, early: &[u8], buffer: &mut [u8]) -> (Rule, usize) {
         let (from, to) = self.nodes;
         let mut rules = self.shared.rules.subscribe();

@@ -235,7 +235,8 @@ async fn a_rate_holds_for_all_connections_together_and_each_gets_its_turn() {
 async fn who_sends_faster_than_the_rate_cannot_write() {
     const RATE: u64 = 100_000;
     const BUFFER: u32 = 16 << 10;
-    /// Upper bound on the bytes that the link carries during the test, plus the kernel buffers on both sides.
+    /// Upper bound on the bytes that the link carries during the test, plus the kernel buffers on
+    /// both sides.
     const MOST: usize = 400_000;
     let pair = Pair::start().await;
     pair.links.rate(0, 1, Some(RATE));
@@ -250,7 +251,7 @@ async fn who_sends_faster_than_the_rate_cannot_write() {
         }
     };
     let ended = timeout(Duration::from_secs(1), write).await;
-    assert!(ended.is_err(), "it writes for ever");
+    assert!(ended.is_err(), "the write loop ended before the timeout");
     assert!((RATE as usize / 2..MOST).contains(&taken), "{taken} bytes");
     let carried = pair.links.carried(0, 1);
     assert!((RATE / 2..RATE * 2).contains(&carried), "{carried} bytes");

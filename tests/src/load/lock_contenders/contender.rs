@@ -12,7 +12,7 @@ use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
-/// Response timeout, in addition to the time that the server waits for the lock.
+/// Response timeout, which includes the time that the server waits for the lock.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// Maximum wait for the lock per request, in milliseconds. Shorter than any TTL, so a waiter always
 /// retries before its session expires.
@@ -34,7 +34,7 @@ pub enum LockLoss {
     Sometimes,
 }
 
-/// One contender.
+/// A client that competes for the lock.
 #[derive(Debug)]
 pub struct Contender {
     number: usize,
@@ -241,7 +241,7 @@ fn body_of(answer: &Result<Response, SendFailure>) -> Value {
     body.unwrap_or_default()
 }
 
-/// Returns the token in the cell; 0 when there is none.
+/// Returns the token in the unfenced file (the cell); 0 if there is none.
 pub(super) fn read_cell(cell: &Path) -> u64 {
     let text = fs::read_to_string(cell).unwrap_or_default();
     text.parse().unwrap_or(0)

@@ -26,7 +26,7 @@ const WORDS: [(ContenderAction, &str); 5] = [
     (ContenderAction::Released, "released"),
 ];
 
-/// One thing that a contender did. Times are nanoseconds of the clock that all processes share.
+/// One action of a contender. Times are nanoseconds of the machine's monotonic clock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContenderEntry {
     pub contender: usize,
@@ -44,7 +44,7 @@ pub struct ContenderEntry {
 }
 
 impl ContenderEntry {
-    /// Returns the entry as a line.
+    /// Returns the entry as one line of JSON.
     #[must_use]
     pub fn line(&self) -> String {
         let word = WORDS.iter().find(|(what, _)| *what == self.what);
@@ -56,7 +56,7 @@ impl ContenderEntry {
         .to_string()
     }
 
-    /// Reads a line.
+    /// Parses the output of `line`; `None` if it is malformed.
     #[must_use]
     pub fn parse(line: &str) -> Option<Self> {
         let body: Value = serde_json::from_str(line).ok()?;

@@ -1,9 +1,9 @@
-//! Clients that contend for one lock, and the check of fencing. Some are separate processes, which are paused while
-//! they hold the lock.
+//! Clients that contend for one lock, and the check of fencing. Some are separate processes, which
+//! are paused while they hold the lock.
 //!
-//! A holder writes its token to a guarded key, which the cluster fences, and to an unfenced file, the cell. Some
-//! holders sleep past their TTL or are paused (`SIGSTOP`), and then write anyway. The cell shows how often a former
-//! holder wrote; the guarded key must refuse those writes.
+//! A holder writes its token to a guarded key, which the cluster fences, and to an unfenced file,
+//! the cell. Some holders sleep past their TTL or are paused (`SIGSTOP`), and then write anyway.
+//! The cell shows how often a former holder wrote; the guarded key must refuse those writes.
 
 mod contender;
 mod entry;
@@ -32,7 +32,7 @@ pub use verdict::{Fence, judge};
 const STOPPED_ONE_IN: usize = 10;
 /// A paused process is resumed at most this long after its TTL.
 const STOPPED_LONGER: Duration = Duration::from_secs(4);
-/// Polling interval for the cell.
+/// Polling interval for the unfenced file and the stop flag.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Parameters of the lock workload.
@@ -65,7 +65,7 @@ struct ContestState {
     stop: AtomicBool,
     grants: AtomicUsize,
     stops: AtomicUsize,
-    /// Guarded writes that the fence has refused.
+    /// Writes to the guarded key that were refused because of an outdated token.
     refused: AtomicUsize,
     entries: Mutex<Vec<ContenderEntry>>,
 }
@@ -144,13 +144,13 @@ impl Contenders {
     ///
     /// `deadline` passes first.
     pub async fn wait_lapse(&self, deadline: Duration) {
-        wait_for("a stop and a refused write", deadline, async || {
+        wait_for("a pause and a refused write", deadline, async || {
             let stops = self.shared.stops.load(Ordering::Relaxed);
             let refused = self.shared.refused.load(Ordering::Relaxed);
             if stops > 0 && refused > 0 {
                 Ok(())
             } else {
-                Err(format!("{stops} stops, {refused} refused"))
+                Err(format!("{stops} pauses, {refused} refused"))
             }
         })
         .await;
@@ -239,8 +239,8 @@ async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<C
             Ok(Ok(Some(line))) => line,
             Ok(Ok(None) | Err(_)) => break,
         };
-        let entry =
-            ContenderEntry::parse(&line).unwrap_or_else(|| panic!("a contender says `{line}`"));
+        let entry = ContenderEntry::parse(&line)
+            .unwrap_or_else(|| panic!("invalid contender output: `{line}`"));
         let token = entry.token;
         let granted = entry.what == ContenderAction::Granted;
         shared.note(entry);
@@ -257,7 +257,8 @@ async fn follow(mut child: Child, contest: Contest, number: usize, shared: Arc<C
     );
 }
 
-/// Pauses a process until another contender holds the lock.
+/// Pauses a process until a newer holder has written the unfenced file, or at most until
+/// `STOPPED_LONGER` after the TTL.
 async fn stop_for_a_while(child: &Child, contest: &Contest, token: u64) {
     let pid = child
         .id()

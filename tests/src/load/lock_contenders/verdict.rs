@@ -10,10 +10,10 @@ use crate::watch::WatchChange;
 #[derive(Debug, Default)]
 pub struct Fence {
     pub grants: usize,
-    /// Guarded writes that were applied, and that the fence refused.
+    /// Writes to the guarded key that were applied; `refused` counts those that fencing rejected.
     pub written: usize,
     pub refused: usize,
-    /// Writes to the cell by a former holder, detected because the cell already had a newer token.
+    /// Writes to the unfenced file by a former holder: the file already had a newer token.
     pub overlaps: usize,
     pub wrong: Vec<String>,
 }
@@ -46,7 +46,7 @@ pub fn judge(entries: &[ContenderEntry], changes: &[WatchChange]) -> Fence {
     fence
 }
 
-/// A grant's session, and when (revision) and how it ended.
+/// A grant's session and, once the grant has ended, the revision and kind of that change.
 #[derive(Debug, Default, Clone)]
 struct Grant {
     session: String,
@@ -76,7 +76,9 @@ fn check_tokens(entries: &[ContenderEntry], fence: &mut Fence) {
             }
         }
         if let Some(newest) = newest.filter(|newest| newest.token >= grant.token) {
-            fence.wrong.push(format!("{grant:?} after {newest:?}"));
+            fence.wrong.push(format!(
+                "token did not increase: {grant:?} after {newest:?}"
+            ));
         }
     }
     let mut owners: BTreeMap<u64, &ContenderEntry> = BTreeMap::new();
@@ -86,7 +88,7 @@ fn check_tokens(entries: &[ContenderEntry], fence: &mut Fence) {
         {
             fence
                 .wrong
-                .push(format!("one token for two: {grant:?} and {other:?}"));
+                .push(format!("token granted twice: {grant:?} and {other:?}"));
         }
     }
 }
@@ -167,7 +169,8 @@ fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fenc
             }
             (412 | 423, _) => {
                 fence.refused += 1;
-                // The contender released the lock only later, so it was the holder throughout.
+                // A contender releases only after its writes. Unless the grant expired or was
+                // broken, the contender therefore held the lock during this write.
                 let had = grant.is_some_and(|grant| {
                     grant
                         .ended
@@ -177,7 +180,7 @@ fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fenc
                 if had {
                     fence
                         .wrong
-                        .push(format!("refused to the holder: {write:?}, {grant:?}"));
+                        .push(format!("holder's write refused: {write:?}, {grant:?}"));
                 }
             }
             (200 | 201, None) => fence.wrong.push(format!("no revision: {write:?}")),
@@ -238,7 +241,7 @@ mod tests {
         }
     }
 
-    /// s1 gets token 10 while s2 waits. s1 expires; s2 gets token 12 and releases the lock.
+    /// `s1` gets token 10 while `s2` waits. `s1` expires; `s2` gets token 13 and releases the lock.
     fn history() -> Vec<WatchChange> {
         vec![
             lock(10, "granted", "s1", Some(10), 0),
