@@ -19,6 +19,8 @@
 
 #[cfg(not(feature = "simulation"))]
 pub mod app;
+#[cfg(not(feature = "simulation"))]
+mod client;
 pub mod clock;
 #[cfg(not(feature = "simulation"))]
 pub mod config;
@@ -44,6 +46,8 @@ pub mod network;
 pub mod node;
 pub mod raft;
 pub mod runtime;
+#[cfg(not(feature = "simulation"))]
+pub mod security;
 pub mod state;
 pub mod storage;
 #[cfg(not(feature = "simulation"))]

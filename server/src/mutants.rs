@@ -52,6 +52,10 @@ pub enum Mutant {
     RunFromDisk = 20,
     /// M21: a merge forgets the runs that have no live value left.
     EndedRunForgotten = 21,
+    /// M22: a permission applies to every key and lock, whatever its prefix.
+    NoPrefixCheck = 22,
+    /// M23: streams and held locks continue after their token was revoked.
+    StreamOutlivesToken = 23,
 }
 
 /// Returns whether this process has the defect.

@@ -7,7 +7,9 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use conclave_server::config::{self, CompatEnvironment, ConfigError, Invocation, LogFormat, Tool};
+use conclave_server::config::{
+    self, CompatEnvironment, ConfigError, Invocation, LogFormat, SecretError, Tool,
+};
 use conclave_server::http::Threads;
 use conclave_server::text::escape_controls;
 use conclave_server::{app, telemetry, tools};
@@ -106,7 +108,10 @@ pub(crate) fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_stderr(&format!("conclave: {error:#}"));
-            ExitCode::FAILURE
+            match error.downcast_ref() {
+                Some(SecretError::Missing | SecretError::Insecure(_)) => ExitCode::from(CONFIG),
+                Some(SecretError::Unreadable(_)) | None => ExitCode::FAILURE,
+            }
         }
     }
 }

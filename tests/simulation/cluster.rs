@@ -221,6 +221,8 @@ impl SimCluster {
             member: member(id),
             raft: options,
             ui_build: "",
+            secret_id: None,
+            is_exposed: false,
             read_only: false,
             metrics: Metrics::default(),
         };

@@ -1,16 +1,18 @@
 //! Finds and polls the other nodes during bootstrap, from a list of HTTP addresses or through mDNS.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use serde::Deserialize;
 
-use super::client::{self, HttpFailure};
+use crate::client::{self, HttpFailure};
 use crate::config::HostPort;
 use crate::discovery::Discovery;
 use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
 use crate::network::ask_forming;
+use crate::security::NodeSecurity;
 
 /// Longest wait for one node's answer.
 const ANSWER: Duration = Duration::from_secs(1);
@@ -43,7 +45,12 @@ struct CandidateAddress {
 
 impl Candidates<'_> {
     /// Polls every node once, including the node that this directory is pledged to.
-    pub(super) async fn ask(&mut self, question: &FormRequest, kept: &SeekerState) -> PollRound {
+    pub(super) async fn ask(
+        &mut self,
+        question: &FormRequest,
+        kept: &SeekerState,
+        security: Option<&Arc<NodeSecurity>>,
+    ) -> PollRound {
         let mut round = PollRound::default();
         // Display names by Raft address.
         let mut targets: BTreeMap<String, String> = BTreeMap::new();
@@ -55,7 +62,8 @@ impl Candidates<'_> {
             Self::List { others, learnt } => {
                 let is_unknown = |other: &&HostPort| !learnt.contains_key(&other.to_string());
                 let unknown = others.iter().filter(is_unknown);
-                let learn = unknown.map(|other| async move { (other, learn(other).await) });
+                let learn =
+                    unknown.map(|other| async move { (other, learn(other, security).await) });
                 let learn = stream::iter(learn).buffer_unordered(AT_ONCE);
                 let results: Vec<_> = learn.collect().await;
                 for (other, result) in results {
@@ -76,7 +84,7 @@ impl Candidates<'_> {
             targets.entry(raft).or_insert(name);
         }
         let asks = targets.into_iter().map(|(raft, name)| async move {
-            let reply = ask_forming(&raft, question, ANSWER).await;
+            let reply = ask_forming(&raft, question, ANSWER, security).await;
             (raft, name, reply)
         });
         let asks = stream::iter(asks).buffer_unordered(AT_ONCE);
@@ -185,14 +193,23 @@ fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<Stri
 }
 
 /// Asks a node for its Raft address.
-async fn learn(other: &HostPort) -> Result<String, String> {
-    let answer = tokio::time::timeout(ANSWER, client::send(other, "/api/cluster/here", None)).await;
+async fn learn(other: &HostPort, security: Option<&Arc<NodeSecurity>>) -> Result<String, String> {
+    let answer = tokio::time::timeout(
+        ANSWER,
+        client::send(other, "/api/cluster/here", None, security),
+    )
+    .await;
     let (status, body) = match answer {
         Err(_elapsed) => return Err(format!("{other} is unreachable (timed out)")),
         Ok(Err(HttpFailure::Connect(error))) => {
             return Err(format!("{other} is unreachable ({error})"));
         }
-        Ok(Err(HttpFailure::NoHttp)) => return Err(format!("{other} does not speak HTTP")),
+        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
+            return Err(format!("{other} does not speak HTTP"));
+        }
+        Ok(Err(HttpFailure::Secret(reason))) => {
+            return Err(format!("{other} refuses this node: {reason}"));
+        }
         Ok(Ok(answer)) => answer,
     };
     let here: Option<CandidateAddress> = serde_json::from_slice(&body).ok();

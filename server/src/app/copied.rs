@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::bail;
 use serde::Deserialize;
 
-use super::client;
 use super::form::NodeParts;
+use crate::client;
 use crate::clock;
 use crate::config::HostPort;
 use crate::storage::Identity;
@@ -43,7 +43,7 @@ pub(super) async fn wait_for_original(
     let until = clock::now() + limit;
     let mut has_warned = false;
     if let Some(last) = last.and_then(|last| last.parse::<HostPort>().ok()) {
-        while is_same(&last, identity).await {
+        while is_same(parts, &last, identity).await {
             let name = &identity.name;
             if clock::now() >= until {
                 bail!(
@@ -68,8 +68,8 @@ pub(super) async fn wait_for_original(
 }
 
 /// Returns whether the node at `address` has this identity. It cannot be this process, which serves no status yet.
-async fn is_same(address: &HostPort, identity: &Identity) -> bool {
-    let asked = client::send(address, "/api/status", None);
+async fn is_same(parts: &NodeParts<'_>, address: &HostPort, identity: &Identity) -> bool {
+    let asked = client::send(address, "/api/status", None, parts.config.security.as_ref());
     let Ok(Ok((_, body))) = tokio::time::timeout(ANSWER, asked).await else {
         return false;
     };

@@ -6,13 +6,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::Deserialize;
 
-use super::client;
 use super::form::members_named;
+use crate::client;
 use crate::config::{Config, HostPort};
 use crate::formation::{FormRequest, FormationState};
 use crate::network::{Addresses, ask_forming};
 use crate::node::Node;
-use crate::raft::Member;
 use crate::runtime;
 
 /// Polling interval and request timeout.
@@ -33,14 +32,13 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
     if named.is_empty() {
         return;
     }
-    let own = super::form::member(&config);
     loop {
         runtime::sleep(POLL).await;
         let status = node.status();
         if status.leader.is_some() {
             continue;
         }
-        let asked = named.iter().map(|address| who_is_at(address, &own));
+        let asked = named.iter().map(|address| who_is_at(address, &config));
         for here in join_all(asked).await.into_iter().flatten() {
             let is_member = here.cluster_id.as_ref() == Some(&status.cluster_id);
             if let Some(id) = addresses.id_of(&here.node).filter(|_| is_member) {
@@ -51,13 +49,18 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
 }
 
 /// Identifies the node at an HTTP or Raft address.
-pub(super) async fn who_is_at(address: &HostPort, own: &Member) -> Option<NodeLocation> {
-    let answer = runtime::timeout(POLL, client::send(address, "/api/cluster/here", None)).await;
+pub(super) async fn who_is_at(address: &HostPort, config: &Config) -> Option<NodeLocation> {
+    let security = config.security.as_ref();
+    let answer = runtime::timeout(
+        POLL,
+        client::send(address, "/api/cluster/here", None, security),
+    )
+    .await;
     if let Ok(Ok((_, body))) = answer {
         return serde_json::from_slice(&body).ok();
     }
-    let question = FormRequest::who(own.clone());
-    let reply = ask_forming(&address.to_string(), &question, POLL)
+    let question = FormRequest::who(super::form::member(config));
+    let reply = ask_forming(&address.to_string(), &question, POLL, security)
         .await
         .ok()?;
     match reply.state {

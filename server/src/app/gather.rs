@@ -81,7 +81,9 @@ pub(super) async fn gather(
         let Some((question, kept)) = parts.presence.question() else {
             anyhow::bail!("this node unexpectedly became a member during bootstrap");
         };
-        let PollRound { replies, problems } = candidates.ask(&question, &kept).await;
+        let PollRound { replies, problems } = candidates
+            .ask(&question, &kept, parts.config.security.as_ref())
+            .await;
         let step = parts.presence.decide(replies).await;
         match step.context("cannot write to the data directory")? {
             SeekerStep::Again => continue,

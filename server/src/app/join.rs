@@ -1,14 +1,16 @@
 //! Sends join requests to a cluster, through any member's HTTP or Raft address.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use conclave_shared::{ErrorCode, Problem};
 
-use super::client::{self, HttpFailure};
+use crate::client::{self, HttpFailure};
 use crate::clock;
 use crate::config::{Config, HostPort};
 use crate::network::{AskError, ask_to_join};
 use crate::node::{JoinRequest, Node};
+use crate::security::NodeSecurity;
 
 /// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -124,7 +126,14 @@ pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(),
         // A node without a directory is a new member at every start.
         replace: through.replaces || config.data_dir.is_none(),
     };
-    ask_until(&request, through.targets, through.limit, REACHED_WITHIN).await
+    ask_until(
+        &request,
+        through.targets,
+        through.limit,
+        REACHED_WITHIN,
+        config.security.as_ref(),
+    )
+    .await
 }
 
 /// Retries the join of an invited node until `added` completes or a member confirms it. If a leader added the node and
@@ -189,6 +198,7 @@ async fn ask_until(
     targets: &[HostPort],
     limit: Duration,
     reached_within: Duration,
+    security: Option<&Arc<NodeSecurity>>,
 ) -> Result<(), NotAdded> {
     let deadline = clock::now() + limit;
     let mut last = String::new();
@@ -198,7 +208,7 @@ async fn ask_until(
         let mut reasons = Vec::new();
         let unreached_before = unreached.take();
         for target in targets {
-            let reason = match ask_one(target, request, deadline).await {
+            let reason = match ask_one(target, request, deadline, security).await {
                 JoinAnswer::Added => return Ok(()),
                 JoinAnswer::Later(reason) => reason,
                 JoinAnswer::No(code, reason) => {
@@ -232,17 +242,23 @@ async fn ask_until(
     }
 }
 
-async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) -> JoinAnswer {
+async fn ask_one(
+    target: &HostPort,
+    request: &JoinRequest,
+    deadline: Instant,
+    security: Option<&Arc<NodeSecurity>>,
+) -> JoinAnswer {
     let left = deadline
         .saturating_duration_since(clock::now())
         .clamp(PAUSE, ANSWER);
-    match tokio::time::timeout(left, ask_http(target, request)).await {
+    match tokio::time::timeout(left, ask_http(target, request, security)).await {
         Err(_elapsed) => JoinAnswer::Later("the request timed out".to_owned()),
         Ok(Ok(result)) => result,
         Ok(Err(HttpFailure::Connect(error))) => JoinAnswer::Later(error),
+        Ok(Err(HttpFailure::Secret(reason))) => JoinAnswer::No(None, reason),
         // The port is open but not HTTP: try it as a Raft address.
-        Ok(Err(HttpFailure::NoHttp)) => {
-            match ask_to_join(&target.to_string(), request, left).await {
+        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
+            match ask_to_join(&target.to_string(), request, left, security).await {
                 Ok(_joined) => JoinAnswer::Added,
                 Err(AskError::Unreachable(error)) => JoinAnswer::Later(error.to_string()),
                 Err(AskError::Refused(error)) => JoinAnswer::of(error.code(), error.to_string()),
@@ -252,13 +268,17 @@ async fn ask_one(target: &HostPort, request: &JoinRequest, deadline: Instant) ->
 }
 
 /// `POST /api/cluster/members` on a member.
-async fn ask_http(target: &HostPort, request: &JoinRequest) -> Result<JoinAnswer, HttpFailure> {
+async fn ask_http(
+    target: &HostPort,
+    request: &JoinRequest,
+    security: Option<&Arc<NodeSecurity>>,
+) -> Result<JoinAnswer, HttpFailure> {
     let body = serde_json::json!({
         "name": request.name, "http": request.http, "raft": request.raft,
     });
     let query = if request.replace { "?replace=true" } else { "" };
     let path = format!("/api/cluster/members{query}");
-    let (status, body) = client::send(target, &path, Some(&body)).await?;
+    let (status, body) = client::send(target, &path, Some(&body), security).await?;
     if status.is_success() {
         return Ok(JoinAnswer::Added);
     }
@@ -324,7 +344,7 @@ mod tests {
             };
             let targets = std::slice::from_ref(&self.address);
             let request_count = || self.request_count.load(Ordering::Relaxed);
-            let result = ask_until(&request, targets, limit, reached_within).await;
+            let result = ask_until(&request, targets, limit, reached_within, None).await;
             result
                 .map(|()| request_count())
                 .map_err(|error| format!("after {}: {error}", request_count()))

@@ -2,7 +2,6 @@
 //! all components.
 
 mod candidates;
-mod client;
 mod copied;
 mod disk;
 mod find;
@@ -14,6 +13,7 @@ mod moving;
 mod older_copy;
 mod presence;
 mod quorum;
+mod secure;
 mod start;
 mod strangers;
 #[cfg(target_os = "linux")]
@@ -76,6 +76,7 @@ pub async fn run(
         // Without -id, the name comes from the data directory.
         config.name.clone_from(&identity.name);
     }
+    config.security = secure::prepare(&config, found.identity.is_none())?;
     let listeners = tokio::select! {
         listeners = listen::both(&config) => listeners?,
         () = stop.cancelled() => return Ok(()),
@@ -92,7 +93,11 @@ pub async fn run(
     }
     #[cfg(target_os = "linux")]
     let _status = systemd::tell(edge.clone(), stop.clone());
-    let peers = PeerServer::start(listeners.raft, &config.http.to_string());
+    let peers = PeerServer::start(
+        listeners.raft,
+        &config.http.to_string(),
+        config.security.clone(),
+    );
     let presence = Presence::start(form::member(&config), &config.env, &peers);
     let discovery = discover(&config)?;
     let parts = NodeParts {
@@ -132,7 +137,8 @@ fn edge(config: &Config, metrics: &Metrics) -> Edge {
     let defaults = HttpOptions::default();
     let options = HttpOptions {
         read_only: config.read_only,
-        host_check: config.is_local().then(|| HostCheck {
+        security: config.security.clone(),
+        host_check: (config.is_local() && config.security.is_none()).then(|| HostCheck {
             port: config.http_listen.port,
             names: config.hosts.clone(),
         }),
@@ -236,12 +242,17 @@ async fn serve(
 ) -> AppEvent {
     parts.edge.attach(started.node.clone());
     let url = &parts.config.http;
+    let scheme = if parts.config.security.is_some() {
+        "https"
+    } else {
+        "http"
+    };
     let data = match &parts.config.data_dir {
         Some(directory) => format!("data in {}", directory.display()),
         None => "data in memory only".to_owned(),
     };
     tracing::info!(
-        "node `{}` is up: dashboard at http://{url}/ui/, {data}",
+        "node `{}` is up: dashboard at {scheme}://{url}/ui/, {data}",
         started.node.name()
     );
     let cluster = started.node.status().cluster_id;
@@ -252,8 +263,11 @@ async fn serve(
             tracing::warn!(%error, "cannot advertise this node over mDNS: {error}");
         }
     }
-    let member = form::member(parts.config);
-    let watch = quorum::watch(started.node.clone(), parts.edge.clone(), member);
+    let watch = quorum::watch(
+        started.node.clone(),
+        parts.edge.clone(),
+        parts.config.clone(),
+    );
     let _watch = runtime::spawn(watch);
     tokio::select! {
         () = stop.cancelled() => AppEvent::Stop,

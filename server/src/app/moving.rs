@@ -8,10 +8,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use conclave_shared::ReadLevel;
 
-use super::client::{self, HttpFailure};
 use super::form::{self, NodeParts};
 use super::join::JoinOptions;
 use super::start::RunningNode;
+use crate::client::{self, HttpFailure};
 use crate::config::{FormationMode, HostPort};
 use crate::formation::{DirectoryId, FormRequest, FormationState};
 use crate::network::ask_forming;
@@ -210,18 +210,19 @@ async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>,
     struct TargetAddress {
         raft: String,
     }
-    let asked = client::send(target, "/api/cluster/here", None);
+    let security = parts.config.security.as_ref();
+    let asked = client::send(target, "/api/cluster/here", None, security);
     let raft = match tokio::time::timeout(ANSWER, asked).await {
         Err(_elapsed) => return Err("the request timed out".to_owned()),
-        Ok(Err(HttpFailure::Connect(error))) => return Err(error),
-        Ok(Err(HttpFailure::NoHttp)) => target.to_string(),
+        Ok(Err(HttpFailure::Connect(error) | HttpFailure::Secret(error))) => return Err(error),
+        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => target.to_string(),
         Ok(Ok((status, body))) => match serde_json::from_slice::<TargetAddress>(&body) {
             Ok(here) => here.raft,
             Err(_other) => return Err(format!("not a Conclave node (it returned {status})")),
         },
     };
     let question = FormRequest::who(form::member(parts.config));
-    let reply = ask_forming(&raft, &question, ANSWER).await;
+    let reply = ask_forming(&raft, &question, ANSWER, security).await;
     match reply.map_err(|error| error.to_string())?.state {
         FormationState::Member { cluster, .. } => Ok(Some(cluster.to_string())),
         FormationState::Seeking { .. } | FormationState::Elsewhere(_) => Ok(None),

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 
 use crate::clock;
+use crate::config::Config;
 use crate::formation::{FormRequest, FormationState};
 use crate::http::Edge;
 use crate::network::ask_forming;
 use crate::node::Node;
-use crate::raft::Member;
 
 /// Delay before the first report, so that an ordinary election is not logged.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const ANSWER: Duration = Duration::from_secs(1);
 
 /// Runs until dropped.
-pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
+pub(super) async fn watch(node: Node, edge: Edge, config: Config) {
     let mut since: Option<Instant> = None;
     let mut last = String::new();
     loop {
@@ -38,7 +38,7 @@ pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
             .members
             .iter()
             .filter(|member| member.id != status.id && member.voter)
-            .map(|member| ask(&me, &member.node, &member.raft, &status.cluster_id))
+            .map(|member| ask(&config, &member.node, &member.raft, &status.cluster_id))
             .collect();
         let voters = others.len() + 1;
         let away: Vec<String> = join_all(others).await.into_iter().flatten().collect();
@@ -61,9 +61,9 @@ pub(super) async fn watch(node: Node, edge: Edge, me: Member) {
 }
 
 /// Returns why a member is unavailable, or `None` if it is available.
-async fn ask(me: &Member, name: &str, raft: &str, cluster: &str) -> Option<String> {
-    let question = FormRequest::who(me.clone());
-    match ask_forming(raft, &question, ANSWER).await {
+async fn ask(config: &Config, name: &str, raft: &str, cluster: &str) -> Option<String> {
+    let question = FormRequest::who(super::form::member(config));
+    match ask_forming(raft, &question, ANSWER, config.security.as_ref()).await {
         Err(error) => Some(format!("`{name}` at {raft} (unreachable: {error})")),
         Ok(reply) => match reply.state {
             FormationState::Member { cluster: other, .. } if other.to_string() == cluster => None,

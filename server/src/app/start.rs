@@ -204,6 +204,11 @@ fn node_options(config: &Config, identity: &Identity, metrics: &Metrics) -> Node
         raft: config.raft_options,
         ui_build: crate::http::UI_BUILD,
         read_only: config.read_only,
+        secret_id: config
+            .security
+            .as_ref()
+            .map(|security| security.secret_id.clone()),
+        is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
     }
 }
@@ -228,6 +233,7 @@ fn local(config: &Config, identity: &Identity) -> LocalNode {
         name: identity.name.clone(),
         raft: config.raft.to_string(),
         round_trip: config.raft_options.round_trip,
+        security: config.security.clone(),
     }
 }
 
@@ -320,6 +326,8 @@ mod tests {
             member,
             raft: options,
             ui_build: "",
+            secret_id: None,
+            is_exposed: false,
             read_only: false,
             metrics: Metrics::default(),
         };

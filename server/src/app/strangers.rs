@@ -7,7 +7,7 @@ use anyhow::bail;
 use futures::future::join_all;
 
 use super::find::{NodeLocation, who_is_at};
-use super::form::{member, members_named};
+use super::form::members_named;
 use crate::clock;
 use crate::config::Config;
 use crate::node::Node;
@@ -100,9 +100,8 @@ fn named(other: &NodeLocation) -> String {
 
 /// Queries the nodes listed in `-join` or `-cluster`, and returns those that belong to any cluster.
 async fn members(config: &Config) -> Vec<NodeLocation> {
-    let own = member(config);
     let named = members_named(config);
-    let asked = named.iter().map(|address| who_is_at(address, &own));
+    let asked = named.iter().map(|address| who_is_at(address, config));
     let mut found: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
     found.retain(|here| here.cluster_id.is_some());
     found

@@ -29,6 +29,7 @@ impl std::str::FromStr for HostPort {
         };
         let bare = text
             .strip_prefix("http://")
+            .or_else(|| text.strip_prefix("https://"))
             .unwrap_or(text)
             .trim_end_matches('/');
         let (host, port) = bare.rsplit_once(':').ok_or_else(invalid)?;
@@ -100,6 +101,7 @@ mod tests {
             ("raft-cluster-host-01:8091", "raft-cluster-host-01:8091"),
             ("http://localhost:4000", "localhost:4000"),
             ("http://localhost:4000/", "localhost:4000"),
+            ("https://n0:11000", "n0:11000"),
             ("[::1]:80", "[::1]:80"),
         ] {
             assert_eq!(text.parse::<HostPort>().unwrap().to_string(), shown);

@@ -8,9 +8,9 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
 use conclave_shared::limits;
 
-use super::forming::{self, CompatEnvironment, FormationFlags, FormationMode};
-use super::values::{dead_after, duration, host_name, round_trip, size};
-use super::{HostPort, InvalidAddress};
+use super::forming::{self, CompatEnvironment, FormationFlags};
+use super::values::{dead_after, duration, host_name, refuse_secret_text, round_trip, size};
+use super::{Config, ConfigError, HistoryOptions, HostPort, LogFormat};
 use crate::raft::RaftOptions;
 use crate::storage::IDENTITY_FILE;
 
@@ -48,7 +48,29 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
 
-    /// Additional host names that browsers use for this node, such as kv.example.com or *.example.com.
+    /// Require TLS and the cluster's secret from nodes, and a token from clients. The first node of a new cluster
+    /// creates the secret: the file `secret` in its data directory.
+    #[arg(long, env = "CONCLAVE_SECURE", action = ArgAction::Set, value_name = "BOOL",
+          num_args = 0..=1, require_equals = true, default_value = "false",
+          default_missing_value = "true", hide_possible_values = true,
+          value_parser = BoolishValueParser::new())]
+    secure: bool,
+    /// The cluster's secret; implies -secure. It is copied into the data directory, so the flag is needed only once.
+    #[arg(
+        long,
+        env = "CONCLAVE_SECRET",
+        value_name = "FILE",
+        hide_env_values = true
+    )]
+    secret: Option<PathBuf>,
+    /// Run without a secret on purpose: do not warn that other machines can reach this open node.
+    #[arg(long, env = "CONCLAVE_INSECURE", action = ArgAction::Set, value_name = "BOOL",
+          num_args = 0..=1, require_equals = true, default_value = "false",
+          default_missing_value = "true", hide_possible_values = true,
+          value_parser = BoolishValueParser::new())]
+    insecure: bool,
+    /// Additional host names that clients use for this node, such as kv.example.com or *.example.com. A secured node
+    /// puts them into its certificate.
     #[arg(long, env = "CONCLAVE_HOSTS", value_name = "NAME,…", value_delimiter = ',',
           value_parser = host_name)]
     hosts: Vec<String>,
@@ -180,10 +202,12 @@ Commands (each has its own --help):
   conclave backup   saves the state of a running or stopped node in a file
   conclave restore  creates a new one-node cluster from a backup
   conclave recover  creates a new one-node cluster from the data directory of a dead member
+  conclave secret   creates the secret that secures a cluster, or prints its certificate
+  conclave token    creates or revokes an access token for clients
 If a data directory is named like a command, write it as a path: ./backup.
 
 Exit codes: 0 clean stop, 1 cannot start or continue, 64 invalid command line,
-78 invalid configuration file.";
+78 invalid configuration file, or a secret is missing or contradicts -insecure.";
 impl Flags {
     fn bootstrap(&self) -> FormationFlags<'_> {
         FormationFlags {
@@ -200,138 +224,6 @@ enum Discover {
     Mdns,
 }
 
-/// Log format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum LogFormat {
-    /// Human-readable lines.
-    Text,
-    /// One JSON object per line.
-    Json,
-}
-
-/// History retention limits. The oldest changes are dropped when any limit is exceeded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HistoryOptions {
-    pub revisions: u64,
-    pub bytes: u64,
-    pub age: Duration,
-}
-
-impl Default for HistoryOptions {
-    fn default() -> Self {
-        Self {
-            revisions: 100_000,
-            bytes: 1 << 30,
-            age: Duration::from_secs(7 * 24 * 60 * 60),
-        }
-    }
-}
-
-/// A node's validated configuration.
-#[derive(Debug, Clone)]
-pub struct Config {
-    pub name: String,
-    /// The name was set explicitly, so it must match the one in the data directory.
-    pub name_given: bool,
-    pub http: HostPort,
-    pub raft: HostPort,
-    pub http_listen: HostPort,
-    pub raft_listen: HostPort,
-    /// Entries of `-hosts`, in lower case.
-    pub hosts: Vec<String>,
-    pub join: Vec<HostPort>,
-    pub join_timeout: Duration,
-    /// How an empty node bootstraps without `join`.
-    pub forming: FormationMode,
-    /// `None` keeps everything in memory.
-    pub data_dir: Option<PathBuf>,
-    pub env: String,
-    pub raft_options: RaftOptions,
-    /// A clean stop removes the node from its cluster first.
-    pub leave_on_stop: bool,
-    /// Whether client writes are refused.
-    pub read_only: bool,
-    pub history: HistoryOptions,
-    /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
-    pub disk_reserve: Option<u64>,
-    pub log_filter: String,
-    pub log_format: LogFormat,
-}
-
-impl Config {
-    /// Returns true when all addresses, as they are written, are loopback addresses.
-    #[must_use]
-    pub fn is_local(&self) -> bool {
-        let addresses = [&self.http, &self.raft, &self.http_listen, &self.raft_listen];
-        addresses.into_iter().all(HostPort::is_loopback)
-    }
-}
-
-/// Why a configuration is refused.
-#[derive(Debug, thiserror::Error)]
-pub enum ConfigError {
-    /// A message that is ready to print, usually from clap.
-    #[error("{0}")]
-    Usage(String),
-    #[error("{flag}: {source}")]
-    Address {
-        flag: &'static str,
-        source: InvalidAddress,
-    },
-    #[error(
-        "{flag} {address}: cannot advertise an unspecified address; use one that other nodes can \
-         reach, and bind {address} with {listen}"
-    )]
-    Unspecified {
-        flag: &'static str,
-        listen: &'static str,
-        address: HostPort,
-    },
-    #[error(
-        "-id: a node name must have 1 to {} bytes and no control characters",
-        limits::NODE_NAME_BYTES
-    )]
-    Name,
-    #[error("PORT `{0}` is not a port number")]
-    Port(String),
-    #[error(
-        "-join: {0} is this node's own address; name another member, or leave -join out to start a new cluster"
-    )]
-    JoinSelf(HostPort),
-    #[error("{0} and {1} cannot be used together")]
-    Both(&'static str, &'static str),
-    #[error("JOIN must be `true` or `false`, not `{0}`")]
-    Join(String),
-    #[error("JOIN=true needs CLUSTER: the node joins through its first address")]
-    JoinNobody,
-    #[error(
-        "-env: the name must have 1 to {} bytes and no control characters",
-        limits::NODE_NAME_BYTES
-    )]
-    Env,
-    /// The configuration file is unusable. The message names the file and the line.
-    #[error("{0}")]
-    File(String),
-}
-
-impl ConfigError {
-    /// Returns the flag that caused the error.
-    pub(super) const fn flag(&self) -> Option<&'static str> {
-        match self {
-            Self::Address { flag, .. } | Self::Unspecified { flag, .. } => Some(flag),
-            Self::Name => Some("-id"),
-            Self::JoinSelf(_) => Some("-join"),
-            Self::Env => Some("-env"),
-            Self::Usage(_)
-            | Self::Port(_)
-            | Self::Both(..)
-            | Self::Join(_)
-            | Self::JoinNobody
-            | Self::File(_) => None,
-        }
-    }
-}
-
 impl Flags {
     pub(super) fn data_directory(&self, default: Option<PathBuf>) -> Option<PathBuf> {
         let given = self.directory.as_ref().or(self.data_dir.as_ref());
@@ -345,6 +237,7 @@ pub(super) fn default_directory(name: &str) -> PathBuf {
 
 /// Validates the flags and builds the configuration.
 pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Config, ConfigError> {
+    check_security(&flags)?;
     let (http, raft) = advertised(&flags, compat_env)?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
@@ -378,6 +271,10 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         http_listen,
         raft_listen,
         hosts: flags.hosts,
+        secure: flags.secure,
+        insecure: flags.insecure,
+        secret_file: flags.secret,
+        security: None,
         join,
         join_timeout: flags.join_timeout,
         forming,
@@ -395,6 +292,15 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         log_filter: flags.log,
         log_format: flags.log_format,
     })
+}
+
+fn check_security(flags: &Flags) -> Result<(), ConfigError> {
+    refuse_secret_text(&flags.secret)?;
+    match (flags.insecure, flags.secure, &flags.secret) {
+        (true, true, _) => Err(ConfigError::Both("-insecure", "-secure")),
+        (true, _, Some(_)) => Err(ConfigError::Both("-insecure", "-secret")),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the advertised HTTP and Raft addresses.

@@ -1,7 +1,7 @@
 //! Selects the bootstrap method: `-join`, `-cluster`, `-discover`, or the environment variables of consens.
 
-use super::HostPort;
-use super::cli::{ConfigError, address};
+use super::cli::address;
+use super::{ConfigError, HostPort};
 
 /// The default port of consens.
 const CONSENS_PORT: &str = "3000";

@@ -13,7 +13,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use toml::Value;
 
-use super::cli::ConfigError;
+use super::ConfigError;
 use super::file::{self, FileLine, Setting, SettingType};
 use super::forming::CompatEnvironment;
 use crate::text::escape_controls;
@@ -225,7 +225,7 @@ fn variable_of(flag: &Arg) -> Option<OsString> {
 }
 
 /// Compose and Helm set a variable to the empty string where a template has no value for it.
-fn without_empty_variable(flag: Arg) -> Arg {
+pub(super) fn without_empty_variable(flag: Arg) -> Arg {
     match variable_of(&flag).is_some_and(|value| value.is_empty()) {
         true => flag.env(Resettable::Reset),
         false => flag,

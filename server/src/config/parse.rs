@@ -4,11 +4,12 @@ use std::ffi::OsString;
 
 use clap::{Command, CommandFactory, FromArgMatches};
 
-use super::HostPort;
-use super::cli::{Config, ConfigError, Flags, default_directory, resolve};
+use super::cli::{Flags, default_directory, resolve};
 use super::forming::CompatEnvironment;
 use super::layers::{EarlyExit, Layers, Source};
 use super::tools::{self, BackupFlags, ConfigFlags, DoctorFlags, Recover, Restore, Tool};
+use super::values::refuse_secret_text;
+use super::{Config, ConfigError, HostPort, SecretCommand, TokenCommand};
 
 /// What the command line asks for.
 #[derive(Debug)]
@@ -22,7 +23,7 @@ pub enum Invocation {
 
 /// Returns the command lines of the program as its manual shows them: a node's first, then each tool's.
 #[must_use]
-pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len()] {
+pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len() + tools::GROUPS.len()] {
     [
         Flags::command(),
         ConfigFlags::command(),
@@ -30,6 +31,8 @@ pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len()] {
         BackupFlags::command(),
         Restore::command(),
         Recover::command(),
+        SecretCommand::command(),
+        TokenCommand::command(),
     ]
 }
 
@@ -43,6 +46,7 @@ pub fn parse(
     compat_env: &CompatEnvironment,
 ) -> Result<Invocation, ConfigError> {
     let mut arguments: Vec<_> = arguments.into_iter().map(two_dashes).collect();
+    refuse_secret_text(&arguments)?;
     // A bare `help` or `version` would otherwise be taken for a data directory.
     match arguments.get(1).and_then(|first| first.to_str()) {
         Some("help") => {
@@ -53,8 +57,12 @@ pub fn parse(
         _ => {}
     }
     let first = arguments.get(1).and_then(|first| first.to_str());
+    let second = arguments.get(2).and_then(|second| second.to_str());
+    let has_verb =
+        second.is_some_and(|word| !word.starts_with('-') || matches!(word, "-h" | "--help"));
     let command = tools::COMMANDS
         .into_iter()
+        .chain(tools::GROUPS.into_iter().filter(|_| has_verb))
         .find(|name| first == Some(*name));
     if command.is_some() {
         arguments.remove(1);

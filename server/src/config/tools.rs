@@ -6,12 +6,16 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, FromArgMatches, Parser};
 use conclave_shared::ReadLevel;
 
-use super::HostPort;
-use super::cli::{Config, ConfigError, Flags, listen, node_name};
-use super::layers::EarlyExit;
+use super::cli::{Flags, listen, node_name};
+use super::layers::{EarlyExit, without_empty_variable};
+use super::values::refuse_secret_text;
+use super::{Config, ConfigError, CredentialFlags, HostPort, SecretCommand, TokenCommand};
 
 /// First arguments that select a subcommand instead of a data directory.
 pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
+
+/// Commands that need a second word. Alone, these words name a data directory, as they did in version 0.1.0.
+pub(super) const GROUPS: [&str; 2] = ["secret", "token"];
 
 /// What to do instead of running a node.
 #[derive(Debug)]
@@ -20,6 +24,8 @@ pub enum Tool {
     Backup(BackupFlags),
     Restore(Restore),
     Recover(Recover),
+    Secret(SecretCommand),
+    Token(TokenCommand),
 }
 
 /// Prints the effective configuration from flags, environment and file, in the format that -c reads.
@@ -83,6 +89,7 @@ pub(super) struct DoctorFlags {
 Examples:
   conclave backup --from localhost:11000 --out conclave-$(date +%F).snap
   conclave backup --from localhost:11000 --level stale --out rescue.snap   (no quorum is left)
+  conclave backup --from n0:11000 -token t -cacert ca.pem --out n0.snap    (a secured cluster)
   conclave backup --data-dir ./node0 --out node0.snap                      (the node is stopped)
   conclave backup --from localhost:11000 --out - | ssh vault 'cat > conclave.snap'
 
@@ -103,6 +110,8 @@ pub struct BackupFlags {
     /// Read level: `consistent`, `default`, or `stale` for the node's local state.
     #[arg(long, value_name = "LEVEL", default_value = "consistent")]
     pub level: ReadLevel,
+    #[command(flatten)]
+    pub credentials: CredentialFlags,
 }
 
 /// Where a backup is taken from.
@@ -247,18 +256,25 @@ pub(super) fn parse(command: &str, arguments: &[OsString]) -> Result<Tool, Early
     let tool = match command {
         "backup" => Tool::Backup(parsed(arguments)?),
         "restore" => Tool::Restore(parsed(arguments)?),
+        "secret" => Tool::Secret(parsed(arguments)?),
+        "token" => Tool::Token(parsed(arguments)?),
         _ => Tool::Recover(parsed(arguments)?),
     };
     match &tool {
         Tool::Restore(Restore { node, .. }) | Tool::Recover(Recover { node, .. }) => {
             node.check()?
         }
-        Tool::Doctor { .. } | Tool::Backup(_) => {}
+        Tool::Doctor { .. } | Tool::Backup(_) | Tool::Secret(_) | Tool::Token(_) => {}
     }
     Ok(tool)
 }
 
 fn parsed<T: CommandFactory + FromArgMatches>(arguments: &[OsString]) -> Result<T, EarlyExit> {
-    let matches = T::command().try_get_matches_from(arguments)?;
+    let command = T::command()
+        .mut_args(without_empty_variable)
+        .mut_subcommands(|inner| inner.mut_args(without_empty_variable));
+    let matches = command.try_get_matches_from(arguments)?;
+    let flags = matches.subcommand().map_or(&matches, |(_, inner)| inner);
+    refuse_secret_text(flags.try_get_one::<PathBuf>("secret").unwrap_or_default())?;
     Ok(T::from_arg_matches(&matches)?)
 }

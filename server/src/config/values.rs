@@ -1,7 +1,9 @@
 //! Parsers for the values of flags. clap puts the flag and the wrong value before each message.
 
+use std::ffi::OsStr;
 use std::time::Duration;
 
+use super::ConfigError;
 use crate::raft::RaftOptions;
 use crate::units;
 
@@ -42,4 +44,20 @@ pub(super) fn host_name(text: &str) -> Result<String, &'static str> {
         .ok_or(
             "expected a host name without scheme and port, such as kv.example.com or *.example.com",
         )
+}
+
+/// Refuses a secret or a token that was given in place of a file name. Later error messages would print it.
+pub(super) fn refuse_secret_text(
+    values: impl IntoIterator<Item: AsRef<OsStr>>,
+) -> Result<(), ConfigError> {
+    // The start of a private key, of a PEM file in Base64 (as Kubernetes stores it), and of a token.
+    const MARKS: [&str; 3] = ["PRIVATE KEY-----", "LS0tLS1CRUdJTi", "conclave_eyJ"];
+    let is_secret = |text: &str| MARKS.iter().any(|mark| text.contains(mark));
+    match values.into_iter().any(|value| is_secret(&value.as_ref().to_string_lossy())) {
+        true => Err(ConfigError::Usage(
+            "the text of a secret or token was given: -secret, CONCLAVE_SECRET and -token take the name of a file, \
+             and conclave token revoke takes the token's name".to_owned(),
+        )),
+        false => Ok(()),
+    }
 }

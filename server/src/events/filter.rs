@@ -111,6 +111,16 @@ impl Filter {
     pub fn has_name(&self, name: &str) -> bool {
         self.names.contain(name)
     }
+
+    /// Returns prefixes that together cover every name that the filter can match.
+    #[must_use]
+    pub fn covering_prefixes(&self) -> Vec<&str> {
+        match &self.names {
+            Names::Prefixes(prefixes) if prefixes.is_empty() => vec![""],
+            Names::Prefixes(prefixes) => prefixes.iter().map(String::as_str).collect(),
+            Names::Key { key, .. } => vec![key],
+        }
+    }
 }
 
 impl Names {

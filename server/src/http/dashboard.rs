@@ -72,22 +72,25 @@ struct Asset {
 )]
 pub(crate) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> Ready<Response> {
     let members = edge
-        .node()
-        .map(|node| node.status().members)
+        .status()
+        .map(|status| status.members)
         .unwrap_or_default();
-    let members = sources(members.iter().map(|member| member.http.as_str()));
+    let members = sources(
+        edge.scheme(),
+        members.iter().map(|member| member.http.as_str()),
+    );
     ready(EMBEDDED_FILES.answer(uri.path(), &headers, &members))
 }
 
 /// Returns CSP source expressions for the members, each preceded by a space.
-fn sources<'a>(addresses: impl Iterator<Item = &'a str>) -> String {
+fn sources<'a>(scheme: &str, addresses: impl Iterator<Item = &'a str>) -> String {
     let mut sources = String::new();
     for address in addresses.filter(|address| is_source(address)) {
-        if sources.len() + " http://".len() + address.len() > MEMBER_BYTES {
+        let source = format!(" {scheme}://{address}");
+        if sources.len() + source.len() > MEMBER_BYTES {
             break;
         }
-        sources.push_str(" http://");
-        sources.push_str(address);
+        sources.push_str(&source);
     }
     sources
 }
@@ -460,7 +463,7 @@ mod tests {
             headers.insert(IF_NONE_MATCH, known.parse().unwrap());
             BUILT.answer("/ui/nodes", &headers, members)
         };
-        let two = sources(["n1:1", "n2.example:2"].into_iter());
+        let two = sources("http", ["n1:1", "n2.example:2"].into_iter());
         let first = page(&two, "\"none\"");
         let policy = header(&first, CONTENT_SECURITY_POLICY);
         let expected = "connect-src 'self' http://n1:1 http://n2.example:2; base-uri";
@@ -469,7 +472,7 @@ mod tests {
         let again = page(&two, tag);
         assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
         assert!(header(&again, CONTENT_SECURITY_POLICY).contains(expected));
-        let one = sources(["n1:1"].into_iter());
+        let one = sources("http", ["n1:1"].into_iter());
         assert_eq!(page(&one, tag).status(), StatusCode::OK);
         let file = BUILT.answer(WASM, &HeaderMap::new(), &two);
         assert_eq!(header(&file, ETAG), "\"aa\"", "its name has its digest");
@@ -501,13 +504,16 @@ mod tests {
             "ü:1",
         ];
         for address in kept {
-            assert_eq!(sources([address].into_iter()), format!(" http://{address}"));
+            assert_eq!(
+                sources("http", [address].into_iter()),
+                format!(" http://{address}")
+            );
         }
-        assert_eq!(sources(dropped.into_iter()), "");
+        assert_eq!(sources("http", dropped.into_iter()), "");
         let many: Vec<_> = (1..2_000)
             .map(|n| format!("node{n}.example:11000"))
             .collect();
-        let most = sources(many.iter().map(String::as_str)).len();
+        let most = sources("http", many.iter().map(String::as_str)).len();
         assert!(most > MEMBER_BYTES - 100 && most <= MEMBER_BYTES, "{most}");
     }
 

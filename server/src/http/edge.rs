@@ -3,6 +3,8 @@
 //! HTTP is served as soon as the listener is bound. Before [`Edge::attach`], requests that need the node fail with
 //! `starting`. After [`Edge::drain`], new writes fail with `draining`.
 
+mod guarded;
+
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
@@ -11,6 +13,7 @@ use conclave_shared::{NodeStatus, Role};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use super::access::{Caller, RefusalLog};
 use super::connection::options::HttpOptions;
 use crate::clock;
 use crate::metrics::Metrics;
@@ -37,7 +40,11 @@ pub struct Whoami {
 
 /// Shared by all handlers; cheap to clone.
 #[derive(Clone)]
-pub struct Edge(Arc<EdgeInner>);
+pub struct Edge {
+    shared: Arc<EdgeInner>,
+    /// The sender of the current request. `None` on an open node, and outside a request.
+    caller: Option<Arc<Caller>>,
+}
 
 struct EdgeInner {
     options: HttpOptions,
@@ -57,13 +64,14 @@ struct EdgeInner {
     draining: CancellationToken,
     metrics: Metrics,
     pins: Pins,
+    refusals: RefusalLog,
 }
 
 impl fmt::Debug for Edge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Edge")
-            .field("http_address", &self.0.http_address)
-            .field("attached", &self.0.node.load().is_some())
+            .field("http_address", &self.shared.http_address)
+            .field("attached", &self.shared.node.load().is_some())
             .field("draining", &self.is_draining())
             .finish_non_exhaustive()
     }
@@ -83,7 +91,7 @@ impl Edge {
         http_address: impl Into<String>,
         metrics: Metrics,
     ) -> Self {
-        Self(Arc::new(EdgeInner {
+        let shared = Arc::new(EdgeInner {
             options,
             http_address: http_address.into(),
             node: ArcSwapOption::empty(),
@@ -97,55 +105,37 @@ impl Edge {
             draining: CancellationToken::new(),
             metrics,
             pins: Pins::default(),
-        }))
+            refusals: RefusalLog::default(),
+        });
+        Self {
+            shared,
+            caller: None,
+        }
     }
 
     /// Sets the reason that clients see until the node is attached.
     pub fn set_starting(&self, reason: impl Into<String>) {
-        self.0.starting.store(Arc::new(reason.into()));
+        self.shared.starting.store(Arc::new(reason.into()));
     }
 
     /// Sets this node's identity. Other nodes read its Raft address from here.
     pub fn set_whoami(&self, whoami: Whoami) {
-        self.0.whoami.store(Arc::new(whoami));
+        self.shared.whoami.store(Arc::new(whoami));
     }
 
     /// Sets what a running node is waiting for while it has no leader.
     pub fn set_waiting(&self, reason: Option<String>) {
-        self.0.waiting.store(reason.map(Arc::new));
+        self.shared.waiting.store(reason.map(Arc::new));
     }
 
     /// Lets requests move this node to another cluster.
     pub fn set_mover(&self, mover: mpsc::Sender<Move>) {
-        self.0.mover.store(Some(Arc::new(mover)));
+        self.shared.mover.store(Some(Arc::new(mover)));
     }
 
     /// Attaches the multi-master store. Later calls are ignored.
     pub fn set_multi(&self, multi: Multi) {
-        drop(self.0.multi.set(multi));
-    }
-
-    /// Returns the multi-master keys, for reads.
-    ///
-    /// # Errors
-    ///
-    /// `Starting`.
-    pub(crate) fn multi(&self) -> Result<&Multi, ServiceError> {
-        let starting =
-            || ServiceError::Starting("the multi-master keys are not open yet".to_owned());
-        self.0.multi.get().ok_or_else(starting)
-    }
-
-    /// Returns the multi-master keys, for changes.
-    ///
-    /// # Errors
-    ///
-    /// As [`node_for_write`](Self::node_for_write), and `Removed`.
-    pub(crate) fn multi_for_write(&self) -> Result<&Multi, ServiceError> {
-        if self.node_for_write()?.is_removed() {
-            return Err(ServiceError::Removed);
-        }
-        self.multi()
+        drop(self.shared.multi.set(multi));
     }
 
     /// Moves this node to another cluster.
@@ -153,8 +143,8 @@ impl Edge {
     /// # Errors
     ///
     /// The move was refused or failed; the node is unchanged.
-    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<JoinOutcome, ServiceError> {
-        let mover = self.0.mover.load_full();
+    async fn request_move(&self, peers: Vec<String>) -> Result<JoinOutcome, ServiceError> {
+        let mover = self.shared.mover.load_full();
         let mover = mover.ok_or_else(|| {
             ServiceError::Internal("no handler for cluster moves is set".to_owned())
         })?;
@@ -167,17 +157,17 @@ impl Edge {
     }
 
     pub(crate) fn whoami(&self) -> Arc<Whoami> {
-        self.0.whoami.load_full()
+        self.shared.whoami.load_full()
     }
 
     /// Returns what the node is waiting for while it is starting or has no leader.
     pub(crate) fn waiting(&self, status: Option<&NodeStatus>) -> Option<String> {
         match status {
-            None => Some(self.0.starting.load().to_string()),
+            None => Some(self.shared.starting.load().to_string()),
             Some(status) if status.role == Role::Leader => (!status.has_quorum())
                 .then(|| "this leader is waiting for a majority to respond".to_owned()),
             Some(status) if status.leader.is_some() => None,
-            Some(_) => Some(self.0.waiting.load().as_deref().map_or_else(
+            Some(_) => Some(self.shared.waiting.load().as_deref().map_or_else(
                 || "no leader is known".to_owned(),
                 |reason| format!("no leader is known: {reason}"),
             )),
@@ -187,26 +177,26 @@ impl Edge {
     /// Detaches the node: streams end, and requests fail with `starting` and `reason`.
     pub fn detach(&self, reason: impl Into<String>) {
         self.set_starting(reason);
-        self.0.node.store(None);
-        self.0.attachment.swap(Arc::default()).cancel();
+        self.shared.node.store(None);
+        self.shared.attachment.swap(Arc::default()).cancel();
     }
 
     /// Makes the node available to all routes.
     pub fn attach(&self, node: Node) {
-        self.0.node.store(Some(Arc::new(node)));
-        self.0.attached.notify_waiters();
+        self.shared.node.store(Some(Arc::new(node)));
+        self.shared.attached.notify_waiters();
     }
 
     /// Makes the node not ready and refuses new writes; reads and running requests continue, streams end.
     pub fn drain(&self) {
-        self.0.draining.cancel();
+        self.shared.draining.cancel();
     }
 
     /// Waits until the node stops or is detached, which ends all streams. Cancel safe.
     pub(crate) async fn draining(&self) {
-        let attachment = self.0.attachment.load_full();
+        let attachment = self.shared.attachment.load_full();
         tokio::select! {
-            () = self.0.draining.cancelled() => {}
+            () = self.shared.draining.cancelled() => {}
             () = attachment.cancelled() => {}
         }
     }
@@ -214,38 +204,26 @@ impl Edge {
     /// Returns true once [`drain`](Self::drain) was called.
     #[must_use]
     pub fn is_draining(&self) -> bool {
-        self.0.draining.is_cancelled()
+        self.shared.draining.is_cancelled()
     }
 
-    /// Returns the node.
+    /// Returns the node without a permission check. Handlers get it through `guarded`.
     ///
     /// # Errors
     ///
     /// `Starting` with its reason before a node is attached.
-    pub(crate) fn node(&self) -> Result<Arc<Node>, ServiceError> {
-        self.0
+    fn unchecked_node(&self) -> Result<Arc<Node>, ServiceError> {
+        self.shared
             .node
             .load_full()
-            .ok_or_else(|| ServiceError::Starting(self.0.starting.load().to_string()))
-    }
-
-    /// Returns the node for a stream, which waits for a node that is starting.
-    ///
-    /// # Errors
-    ///
-    /// As [`node`](Self::node), after [`HttpOptions::starting_wait`].
-    pub(crate) async fn node_for_stream(&self) -> Result<Arc<Node>, ServiceError> {
-        match tokio::time::timeout(self.0.options.starting_wait, self.attached()).await {
-            Ok(node) => Ok(node),
-            Err(_elapsed) => self.node(),
-        }
+            .ok_or_else(|| ServiceError::Starting(self.shared.starting.load().to_string()))
     }
 
     /// Waits until there is a node. Cancel safe.
-    pub(crate) async fn attached(&self) -> Arc<Node> {
+    async fn attached(&self) -> Arc<Node> {
         loop {
-            let next = self.0.attached.notified();
-            if let Some(node) = self.0.node.load_full() {
+            let next = self.shared.attached.notified();
+            if let Some(node) = self.shared.node.load_full() {
                 return node;
             }
             next.await;
@@ -254,21 +232,27 @@ impl Edge {
 
     /// Returns why a request that needs a leader must wait; `None` if there is a leader.
     pub(crate) fn waits_for(&self) -> Option<String> {
-        let status = self.node().ok().map(|node| node.status());
-        self.waiting(status.as_ref())
+        self.waiting(self.status().ok().as_ref())
     }
 
-    /// Returns the node for a write.
-    ///
-    /// # Errors
-    ///
-    /// As [`node`](Self::node), `Draining`, and `ReadOnly`.
-    pub(crate) fn node_for_write(&self) -> Result<Arc<Node>, ServiceError> {
-        self.check_changes()?;
-        if self.is_draining() {
-            return Err(ServiceError::Draining);
-        }
-        self.node()
+    /// Returns the node's status for probes and browser checks, which need no token.
+    pub(crate) fn status(&self) -> Result<NodeStatus, ServiceError> {
+        Ok(self.unchecked_node()?.status())
+    }
+
+    /// Returns how far the multi-master keys are replicated, for response headers.
+    pub(crate) fn multi_peers(&self) -> (usize, usize) {
+        let status = self
+            .shared
+            .multi
+            .get()
+            .map(Multi::sync_status)
+            .unwrap_or_default();
+        (status.covered, status.members)
+    }
+
+    pub(crate) fn refusals(&self) -> &RefusalLog {
+        &self.shared.refusals
     }
 
     /// Checks whether this node accepts client writes.
@@ -277,30 +261,30 @@ impl Edge {
     ///
     /// `ReadOnly`.
     pub(crate) fn check_changes(&self) -> Result<(), ServiceError> {
-        if self.0.options.read_only {
+        if self.shared.options.read_only {
             return Err(ServiceError::ReadOnly);
         }
         Ok(())
     }
 
     pub(crate) fn options(&self) -> &HttpOptions {
-        &self.0.options
+        &self.shared.options
     }
 
     pub(crate) fn http_address(&self) -> &str {
-        &self.0.http_address
+        &self.shared.http_address
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {
-        &self.0.metrics
+        &self.shared.metrics
     }
 
     pub(crate) fn pins(&self) -> &Pins {
-        &self.0.pins
+        &self.shared.pins
     }
 
     /// Releases idle listing pins. The server calls this every few seconds. Blocks.
     pub(crate) fn sweep(&self) {
-        self.0.pins.sweep(clock::now());
+        self.shared.pins.sweep(clock::now());
     }
 }

@@ -7,10 +7,12 @@ use std::borrow::Cow;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use conclave_shared::{Envelope, ErrorCode, LockProblem, MemberAddress, Problem};
-use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER};
+use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 
+use super::access::AccessRefused;
 use super::headers::{self, NO_STORE};
+use crate::metrics::ACCESS_REFUSALS;
 use crate::node::{AnswerMeta, ServiceError};
 use crate::state::RequestId;
 
@@ -218,7 +220,19 @@ impl IntoResponse for Failure {
             CONTENT_TYPE,
             HeaderValue::from_static("application/problem+json"),
         );
+        mark_refusal(&mut response, self.code);
         response
+    }
+}
+
+fn mark_refusal(response: &mut Response, code: ErrorCode) {
+    if code == ErrorCode::Unauthenticated {
+        response
+            .headers_mut()
+            .insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    if ACCESS_REFUSALS.contains(&code) {
+        response.extensions_mut().insert(AccessRefused(code));
     }
 }
 

@@ -8,6 +8,7 @@ use conclave_shared::{NodeStatus, ReadLevel, Role};
 use http::header::RETRY_AFTER;
 use http::{HeaderValue, StatusCode, Uri};
 
+use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
 use super::request::extract::read_level;
@@ -16,8 +17,8 @@ use super::wire;
 use crate::metrics::CONTENT_TYPE;
 
 /// 200 as long as the process can answer at all. Never needs a quorum or a node.
-pub(crate) async fn livez(uri: Uri) -> Result<Response, Failure> {
-    answer(&uri, &[HealthCheck::passed("process")])
+pub(crate) async fn livez(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
+    answer(&edge, &uri, &[HealthCheck::passed("process")])
 }
 
 /// 200 when this node can serve every request now, or with `?level=stale` every stale read.
@@ -29,11 +30,10 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
     } else {
         HealthCheck::passed("accepting")
     });
-    match edge.node() {
+    match edge.status() {
         Err(error) => checks.push(HealthCheck::failed("started", error.to_string())),
-        Ok(node) => {
+        Ok(status) => {
             checks.push(HealthCheck::passed("started"));
-            let status = node.status();
             if is_stale {
                 checks.push(member(&status));
             } else {
@@ -41,12 +41,12 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
             }
         }
     }
-    answer(&uri, &checks)
+    answer(&edge, &uri, &checks)
 }
 
 /// The node's metrics for Prometheus. During startup, only process metrics are available.
 pub(crate) async fn metrics(State(edge): State<Edge>) -> Result<Response, Failure> {
-    let status = edge.node().ok().map(|node| node.status());
+    let status = edge.status().ok();
     let text = edge.metrics().exposition(status);
     let text = text.map_err(|error| Failure::internal(&error))?;
     let mut response = wire::text(StatusCode::OK, text);
@@ -102,8 +102,9 @@ fn member(status: &NodeStatus) -> HealthCheck {
     }
 }
 
-fn answer(uri: &Uri, checks: &[HealthCheck]) -> Result<Response, Failure> {
-    let is_verbose = Params::parse(uri.query())?.is_on("verbose")?;
+fn answer(edge: &Edge, uri: &Uri, checks: &[HealthCheck]) -> Result<Response, Failure> {
+    let is_verbose =
+        edge.authorize(Need::Status).is_ok() && Params::parse(uri.query())?.is_on("verbose")?;
     let is_fine = checks.iter().all(|check| check.failure.is_none());
     if is_fine && !is_verbose {
         return Ok(wire::text(StatusCode::OK, "ok\n"));
@@ -133,10 +134,10 @@ mod tests {
     #[test]
     fn readiness_says_which_check_failed() {
         let uri = "/readyz?verbose".parse().unwrap();
-        let fine = answer(&uri, &[HealthCheck::passed("a")]).unwrap();
+        let fine = answer(&edge, &uri, &[HealthCheck::passed("a")]).unwrap();
         assert_eq!(fine.status(), 200);
         let failed = [HealthCheck::passed("a"), HealthCheck::failed("b", "why")];
-        let response = answer(&uri, &failed).unwrap();
+        let response = answer(&edge, &uri, &failed).unwrap();
         assert_eq!(
             (response.status().as_u16(), &response.headers()[RETRY_AFTER]),
             (503, &"1".parse().unwrap())

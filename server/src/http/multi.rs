@@ -4,6 +4,7 @@ use conclave_shared::ErrorCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Response};
 
+use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
 use super::headers::{self, IDEMPOTENCY_KEY, LOCK, TTL};
@@ -42,9 +43,9 @@ pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
     params.finish().map_err(unknown)
 }
 
-/// Returns this node's local copy of all keys.
-pub(crate) async fn state(edge: &Edge) -> Result<MultiState, Failure> {
-    Ok(edge.multi()?.state().await?)
+/// Returns this node's local copy of all keys. The caller may read only the keys that start with `prefix`.
+pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
+    Ok(edge.multi(Need::Read(prefix))?.state().await?)
 }
 
 /// Parses the value names in a write's `Conclave-Context`; `None` without that header.
@@ -77,7 +78,7 @@ pub(crate) async fn write(
         context,
         content,
     };
-    match edge.multi_for_write()?.write(write).await {
+    match edge.multi_for_write(key)?.write(write).await {
         Err(Error::NotFound) => Err(not_found(key)),
         written => Ok(written?),
     }
@@ -96,9 +97,7 @@ pub(crate) fn put_headers<B>(
     context: &str,
     values: usize,
 ) -> Response<B> {
-    let sync_status = edge.multi().map(|multi| multi.sync_status());
-    let sync_status = sync_status.unwrap_or_default();
-    let peers = (sync_status.covered, sync_status.members);
+    let peers = edge.multi_peers();
     let headers = response.headers_mut();
     headers::put_multi(headers, (context, values), peers, &edge.whoami().name);
     response

@@ -1,7 +1,7 @@
 //! The route table: one row per method and path.
 //!
 //! Everything that depends on the routes is derived from it: the router, `Allow`, reserved path segments, metrics
-//! classes, CORS, the list at `/` and `/openapi.json`.
+//! classes, CORS, permissions, the list at `/` and `/openapi.json`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::compat::{consens, raftdb, tansu, yzma};
 use super::routing::{
-    Media, RouteRow, Router, delete, get, json, options, parameters as p, post, put,
+    Media, Needs, RouteRow, Router, delete, get, json, options, parameters as p, post, put,
 };
 use super::{api, dashboard, health, index, wire};
 use crate::metrics::Route::{
@@ -49,17 +49,27 @@ pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
 
 fn key_routes() -> Vec<RouteRow> {
     vec![
-        reading_a_key(get("/api/keys/{*key}", api::keys::read).about(Keys, "Read a key")),
-        reading_a_key(get("/api/keys", api::keys::read).about(Keys, "List keys"))
+        reading_a_key(get("/api/keys/{*key}", api::keys::read).about(
+            Keys,
+            Needs::Read,
+            "Read a key",
+        )),
+        reading_a_key(get("/api/keys", api::keys::read).about(Keys, Needs::Read, "List keys"))
             .takes(&[p::KEY, p::PREFIX, p::START, p::KEY_LIST])
             .returns(200, Media::lines::<keys::Envelope>())
             .errors(&[Listing]),
-        writing_a_key(put("/api/keys/{*key}", api::write::put).about(Keys, "Write a key")),
-        writing_a_key(
-            post("/api/keys/{*key}", api::write::put).about(Keys, "Write a key, as PUT does"),
-        ),
+        writing_a_key(put("/api/keys/{*key}", api::write::put).about(
+            Keys,
+            Needs::Write,
+            "Write a key",
+        )),
+        writing_a_key(post("/api/keys/{*key}", api::write::put).about(
+            Keys,
+            Needs::Write,
+            "Write a key, as PUT does",
+        )),
         delete("/api/keys/{*key}", api::write::delete)
-            .about(Keys, "Delete a key or a prefix")
+            .about(Keys, Needs::Write, "Delete a key or a prefix")
             .or_by_query()
             .takes(&[
                 p::WRITE,
@@ -73,22 +83,26 @@ fn key_routes() -> Vec<RouteRow> {
             .returns(200, json::<keys::PrefixDeleted>())
             .errors(&[Write, Key]),
         post("/api/txn", api::txn::transact)
-            .about(Txn, "Run a transaction")
+            .about(Txn, Needs::Varying, "Run a transaction")
             .takes(&[p::WRITE, p::DRY_RUN])
             .body(json::<txn::Transaction>())
             .returns(200, json::<txn::TransactionResult>())
             .errors(&[Write, Transaction]),
         get("/api/events", api::events::events)
-            .about(Events, "Stream changes")
+            .about(Events, Needs::Varying, "Stream changes")
             .takes(&[p::EVENTS, p::RESUME])
             .returns(200, Media::events::<events::EventData>())
             .errors(&[Read, Stream]),
         get("/api/requests/{id}", api::requests::look_up)
-            .about(Requests, "Look up the outcome of a write")
+            .about(Requests, Needs::Status, "Look up the outcome of a write")
             .returns(200, json::<requests::RequestOutcome>())
             .errors(&[Read]),
         delete("/api/requests/{id}", api::requests::settle)
-            .about(Requests, "Withdraw a write unless it was applied")
+            .about(
+                Requests,
+                Needs::Write,
+                "Withdraw a write unless it was applied",
+            )
             .takes(&[p::ROUTING])
             .returns(200, json::<requests::RequestOutcome>())
             .errors(&[Write]),
@@ -97,28 +111,33 @@ fn key_routes() -> Vec<RouteRow> {
 
 fn lock_routes() -> Vec<RouteRow> {
     vec![
-        reading_a_lock(get("/api/locks", api::locks::read).about(Locks, "List held locks"))
-            .takes(&[p::LOCK_NAME, p::PREFIX, p::START, p::LIMIT])
-            .returns(200, json::<lock::LockList>()),
+        reading_a_lock(get("/api/locks", api::locks::read).about(
+            Locks,
+            Needs::Varying,
+            "List held locks",
+        ))
+        .takes(&[p::LOCK_NAME, p::PREFIX, p::START, p::LIMIT])
+        .returns(200, json::<lock::LockList>()),
         reading_a_lock(get("/api/locks/{name}", api::locks::read).about(
             Locks,
+            Needs::Varying,
             "Hold a lock while connected; with Accept: application/json, show it",
         )),
         post("/api/locks/{name}", api::locks::acquire)
-            .about(Locks, "Take a lock")
+            .about(Locks, Needs::Lock, "Take a lock")
             .or_by_query()
             .takes(&[p::WRITE])
             .body(Media::optional_json::<lock::AcquireLock>())
             .returns(200, json::<lock::LockGrant>())
             .errors(&[Write, Lock]),
         delete("/api/locks/{name}", api::locks::release)
-            .about(Locks, "Release or break a lock")
+            .about(Locks, Needs::Lock, "Release or break a lock")
             .or_by_query()
             .takes(&[p::WRITE, p::LOCK_RELEASE])
             .returns(200, json::<lock::LockReleased>())
             .errors(&[Write, Lock]),
         post("/api/locks/{name}/renew", api::locks::renew)
-            .about(Locks, "Renew a lock")
+            .about(Locks, Needs::Lock, "Renew a lock")
             .takes(&[p::WRITE])
             .body(json::<lock::RenewLock>())
             .returns(200, json::<lock::LockGrant>())
@@ -129,24 +148,28 @@ fn lock_routes() -> Vec<RouteRow> {
 fn multi_master_routes() -> Vec<RouteRow> {
     vec![
         get("/api/multi", api::multi::status)
-            .about(Other, "Show the state of the multi-master keys")
+            .about(
+                Other,
+                Needs::Status,
+                "Show the state of the multi-master keys",
+            )
             .cors()
             .returns(200, json::<multi::MultiStatus>()),
         get("/api/multi/keys", api::multi::read)
-            .about(Other, "List multi-master keys")
+            .about(Other, Needs::Read, "List multi-master keys")
             .takes(&[p::KEY, p::FORMAT, p::PREFIX, p::LIMIT, p::MULTI_LIST])
             .returns(200, json::<Vec<multi::MultiKey>>())
             .returns(200, json::<multi::MultiKey>())
             .returns(200, Media::Stored)
             .errors(&[Multi]),
         get("/api/multi/keys/{*key}", api::multi::read)
-            .about(Other, "Read a multi-master key")
+            .about(Other, Needs::Read, "Read a multi-master key")
             .takes(&[p::FORMAT])
             .returns(200, json::<multi::MultiKey>())
             .returns(200, Media::Stored)
             .errors(&[Multi]),
         put("/api/multi/keys/{*key}", api::multi::put)
-            .about(Other, "Write a multi-master key")
+            .about(Other, Needs::Write, "Write a multi-master key")
             .or_by_query()
             .takes(&[p::CONTEXT])
             .body(Media::Stored)
@@ -154,13 +177,17 @@ fn multi_master_routes() -> Vec<RouteRow> {
             .returns(201, json::<multi::MultiWritten>())
             .errors(&[Multi]),
         delete("/api/multi/keys/{*key}", api::multi::delete)
-            .about(Other, "Delete a multi-master key")
+            .about(Other, Needs::Write, "Delete a multi-master key")
             .or_by_query()
             .takes(&[p::CONTEXT])
             .returns(200, json::<multi::MultiDeleted>())
             .errors(&[Multi]),
         get("/api/multi/snapshot", api::backup::download_multi)
-            .about(Other, "Download a backup of the multi-master keys")
+            .about(
+                Other,
+                Needs::ReadAll,
+                "Download a backup of the multi-master keys",
+            )
             .returns(200, FILE)
             .errors(&[Multi]),
     ]
@@ -169,44 +196,48 @@ fn multi_master_routes() -> Vec<RouteRow> {
 fn cluster_routes() -> Vec<RouteRow> {
     vec![
         get("/api/status", api::cluster::status)
-            .about(Cluster, "Show this node")
+            .about(Cluster, Needs::Status, "Show this node")
             .cors()
             .returns(200, json::<cluster::NodeStatus>()),
         get("/api/cluster", api::cluster::cluster)
-            .about(Cluster, "Show all members")
+            .about(Cluster, Needs::Status, "Show all members")
             .cors()
             .returns(200, json::<cluster::ClusterStatus>()),
         get("/api/cluster/here", api::cluster::here)
-            .about(Cluster, "Show this node's addresses, also while it starts")
+            .about(
+                Cluster,
+                Needs::Status,
+                "Show this node's addresses, also while it starts",
+            )
             .returns(200, json::<cluster::NodeInfo>()),
         post("/api/cluster/members", api::cluster::add_member)
-            .about(Cluster, "Add a member")
+            .about(Cluster, Needs::Admin, "Add a member")
             .takes(&[p::REPLACE])
             .body(json::<cluster::NewMember>())
             .returns(201, json::<cluster::JoinResult>())
             .errors(&[Members]),
         delete("/api/cluster/members/{name}", api::cluster::remove)
-            .about(Cluster, "Remove a member")
+            .about(Cluster, Needs::Admin, "Remove a member")
             .takes(&[p::DRY_RUN, p::FORCE])
             .returns(200, json::<cluster::MemberPlan>())
             .errors(&[Members]),
         post("/api/cluster/members/{name}/promote", api::cluster::promote)
-            .about(Cluster, "Make a learner a voter")
+            .about(Cluster, Needs::Admin, "Make a learner a voter")
             .takes(&[p::DRY_RUN])
             .returns(200, json::<cluster::MemberPlan>())
             .errors(&[Members]),
         post("/api/cluster/transfer", api::cluster::transfer)
-            .about(Cluster, "Transfer leadership")
+            .about(Cluster, Needs::Admin, "Transfer leadership")
             .body(Media::optional_json::<cluster::TransferRequest>())
             .returns(200, json::<cluster::TransferResult>())
             .errors(&[Members]),
         get("/api/cluster/snapshot", api::backup::download)
-            .about(Cluster, "Download a backup")
+            .about(Cluster, Needs::ReadAll, "Download a backup")
             .takes(&[p::BACKUP])
             .returns(200, FILE)
             .errors(&[Read, Snapshot]),
         post("/api/cluster/snapshot", api::cluster::snapshot)
-            .about(Cluster, "Take a snapshot on this node")
+            .about(Cluster, Needs::Admin, "Take a snapshot on this node")
             .returns(200, json::<cluster::SnapshotResult>())
             .errors(&[Snapshot]),
     ]
@@ -215,51 +246,59 @@ fn cluster_routes() -> Vec<RouteRow> {
 fn node_routes() -> Vec<RouteRow> {
     vec![
         get("/livez", health::livez)
-            .about(Probes, "Liveness probe")
+            .about(Probes, Needs::Nothing, "Liveness probe")
             .cors()
             .takes(&[p::VERBOSE])
             .returns(200, TEXT),
         options("/livez", health::livez)
-            .about(Probes, "Liveness probe without a body")
+            .about(Probes, Needs::Nothing, "Liveness probe without a body")
             .returns(204, Media::Empty),
         get("/readyz", health::readyz)
-            .about(Probes, "Readiness probe")
+            .about(Probes, Needs::Nothing, "Readiness probe")
             .cors()
             .takes(&[p::VERBOSE, p::READY])
             .returns(200, TEXT)
             .returns(503, TEXT),
         options("/readyz", health::readyz)
-            .about(Probes, "Readiness probe without a body")
+            .about(Probes, Needs::Nothing, "Readiness probe without a body")
             .takes(&[p::READY])
             .returns(204, Media::Empty)
             .returns(503, TEXT),
         get("/metrics", health::metrics)
-            .about(Probes, "Metrics for Prometheus")
+            .about(Probes, Needs::Status, "Metrics for Prometheus")
             .returns(200, Media::Other("application/openmetrics-text")),
         get("/api/metrics/series", api::series::series)
-            .about(Probes, "Recent metrics for charts")
+            .about(Probes, Needs::Status, "Recent metrics for charts")
             .cors()
             .takes(&[p::SERIES])
             .returns(200, json::<metrics::MetricsSeries>()),
         get("/openapi.json", index::openapi)
-            .about(Other, "OpenAPI document")
+            .about(Other, Needs::Status, "OpenAPI document")
             .returns(200, json::<Value>()),
         get("/", index::index)
-            .about(Dashboard, "List all routes")
+            .about(Dashboard, Needs::Nothing, "List all routes")
             .returns(200, TEXT)
             .returns(307, Media::Empty),
         options("/", health::livez)
-            .about(Dashboard, "Liveness probe, as HAProxy sends it by default")
+            .about(
+                Dashboard,
+                Needs::Nothing,
+                "Liveness probe, as HAProxy sends it by default",
+            )
             .returns(204, Media::Empty),
         get("/ui", dashboard::serve)
-            .about(Dashboard, "Redirect to the dashboard")
+            .about(Dashboard, Needs::Nothing, "Redirect to the dashboard")
             .returns(308, Media::Empty),
         get("/ui/", dashboard::serve)
-            .about(Dashboard, "Dashboard")
+            .about(Dashboard, Needs::Nothing, "Dashboard")
             .returns(200, Media::Other("text/html"))
             .returns(304, Media::Empty),
         get("/ui/{*path}", dashboard::serve)
-            .about(Dashboard, "Pages and files of the dashboard")
+            .about(
+                Dashboard,
+                Needs::Nothing,
+                "Pages and files of the dashboard",
+            )
             .returns(200, Media::Other("*/*"))
             .returns(304, Media::Empty),
     ]
@@ -268,7 +307,7 @@ fn node_routes() -> Vec<RouteRow> {
 fn compatibility_routes() -> Vec<RouteRow> {
     vec![
         get("/key/{*key}", raftdb::read)
-            .about(Raftdb, "raftdb, keyval: read a key")
+            .about(Raftdb, Needs::Read, "raftdb, keyval: read a key")
             .or_by_query()
             .takes(&[p::READ, p::TAGS])
             .returns(200, PAIRS)
@@ -276,35 +315,35 @@ fn compatibility_routes() -> Vec<RouteRow> {
             .returns(404, PAIRS)
             .errors(&[Read, Key, Compat]),
         post("/key", raftdb::write)
-            .about(Raftdb, "raftdb, keyval: write keys")
+            .about(Raftdb, Needs::Write, "raftdb, keyval: write keys")
             .takes(&[p::WRITE, p::TTL])
             .body(PAIRS)
             .returns(200, json::<compat::RaftdbWritten>())
             .errors(&[Write]),
         delete("/key/{*key}", raftdb::delete)
-            .about(Raftdb, "raftdb, keyval: delete a key")
+            .about(Raftdb, Needs::Write, "raftdb, keyval: delete a key")
             .or_by_query()
             .takes(&[p::WRITE, p::TAGS, p::CAS])
             .returns(200, json::<compat::RaftdbWritten>())
             .returns(404, PAIRS)
             .errors(&[Write, Key]),
         post("/join", raftdb::join)
-            .about(Cluster, "raftdb, keyval: add a member")
+            .about(Cluster, Needs::Admin, "raftdb, keyval: add a member")
             .takes(&[p::REPLACE])
             .body(json::<compat::RaftdbJoin>())
             .returns(200, json::<cluster::JoinResult>())
             .errors(&[Members]),
         get("/api/info", tansu::info)
-            .about(Cluster, "Tansu: show this node")
+            .about(Cluster, Needs::Status, "Tansu: show this node")
             .returns(200, json::<compat::TansuInfo<'_>>()),
         get("/{*key}", consens::read)
-            .about(Consens, "consens: read a key")
+            .about(Consens, Needs::Read, "consens: read a key")
             .takes(&[p::READ, p::TAGS])
             .returns(200, Media::Stored)
             .returns(304, Media::Empty)
             .errors(&[Read, Key]),
         put("/{*key}", consens::write)
-            .about(Consens, "consens: write a key")
+            .about(Consens, Needs::Write, "consens: write a key")
             .takes(&[p::WRITE, p::TAGS, p::CAS, p::TTL])
             .body(Media::Stored)
             .returns(201, TEXT)
@@ -315,13 +354,13 @@ fn compatibility_routes() -> Vec<RouteRow> {
 fn yzma_routes() -> Vec<RouteRow> {
     vec![
         get("/keys/{*key}", yzma::read)
-            .about(Other, "YzmaDB: read a multi-master key")
+            .about(Other, Needs::Read, "YzmaDB: read a multi-master key")
             .or_by_query()
             .returns(200, json::<compat::YzmaResponse<Value>>())
             .errors(&[Multi, Compat])
             .error_body(json::<compat::YzmaResponse<()>>()),
         post("/keys/{*key}", yzma::write)
-            .about(Other, "YzmaDB: write a multi-master key")
+            .about(Other, Needs::Write, "YzmaDB: write a multi-master key")
             .or_by_query()
             .takes(&[p::CONTEXT])
             .body(json::<Value>())
@@ -329,20 +368,24 @@ fn yzma_routes() -> Vec<RouteRow> {
             .errors(&[Multi])
             .error_body(json::<compat::YzmaResponse<()>>()),
         delete("/keys/{*key}", yzma::delete)
-            .about(Other, "YzmaDB: delete a multi-master key")
+            .about(Other, Needs::Write, "YzmaDB: delete a multi-master key")
             .or_by_query()
             .takes(&[p::CONTEXT])
             .returns(200, json::<compat::YzmaResponse<String>>())
             .errors(&[Multi])
             .error_body(json::<compat::YzmaResponse<()>>()),
         post("/cluster/join", yzma::join)
-            .about(Cluster, "YzmaDB: move this node to another cluster")
+            .about(
+                Cluster,
+                Needs::Admin,
+                "YzmaDB: move this node to another cluster",
+            )
             .body(json::<compat::YzmaJoin>())
             .returns(200, json::<compat::YzmaResponse<cluster::JoinResult>>())
             .errors(&[Members])
             .error_body(json::<compat::YzmaResponse<()>>()),
         post("/cluster/leave", yzma::leave)
-            .about(Cluster, "YzmaDB: leave the cluster")
+            .about(Cluster, Needs::Admin, "YzmaDB: leave the cluster")
             .returns(200, json::<compat::YzmaResponse<cluster::MemberPlan>>())
             .errors(&[Members])
             .error_body(json::<compat::YzmaResponse<()>>()),

@@ -1,24 +1,27 @@
-//! Middleware for every request: panic handler, browser checks, CORS, redirect location and debug log.
+//! Middleware for every request: panic handler, tokens, browser checks, CORS, redirect location and debug log.
 
 use std::any::Any;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use futures::TryFutureExt as _;
 use http::header::LOCATION;
 use http::{HeaderValue, Method, Request, Uri};
 use tower::{Layer as _, Service};
 use tower_http::catch_panic::{CatchPanic, CatchPanicLayer};
 use tracing::Level;
 
+use super::access::{AuditEntry, SecuredClient};
 use super::browser::cors::MemberOrigin;
 use super::browser::cross_site;
 use super::edge::Edge;
 use super::error::{Failure, LeaderLocation};
 use super::routes::ROUTER;
-use super::routing::ResponseFuture;
+use super::routing::{ResponseFuture, at_once};
 use crate::clock;
 use crate::metrics::Metrics;
 
@@ -29,15 +32,22 @@ const LOCATION_BYTES: usize = 16 << 10;
 #[derive(Debug, Clone)]
 pub struct HttpService {
     edge: Edge,
+    /// `None` on an open node.
+    client: Option<Arc<SecuredClient>>,
 }
 
 /// The request service, wrapped in the panic handler.
 pub type RequestService = CatchPanic<HttpService, fn(Box<dyn Any + Send>) -> Response>;
 
-/// Returns the service that answers all HTTP requests of a node.
+/// Returns the service that answers all HTTP requests of an open node.
 #[must_use]
 pub fn service(edge: Edge) -> RequestService {
-    let plain = HttpService { edge };
+    service_for(edge, None)
+}
+
+/// Returns the service for one connection.
+pub(super) fn service_for(edge: Edge, client: Option<Arc<SecuredClient>>) -> RequestService {
+    let plain = HttpService { edge, client };
     CatchPanicLayer::custom(on_panic as fn(Box<dyn Any + Send>) -> Response).layer(plain)
 }
 
@@ -59,40 +69,72 @@ impl Service<Request<Body>> for HttpService {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         ROUTER.remove_extra_slashes(request.uri_mut());
-        if let Err(failure) = check_browser(&self.edge, &request) {
-            let refused = std::future::ready(Ok(failure.into_response()));
-            return Box::pin(refused);
+        match &self.client {
+            None => answer(&self.edge, request, None, false),
+            Some(client) => answer_secured(&self.edge, client, request),
         }
-        let reader = MemberOrigin::of(&self.edge, &request);
-        let reader = match reader {
-            Some(reader) if request.method() == Method::OPTIONS => {
-                let preflight = std::future::ready(Ok(reader.preflight()));
-                return Box::pin(preflight);
-            }
-            reader => reader,
-        };
-        let is_redirectable = request
-            .uri()
-            .query()
-            .is_some_and(|query| query.contains("redirect") || query.contains('%'));
-        let is_logged = tracing::enabled!(Level::DEBUG);
-        if !is_redirectable && !is_logged && reader.is_none() {
-            return ROUTER.dispatch(self.edge.clone(), request);
-        }
-        let (method, uri) = (request.method().clone(), request.uri().clone());
-        let (start, answer) = (clock::now(), ROUTER.dispatch(self.edge.clone(), request));
-        Box::pin(async move {
-            let mut response = answer.await?;
-            if let Some(LeaderLocation(leader)) = response.extensions_mut().remove() {
-                response = redirected(response, &leader, &uri);
-            }
-            if let Some(reader) = reader {
-                reader.admit(response.headers_mut());
-            }
-            log(&method, &uri, &response, start);
-            Ok(response)
-        })
     }
+}
+
+/// Identifies the caller, and records the request in the audit log if necessary.
+fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -> ResponseFuture {
+    if let Some(redirect) = client.redirect_to_https(edge, &request) {
+        return at_once(redirect);
+    }
+    let (caller, refusal) = client.identify(edge, &request);
+    let refusal = refusal.filter(|_| !ROUTER.is_public(&request));
+    let edge = edge.with_caller(caller);
+    let entry = AuditEntry::new(edge.clone(), &request);
+    let answer = answer(&edge, request, refusal, client.is_private());
+    Box::pin(answer.inspect_ok(|response| entry.finish(response)))
+}
+
+/// Answers a request. A `refusal` takes the handler's place, and gets the same CORS headers. `takes_tokens` lets the
+/// dashboards of other members send their token over this connection.
+fn answer(
+    edge: &Edge,
+    request: Request<Body>,
+    refusal: Option<Failure>,
+    takes_tokens: bool,
+) -> ResponseFuture {
+    if refusal.is_none()
+        && let Err(failure) = check_browser(edge, &request)
+    {
+        return at_once(failure);
+    }
+    let reader = match MemberOrigin::of(edge, &request) {
+        Some(reader) if request.method() == Method::OPTIONS => {
+            return at_once(reader.preflight(takes_tokens));
+        }
+        reader => reader,
+    };
+    let dispatch =
+        |request| refusal.map_or_else(|| ROUTER.dispatch(edge.clone(), request), at_once);
+    let is_redirectable = request
+        .uri()
+        .query()
+        .is_some_and(|query| query.contains("redirect") || query.contains('%'));
+    let is_logged = tracing::enabled!(Level::DEBUG);
+    if !is_redirectable && !is_logged && reader.is_none() {
+        return dispatch(request);
+    }
+    let (method, uri, scheme) = (
+        request.method().clone(),
+        request.uri().clone(),
+        edge.scheme(),
+    );
+    let (start, answer) = (clock::now(), dispatch(request));
+    Box::pin(async move {
+        let mut response = answer.await?;
+        if let Some(LeaderLocation(leader)) = response.extensions_mut().remove() {
+            response = redirected(response, &format!("{scheme}://{leader}"), &uri);
+        }
+        if let Some(reader) = reader {
+            reader.admit(response.headers_mut());
+        }
+        log(&method, &uri, &response, start);
+        Ok(response)
+    })
 }
 
 /// Refuses what a browser sends on behalf of another site.
@@ -105,7 +147,7 @@ fn check_browser(edge: &Edge, request: &Request<Body>) -> Result<(), Failure> {
 
 fn redirected(mut response: Response, leader: &str, uri: &Uri) -> Response {
     let rest = uri.path_and_query().map_or("/", |rest| rest.as_str());
-    let location = format!("http://{leader}{rest}");
+    let location = format!("{leader}{rest}");
     if location.len() > LOCATION_BYTES {
         return Failure::invalid("the URL is too long to redirect").into_response();
     }
@@ -150,7 +192,7 @@ mod tests {
     #[test]
     fn a_redirect_keeps_path_and_query() {
         let uri: Uri = "/api/keys/a%2Fb?redirect=true&cas=7".parse().unwrap();
-        let response = redirected(Response::new(Body::empty()), "node1:11001", &uri);
+        let response = redirected(Response::new(Body::empty()), "http://node1:11001", &uri);
         let wanted = "http://node1:11001/api/keys/a%2Fb?redirect=true&cas=7";
         assert_eq!(response.headers()[LOCATION], wanted);
     }

@@ -15,6 +15,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
 
+use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
 use super::request::extract;
@@ -116,10 +117,9 @@ pub(crate) async fn open(
     request: WatchRequest,
     shape: impl EventFormat,
 ) -> Result<Response, Failure> {
-    let node = match patience {
-        WaitPolicy::Short => edge.node_for_stream().await?,
-        WaitPolicy::Long => edge.attached().await,
-    };
+    let node = edge
+        .node_for_stream(Need::Watch(&request.filter), patience)
+        .await?;
     let watch = node.watch(request).await?;
     Ok(changes(edge, watch, shape))
 }

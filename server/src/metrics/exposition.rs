@@ -50,6 +50,8 @@ families! {
         "HTTP requests served, by route class, method (read or write), read level and status class.";
     HTTP_DURATION = Histogram "conclave_http_request_duration", "seconds",
         "Time from an HTTP request to its response headers.";
+    REFUSED = Counter "conclave_refused", "",
+        "Requests that a secured node refused for lack of TLS, a valid token or a permission";
     LOG_LOST = Counter "conclave_log_lines_lost", "",
         "Log lines dropped because the log output was blocked or a disk was full.";
     WATCHERS = Gauge "conclave_watchers", "",
@@ -247,6 +249,16 @@ impl Scrape {
                         histogram(&mut encoder.encode_family(&labels)?, &shown)?;
                     }
                 }
+            }
+            Ok(())
+        })?;
+        page.family(&REFUSED, |mut encoder| {
+            for (code, refused) in super::ACCESS_REFUSALS.iter().zip(&inner.refused) {
+                let labels = [("code", code.as_str())];
+                count(
+                    &mut encoder.encode_family(&labels)?,
+                    refused.load(Ordering::Relaxed),
+                )?;
             }
             Ok(())
         })?;

@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use conclave_shared::api::cluster::FollowerProgress;
-use conclave_shared::{MarkKind, MetricsSeries, NodeStatus};
+use conclave_shared::{ErrorCode, MarkKind, MetricsSeries, NodeStatus};
 use parking_lot::Mutex;
 
 use crate::clock;
@@ -29,6 +29,13 @@ use series::{CounterSample, Cumulative, SampleRing, Window};
 
 pub use exposition::CONTENT_TYPE;
 pub use requests::{Level, Method, RequestLabels, Route, Status};
+
+/// The error codes with which a secured node denies access.
+pub const ACCESS_REFUSALS: [ErrorCode; 3] = [
+    ErrorCode::Forbidden,
+    ErrorCode::TlsRequired,
+    ErrorCode::Unauthenticated,
+];
 
 /// The outcome of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +71,7 @@ struct MetricsInner {
     started_wall_ms: u64,
     requests: RequestCounters,
     proposals: [AtomicU64; ProposalResult::ALL.len()],
+    refused: [AtomicU64; ACCESS_REFUSALS.len()],
     batches: Sizes,
     commit: Latencies,
     applied: AtomicU64,
@@ -89,6 +97,7 @@ impl Default for Metrics {
             started_wall_ms: clock::wall_ms(),
             requests: RequestCounters::default(),
             proposals: Default::default(),
+            refused: Default::default(),
             batches: Sizes::default(),
             commit: Latencies::default(),
             applied: AtomicU64::new(0),
@@ -109,6 +118,13 @@ impl Metrics {
     /// Counts a served HTTP request. `duration` ends with the response headers.
     pub fn request(&self, labels: RequestLabels, duration: Duration) {
         self.0.requests.record(labels, duration);
+    }
+
+    /// Counts a request that was refused with one of [`ACCESS_REFUSALS`].
+    pub fn refused(&self, code: ErrorCode) {
+        if let Some(index) = ACCESS_REFUSALS.iter().position(|known| *known == code) {
+            self.0.refused[index].fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Counts a proposal. `duration` is recorded only if the proposal was committed.

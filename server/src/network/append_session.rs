@@ -19,6 +19,7 @@ use super::unanswered::PendingAppends;
 use super::wire::{AppendReply, Connection, decode, encode};
 use crate::clock;
 use crate::raft::{NodeId, TypeConfig, Vote};
+use crate::security::socket_of;
 
 /// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
@@ -91,7 +92,7 @@ impl AppendSession {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let movement = Movement::of(connection.get_ref());
+        let movement = Movement::of(socket_of(connection.get_ref()));
         let (sink, replies) = connection.split();
         let window = Arc::new(Semaphore::new(IN_FLIGHT));
         let unanswered = Arc::new(PendingAppends::default());

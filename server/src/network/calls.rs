@@ -10,7 +10,7 @@ use bytes::{BufMut, BytesMut};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::codec::FramedRead;
@@ -30,6 +30,7 @@ use crate::node::{
     CallError, MakeInvitation, PeerClient, PeerHandler, PeerReply, PeerRequest, ServiceError,
 };
 use crate::raft::{Member, NodeId};
+use crate::security::socket_of;
 
 /// Maximum requests queued per peer. Further requests are refused at once.
 const QUEUE: usize = 4_096;
@@ -222,9 +223,8 @@ async fn session(
     calls: &mut mpsc::Receiver<PeerCall>,
     stall: Duration,
 ) {
-    let parts = connection.into_parts();
-    let mut movement = Movement::of(&parts.io);
-    let (reader, mut writer) = parts.io.into_split();
+    let mut movement = Movement::of(socket_of(connection.get_ref()));
+    let (reader, mut writer) = split(connection);
     let pending = PendingCalls::default();
     let replies = read_replies(
         FramedRead::new(reader, codec().new_codec()),
@@ -262,13 +262,29 @@ async fn session(
             let Ok(call) = calls.try_recv() else { break };
             gather(call, &mut buffer, &pending);
         }
-        if let Err(error) = movement.within(stall, writer.write_all(&buffer)).await {
+        if let Err(error) = movement
+            .within(stall, write_and_flush(&mut writer, &buffer))
+            .await
+        {
             break format!("connection lost: {error}");
         }
         buffer.clear();
     };
     drop(replies);
     pending.fail_all(&reason);
+}
+
+/// Splits a connection into its directions. Bytes that arrived together with the handshake are read first.
+fn split(connection: Connection) -> (impl AsyncRead + Unpin, impl AsyncWrite + Unpin) {
+    let parts = connection.into_parts();
+    let (reader, writer) = tokio::io::split(parts.io);
+    (io::Cursor::new(parts.read_buf).chain(reader), writer)
+}
+
+/// Without the flush, TLS could hold back the last bytes until the next write.
+async fn write_and_flush(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    writer.write_all(bytes).await?;
+    writer.flush().await
 }
 
 /// Appends a request's frame to `buffer` and registers the caller in `pending`.
@@ -298,7 +314,7 @@ fn put_frame<T: serde::Serialize>(buffer: &mut BytesMut, message: &T) -> io::Res
     Ok(())
 }
 
-async fn read_replies<R: tokio::io::AsyncRead + Unpin>(
+async fn read_replies<R: AsyncRead + Unpin>(
     mut frames: FramedRead<R, tokio_util::codec::LengthDelimitedCodec>,
     pending: PendingCalls,
 ) -> io::Error {
@@ -331,8 +347,7 @@ pub(super) async fn serve_calls(
     handler: Arc<dyn PeerHandler>,
     over: &CancellationToken,
 ) -> io::Result<()> {
-    let parts = connection.into_parts();
-    let (reader, writer) = parts.io.into_split();
+    let (reader, writer) = split(connection);
     let frames = FramedRead::new(reader, codec().new_codec());
     let ended = async {
         over.cancelled().await;
@@ -378,7 +393,7 @@ async fn write_replies<W: AsyncWrite + Unpin>(
             };
             put_reply(&mut buffer, &reply);
         }
-        if writer.write_all(&buffer).await.is_err() {
+        if write_and_flush(&mut writer, &buffer).await.is_err() {
             return; // the reading side ends with the connection
         }
         buffer.clear();

@@ -13,10 +13,11 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::wire::{
     Connection, FirstFrame, Handshake, HelloAck, LocalNode, Purpose, framed, receive_introduced,
-    send_introduced, within,
+    send_introduced, set_socket_options, within,
 };
 use super::{Addresses, names};
 use crate::raft::{Member, NodeId};
+use crate::security::{MaybeTls, is_secret_mismatch};
 
 /// Maximum concurrent connection attempts per member.
 const ATTEMPTS: usize = 6;
@@ -246,8 +247,17 @@ impl DialContext {
         address: String,
         hello: &Handshake,
     ) -> Result<Connection, DialFailure> {
-        let greeting = greet(stream, hello, &self.local);
-        let (connection, answer) = within(3 * self.local.stall(), greeting).await?;
+        let greeting = greet(stream, &address, hello, &self.local);
+        let (connection, answer) = match within(3 * self.local.stall(), greeting).await {
+            Err(error) if is_secret_mismatch(&error) => {
+                names::forget(&address);
+                return Err(DialFailure {
+                    error,
+                    refused_at: Some(address),
+                });
+            }
+            greeted => greeted?,
+        };
         let (reason, is_refusal) = match answer.message {
             HelloAck::Welcome => {
                 let round_trip = answer.introduction.map(|theirs| theirs.round_trip());
@@ -313,15 +323,20 @@ pub(super) async fn dial(
     hello: &Handshake,
     local: &LocalNode,
 ) -> io::Result<(Connection, FirstFrame<HelloAck>)> {
-    greet(names::connect(address).await?, hello, local).await
+    greet(names::connect(address).await?, address, hello, local).await
 }
 
 async fn greet(
     stream: TcpStream,
+    address: &str,
     hello: &Handshake,
     local: &LocalNode,
 ) -> io::Result<(Connection, FirstFrame<HelloAck>)> {
-    let mut connection = framed(stream)?;
+    set_socket_options(&stream)?;
+    let mut connection = framed(match &local.security {
+        Some(security) => security.connect_peer(stream, address).await?,
+        None => MaybeTls::Left(stream),
+    });
     send_introduced(&mut connection, hello, local).await?;
     let answer = receive_introduced(&mut connection).await?;
     Ok((connection, answer))

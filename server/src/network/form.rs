@@ -12,6 +12,7 @@ use super::wire::{
     send, within,
 };
 use crate::formation::{FormRequest, Reply};
+use crate::security::NodeSecurity;
 
 /// Handles formation requests in every phase of the node.
 pub type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
@@ -25,9 +26,11 @@ pub async fn ask_forming(
     address: &str,
     question: &FormRequest,
     limit: Duration,
+    security: Option<&Arc<NodeSecurity>>,
 ) -> io::Result<Reply> {
     let local = LocalNode {
         name: question.member.name.clone(),
+        security: security.cloned(),
         ..LocalNode::default()
     };
     let ask = async {
@@ -47,7 +50,16 @@ pub async fn ask_forming(
         send::<FormFrame>(&mut connection, question).await?;
         receive::<FormReply>(&mut connection).await
     };
-    within(limit, ask).await
+    // TLS adds one round trip to the three of this exchange.
+    within(
+        if security.is_some() {
+            limit * 4 / 3
+        } else {
+            limit
+        },
+        ask,
+    )
+    .await
 }
 
 pub(super) async fn answer(mut connection: Connection, answer: &FormHandler) -> io::Result<()> {

@@ -5,6 +5,7 @@
 //! the leader dies midway, the next leader adds the node under the same id.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::connect::dial;
@@ -14,6 +15,7 @@ use super::wire::{
 };
 use crate::node::{JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
 use crate::raft::{Member, NodeId};
+use crate::security::{NodeSecurity, is_secret_mismatch};
 
 /// Time allowed for the invited node to persist its identity and start Raft.
 const ADOPT_WAIT: Duration = Duration::from_secs(10);
@@ -76,9 +78,11 @@ pub async fn ask_to_join(
     address: &str,
     request: &JoinRequest,
     limit: Duration,
+    security: Option<&Arc<NodeSecurity>>,
 ) -> Result<JoinOutcome, AskError> {
     let local = LocalNode {
         name: request.name.clone(),
+        security: security.cloned(),
         ..LocalNode::default()
     };
     let ask = async {
@@ -86,7 +90,7 @@ pub async fn ask_to_join(
         let (mut connection, answer) = dial(address, &hello, &local).await?;
         match answer.message {
             HelloAck::Welcome => {}
-            // Protocol version mismatch: a retry would not help.
+            // The protocol versions differ, or this node lacks the secret. A retry would not help.
             HelloAck::Refused(reason) => return Ok(Err(ServiceError::InvalidArgument(reason))),
             HelloAck::NotYet(reason) => {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
@@ -105,6 +109,9 @@ pub async fn ask_to_join(
     match within(limit, ask).await {
         Ok(Ok(joined)) => Ok(joined),
         Ok(Err(refusal)) => Err(AskError::Refused(refusal)),
+        Err(error) if is_secret_mismatch(&error) => Err(AskError::Refused(
+            ServiceError::InvalidArgument(error.to_string()),
+        )),
         Err(error) => Err(AskError::Unreachable(error)),
     }
 }

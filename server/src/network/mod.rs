@@ -1,4 +1,4 @@
-//! The peer protocol on `-raddr`: TCP, length-delimited postcard frames.
+//! The peer protocol on `-raddr`: length-delimited postcard frames over TCP, or over TLS on a secured node.
 //!
 //! Every connection starts with a `Handshake` that names both sides and its purpose, so that a
 //! stale address can never reach another node or another cluster. Then, by purpose:
@@ -14,6 +14,7 @@
 //! - *form*: one bootstrap request and its reply, served in every phase of the node.
 
 mod addresses;
+mod admission;
 mod append_session;
 mod callbacks;
 mod calls;

@@ -406,7 +406,9 @@ mod tests {
     }
 
     async fn accept(listener: &TcpListener) -> Connection {
-        let mut peer = framed(listener.accept().await.unwrap().0).unwrap();
+        let mut peer = framed(crate::security::MaybeTls::Left(
+            listener.accept().await.unwrap().0,
+        ));
         receive::<Handshake>(&mut peer).await.unwrap();
         send(&mut peer, &HelloAck::Welcome).await.unwrap();
         peer

@@ -1,6 +1,5 @@
 //! The listener of the peer protocol, from before a node has an identity until it stops.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,31 +7,30 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::admission::PeerAdmission;
 use super::form::{self, FormHandler};
 use super::sessions::Sessions;
 use super::snapshot_transfer::SnapshotInbox;
 use super::wire::{
     Connection, FirstFrame, HANDSHAKE, Handshake, HelloAck, Introduction, Invite, InviteReply,
-    JoinFrame, JoinReply, LocalNode, PROTOCOL, Purpose, framed, receive, receive_introduced, send,
+    JoinFrame, JoinReply, LocalNode, PROTOCOL, Purpose, receive, receive_introduced, send,
     send_introduced, within,
 };
-use super::{Addresses, Callbacks, calls, multi, raft_sessions, snapshot_transfer, stray_http};
+use super::{Addresses, Callbacks, calls, multi, raft_sessions, snapshot_transfer};
 use crate::multi::Multi;
 use crate::node::Contact;
 use crate::node::{ForeignNode, Invitation, PeerHandler};
-use crate::raft::{Member, NodeId};
+use crate::raft::Member;
+use crate::security::NodeSecurity;
 use crate::storage::{DiskSpace, Raft, Snapshots};
 
 /// Maximum concurrent connections; a cluster of 7 needs about 5 per peer.
 const CONNECTIONS: usize = 512;
-/// Refusals remembered so that each is logged once.
-const REFUSALS: usize = 256;
 /// Pause after a failed accept, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -95,10 +93,7 @@ impl ServerPhase {
 pub struct PeerServer {
     phase: Arc<ArcSwap<ServerPhase>>,
     forming: Arc<ArcSwapOption<FormHandler>>,
-    /// Refusals already logged, so that retries do not log them again.
-    refusals: Arc<Mutex<BTreeSet<(NodeId, String)>>>,
-    /// Included in the error sent to HTTP clients that connect to this port by mistake.
-    http_address: Arc<str>,
+    admission: Arc<PeerAdmission>,
     sessions: Sessions,
     incoming: SnapshotInbox,
     stop: CancellationToken,
@@ -114,14 +109,17 @@ impl std::fmt::Debug for PeerServer {
 impl PeerServer {
     /// Starts accepting connections. All requests are refused until a phase or handler is set.
     #[must_use]
-    pub fn start(listeners: Vec<TcpListener>, http_address: &str) -> Self {
+    pub fn start(
+        listeners: Vec<TcpListener>,
+        http_address: &str,
+        security: Option<Arc<NodeSecurity>>,
+    ) -> Self {
         let server = Self {
             phase: Arc::new(ArcSwap::from_pointee(ServerPhase::Starting(
                 "it is starting",
             ))),
             forming: Arc::default(),
-            refusals: Arc::default(),
-            http_address: http_address.into(),
+            admission: Arc::new(PeerAdmission::new(http_address, security)),
             sessions: Sessions::default(),
             incoming: SnapshotInbox::default(),
             stop: CancellationToken::new(),
@@ -207,10 +205,10 @@ async fn accept(server: PeerServer, listener: TcpListener, permits: Arc<Semaphor
 }
 
 async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
-    if within(HANDSHAKE, stray_http::looks_like_http(&stream)).await? {
-        return within(HANDSHAKE, server.refuse_http(stream, from)).await;
-    }
-    let mut connection = framed(stream)?;
+    let Some(mut connection) = within(HANDSHAKE, server.admission.admit(stream, from.ip())).await?
+    else {
+        return Ok(());
+    };
     let first = within(HANDSHAKE, receive_introduced(&mut connection)).await?;
     let hello: &Handshake = &first.message;
     if !hello.has_magic() {
@@ -264,34 +262,13 @@ impl PeerServer {
         hello: &Handshake,
         reason: String,
     ) -> io::Result<()> {
-        if self.is_news(hello.from, &reason) {
+        if self.admission.is_first(hello.from, &reason) {
             tracing::error!(
                 %from, peer = %shown_name(&hello.from_name), %reason,
                 "refused the node `{}` at {from}: {reason}", shown_name(&hello.from_name)
             );
         }
         send(&mut connection, &HelloAck::Refused(reason)).await
-    }
-
-    async fn refuse_http(&self, mut stream: TcpStream, from: SocketAddr) -> io::Result<()> {
-        let Some(method) = stray_http::read_method(&mut stream).await? else {
-            return Ok(());
-        };
-        let (client, http) = (from.ip(), &self.http_address);
-        let text =
-            format!("{client} sent an HTTP request to the Raft port; the HTTP address is {http}");
-        if self.is_news(0, &text) {
-            tracing::warn!("{text}");
-        }
-        stray_http::refuse(stream, &method, http).await
-    }
-
-    fn is_news(&self, from: NodeId, reason: &str) -> bool {
-        let mut refusals = self.refusals.lock();
-        if refusals.len() >= REFUSALS {
-            refusals.clear();
-        }
-        refusals.insert((from, reason.to_owned()))
     }
 }
 

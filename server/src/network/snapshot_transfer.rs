@@ -12,6 +12,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::movement::Movement;
 use super::wire::{Connection, SnapshotFrame, SnapshotReply, receive, send, within};
 use crate::raft::{SnapshotMeta, TypeConfig, Vote};
+use crate::security::socket_of;
 use crate::storage::{DiskSpace, IncomingSnapshot, Raft, Snapshot, SnapshotFile, Snapshots};
 
 const CHUNK_BYTES: usize = 64 << 10;
@@ -29,7 +30,7 @@ pub(super) async fn send_snapshot(
     resumes: bool,
 ) -> io::Result<SnapshotResponse<TypeConfig>> {
     let file = snapshot.snapshot;
-    let mut movement = Movement::of(connection.get_ref());
+    let mut movement = Movement::of(socket_of(connection.get_ref()));
     let begin = SnapshotFrame::Begin {
         vote,
         meta: snapshot.meta,

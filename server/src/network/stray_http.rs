@@ -44,14 +44,9 @@ pub(super) async fn read_method(stream: &mut TcpStream) -> io::Result<Option<Str
 }
 
 /// Sends the error and closes the connection.
-pub(super) async fn refuse(
-    mut stream: TcpStream,
-    method: &str,
-    http_address: &str,
-) -> io::Result<()> {
-    let detail = format!(
-        "this is the Raft port, which only nodes use; send HTTP requests to http://{http_address}"
-    );
+pub(super) async fn refuse(mut stream: TcpStream, method: &str, http_url: &str) -> io::Result<()> {
+    let detail =
+        format!("this is the Raft port, which only nodes use; send HTTP requests to {http_url}");
     let problem = Problem::new(ErrorCode::WrongPort, "Misdirected Request", detail);
     let body = serde_json::to_string(&problem)?;
     let response = format!(

@@ -2,6 +2,7 @@
 //! change requires a new [`PROTOCOL`] number.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -21,6 +22,7 @@ use crate::node::{
     Beat, Invitation, JoinOutcome, JoinRequest, PeerReply, PeerRequest, ServiceError,
 };
 use crate::raft::{ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote};
+use crate::security::{MaybeTls, NodeSecurity};
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
 pub(super) const PROTOCOL: u16 = 3;
@@ -43,6 +45,8 @@ pub struct LocalNode {
     pub raft: String,
     /// This node's `-round-trip` setting.
     pub round_trip: Duration,
+    /// `None` on an open node, which connects without TLS.
+    pub security: Option<Arc<NodeSecurity>>,
 }
 
 impl Default for LocalNode {
@@ -53,6 +57,7 @@ impl Default for LocalNode {
             name: String::new(),
             raft: String::new(),
             round_trip: RaftOptions::ROUND_TRIP,
+            security: None,
         }
     }
 }
@@ -235,7 +240,7 @@ pub(super) type JoinReply = Result<JoinOutcome, ServiceError>;
 pub(super) type FormFrame = crate::formation::FormRequest;
 pub(super) type FormReply = crate::formation::Reply;
 
-pub(super) type Connection = Framed<TcpStream, LengthDelimitedCodec>;
+pub(super) type Connection = Framed<MaybeTls<TcpStream>, LengthDelimitedCodec>;
 
 /// Idle time before the first TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
@@ -244,17 +249,21 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Unanswered probes after which the connection is closed.
 const KEEPALIVE_PROBES: u32 = 3;
 
-/// Adds framing and TCP keepalive. Even an idle connection fails within about 25 s if the peer's host vanishes.
-pub(super) fn framed(stream: TcpStream) -> io::Result<Connection> {
+/// Turns on TCP keepalive. Even an idle connection fails within about 25 s if the peer's host vanishes.
+pub(super) fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    sockopt::set_socket_keepalive(&stream, true)?;
-    sockopt::set_tcp_keepidle(&stream, KEEPALIVE_IDLE)?;
-    sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
-    sockopt::set_tcp_keepcnt(&stream, KEEPALIVE_PROBES)?;
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE)?;
+    sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES)?;
     let unacknowledged = KEEPALIVE_IDLE + KEEPALIVE_INTERVAL * KEEPALIVE_PROBES;
     let unacknowledged = u32::try_from(unacknowledged.as_millis()).map_err(io::Error::other)?;
-    sockopt::set_tcp_user_timeout(&stream, unacknowledged)?;
-    Ok(codec().new_framed(stream))
+    sockopt::set_tcp_user_timeout(stream, unacknowledged)?;
+    Ok(())
+}
+
+pub(super) fn framed(stream: MaybeTls<TcpStream>) -> Connection {
+    codec().new_framed(stream)
 }
 
 pub(super) fn codec() -> tokio_util::codec::length_delimited::Builder {

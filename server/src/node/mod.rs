@@ -40,6 +40,7 @@ mod removal;
 mod request;
 mod requests;
 mod revision_lists;
+mod revocations;
 mod round_trips;
 mod rounds;
 mod slots;
@@ -110,6 +111,10 @@ pub struct NodeOptions {
     pub ui_build: &'static str,
     /// The `-read-only` flag. Used here only for the status; the HTTP layer enforces it.
     pub read_only: bool,
+    /// The ID of the secret on a secured node.
+    pub secret_id: Option<String>,
+    /// Shown in the status: the node is open, and other machines can reach it.
+    pub is_exposed: bool,
     pub metrics: Metrics,
 }
 
@@ -188,6 +193,7 @@ impl Node {
             Box::pin(async move { consensus.submit(commands).await })
         });
         let recent_log = recent_log::RecentLog::new(options.raft.heartbeat_wait);
+        let request_ids = RequestIds::new(options.secret_id.is_some());
         Self(Arc::new(NodeInner {
             proposals,
             name: options.member.name.as_str().into(),
@@ -208,7 +214,7 @@ impl Node {
             recent_log: parking_lot::Mutex::new(recent_log),
             commits: stalled_commits::Commits::default(),
             started: clock::now(),
-            request_ids: RequestIds::new(),
+            request_ids,
             heartbeat: Mutex::default(),
             keeper: Arc::default(),
             backups: Arc::new(Semaphore::new(backup::AT_ONCE)),
@@ -353,11 +359,14 @@ fn redirect(leader: &Leader, facts: &Facts) -> ServiceError {
 struct RequestIds {
     process: u64,
     next: AtomicU64,
+    /// On a secured node, ids end in a random number, so that no client can withdraw another client's request.
+    is_unguessable: bool,
 }
 
 impl RequestIds {
-    fn new() -> Self {
+    fn new(is_unguessable: bool) -> Self {
         Self {
+            is_unguessable,
             process: runtime::random(),
             next: AtomicU64::new(1),
         }
@@ -365,6 +374,10 @@ impl RequestIds {
 
     fn make(&self) -> RequestId {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        RequestId::of(self.process, number)
+        match self.is_unguessable {
+            // The counter keeps ids unique. 46 random bits keep them short enough to be stored inline.
+            true => RequestId::of(self.process.wrapping_add(number), runtime::random() >> 18),
+            false => RequestId::of(self.process, number),
+        }
     }
 }

@@ -175,10 +175,16 @@ impl Node {
         };
         self.reach(options.min_revision.unwrap_or(0), options.wait)
             .await?;
-        Ok(match self.dated(|_view| ()).age {
-            Some(age) if age <= bound => ReadLevel::Stale,
-            _ => ReadLevel::Default,
+        Ok(match self.is_fresh_within(bound) {
+            true => ReadLevel::Stale,
+            false => ReadLevel::Default,
         })
+    }
+
+    /// Returns true when this node's state is known to be at most `bound` old.
+    #[must_use]
+    pub fn is_fresh_within(&self, bound: Duration) -> bool {
+        self.dated(|_view| ()).age.is_some_and(|age| age <= bound)
     }
 
     /// Reads this node's state once it satisfies the read level.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
 
@@ -93,6 +94,12 @@ impl Node {
             read_only: inner.options.read_only,
             round_trip_ms: clock::millis(inner.options.raft.round_trip),
             disk: inner.consensus.disk().status(),
+            security: Some(match inner.options.secret_id {
+                Some(_) => SecurityMode::Secured,
+                None => SecurityMode::Open,
+            }),
+            secret_id: inner.options.secret_id.clone(),
+            exposed: inner.options.is_exposed,
             joint: facts.joint,
             now_ms: clock::wall_ms(),
         }

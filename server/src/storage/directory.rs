@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-use super::moving::MOVING_FILE;
+use super::layout::only_own_entries;
 use crate::formation::{DirectoryId, Founder, Founding, Pledge, SeekerState};
 use crate::raft::{ClusterId, Member, NodeId};
 
@@ -16,24 +16,7 @@ const FORMAT: u32 = super::codec::FORMAT as u32;
 pub const IDENTITY_FILE: &str = "node.json";
 pub(super) const LOCK_FILE: &str = "LOCK";
 /// Cluster formation state, kept until the directory has an [`IDENTITY_FILE`].
-const SEEKING_FILE: &str = "formation.json";
-const OWN_ENTRIES: [&str; 12] = [
-    IDENTITY_FILE,
-    "node.json.tmp",
-    SEEKING_FILE,
-    "formation.json.tmp",
-    MOVING_FILE,
-    "moving.json.tmp",
-    LOCK_FILE,
-    "raft",
-    "snapshots",
-    "history",
-    "multi",
-    "lost+found", // where the directory is the root of a file system
-];
-/// Name prefixes of damaged history folders, and of folders left by earlier identities.
-const SET_ASIDE: [&str; 2] = ["history.broken-", "left-"];
-
+pub(super) const SEEKING_FILE: &str = "formation.json";
 /// How a node became a member of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -472,27 +455,6 @@ fn make_durably(path: &Path) -> io::Result<()> {
     for made in missing {
         let parent = made.parent().filter(|it| !it.as_os_str().is_empty());
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()?;
-    }
-    Ok(())
-}
-
-/// Refuses a directory that contains files that are not Conclave's.
-fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
-    let io_error = |source| DirectoryError::Io {
-        path: path.to_owned(),
-        source,
-    };
-    for entry in fs::read_dir(path).map_err(io_error)? {
-        let name = entry.map_err(io_error)?.file_name();
-        let text = name.to_string_lossy();
-        let is_set_aside = SET_ASIDE.iter().any(|start| text.starts_with(start));
-        if !is_set_aside && !OWN_ENTRIES.iter().any(|own| name == *own) {
-            let entry = name.to_string_lossy().into_owned();
-            return Err(DirectoryError::Foreign {
-                path: path.to_owned(),
-                entry,
-            });
-        }
     }
     Ok(())
 }

@@ -22,6 +22,7 @@ mod disk_space;
 pub(crate) mod fuzzing;
 mod group_commit;
 mod heartbeat;
+mod layout;
 mod log_store;
 mod memory_log;
 mod moving;

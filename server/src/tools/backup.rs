@@ -8,7 +8,8 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 
 use super::output::{NewDirectory, NewFile};
-use super::{Report, Status, ToolError, client, summary};
+use super::{Report, Status, ToolError, secret, summary};
+use crate::client::{HttpFailure, NodeResponse, ToolClient};
 use crate::clock;
 use crate::config::{BackupFlags, BackupOrigin, HostPort};
 use crate::multi::{self, state_file};
@@ -20,16 +21,20 @@ const BUILD: Duration = Duration::from_secs(90);
 const PROGRESS: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
+    let client = &match options.source() {
+        BackupOrigin::Node(_) => secret::client(&options.credentials)?,
+        BackupOrigin::Directory(_) => ToolClient(None),
+    };
     if options.out == Path::new("-") {
-        return to_stdout(options, say).await;
+        return to_stdout(options, client, say).await;
     }
     let multi_out = multi_file(&options.out);
     let mut new = NewFile::at(&options.out)?;
     // Reserve the name even without multi-master keys: `restore` would mistake an old file for part of this backup.
     let mut new_multi = NewFile::at(&multi_out)?;
-    let summary = save_snapshot(options, &mut new, say).await?;
+    let summary = save_snapshot(options, client, &mut new, say).await?;
     let mut text = format!("saved `{}`: {summary}", options.out.display());
-    match save_multi(options, &mut new_multi, say).await {
+    match save_multi(options, client, &mut new_multi, say).await {
         Ok(0) => {}
         Ok(keys) => {
             let digest = digest(&mut new_multi.file);
@@ -55,9 +60,13 @@ pub(super) fn multi_file(backup: &Path) -> PathBuf {
     backup.with_added_extension("multi")
 }
 
-async fn to_stdout(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
+async fn to_stdout(
+    options: &BackupFlags,
+    client: &ToolClient,
+    say: fn(&str),
+) -> Result<Report, ToolError> {
     let mut new = NewFile::temporary()?;
-    let summary = save_snapshot(options, &mut new, say).await?;
+    let summary = save_snapshot(options, client, &mut new, say).await?;
     copy_out(&mut new.file).map_err(|error| ToolError::writing(&options.out, &error))?;
     Ok(Report {
         is_aside: true,
@@ -71,13 +80,14 @@ async fn to_stdout(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolE
 /// Saves and verifies the replicated state. Returns a summary of it.
 async fn save_snapshot(
     options: &BackupFlags,
+    client: &ToolClient,
     new: &mut NewFile,
     say: fn(&str),
 ) -> Result<String, ToolError> {
     match options.source() {
         BackupOrigin::Node(node) => {
             let path = format!("/api/cluster/snapshot?level={}", options.level);
-            download(node, request(node, &path).await?, new, say).await?;
+            download(node, request(client, node, &path).await?, new, say).await?;
         }
         BackupOrigin::Directory(directory) => save(directory, new).await?,
     }
@@ -94,14 +104,15 @@ async fn save_snapshot(
 /// Saves and verifies the multi-master keys. Returns their number.
 async fn save_multi(
     options: &BackupFlags,
+    client: &ToolClient,
     new: &mut NewFile,
     say: fn(&str),
 ) -> Result<u64, ToolError> {
     match options.source() {
         BackupOrigin::Node(node) => {
-            let answer = request(node, "/api/multi/snapshot").await?;
+            let answer = request(client, node, "/api/multi/snapshot").await?;
             // Version 0.1.0 has neither the route nor multi-master keys.
-            if answer.status == 404 && request(node, "/api/multi").await?.status == 404 {
+            if answer.status == 404 && request(client, node, "/api/multi").await?.status == 404 {
                 return Ok(0);
             }
             download(node, answer, new, say).await?;
@@ -125,14 +136,23 @@ fn no_backup(node: &HostPort, reason: &str) -> ToolError {
     )
 }
 
-async fn request(node: &HostPort, path: &str) -> Result<client::ToolResponse, ToolError> {
-    let answer = client::get(node, path, BUILD).await;
-    answer.map_err(|reason| no_backup(node, &reason))
+async fn request(
+    client: &ToolClient,
+    node: &HostPort,
+    path: &str,
+) -> Result<NodeResponse, ToolError> {
+    let answer = client.send(node, path, None, BUILD).await;
+    answer.map_err(|failure| match failure {
+        HttpFailure::Secret(reason) if client.0.is_none() => {
+            no_backup(node, &format!("{reason}: {}", secret::HOW_TO_LOG_IN))
+        }
+        failure => no_backup(node, &failure.to_string()),
+    })
 }
 
 async fn download(
     node: &HostPort,
-    mut answer: client::ToolResponse,
+    mut answer: NodeResponse,
     new: &mut NewFile,
     say: fn(&str),
 ) -> Result<(), ToolError> {

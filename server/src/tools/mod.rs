@@ -1,13 +1,14 @@
-//! Command-line tools: `doctor`, `backup`, `restore` and `recover`.
+//! Command-line tools: `doctor`, `backup`, `restore`, `recover`, `secret` and `token`.
 //!
 //! No tool runs a node or modifies its input. Output is written under a temporary name until complete (`output`).
 
 mod backup;
-mod client;
 mod doctor;
 mod output;
 mod recover;
 mod restore;
+mod secret;
+mod token;
 
 use std::fmt;
 use std::io;
@@ -127,6 +128,8 @@ pub async fn run(tool: &Tool, say: fn(&str)) -> Result<Report, ToolError> {
                 doctor::OutputFormat::Lines
             }))
         }
+        Tool::Secret(command) => secret::run(command),
+        Tool::Token(command) => token::run(command, say).await,
         Tool::Backup(options) => backup::run(options, say).await,
         Tool::Restore(options) => restore::run(options, say).await,
         Tool::Recover(options) => recover::run(options, say).await,

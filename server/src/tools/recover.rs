@@ -7,6 +7,7 @@ use super::output::NewDirectory;
 use super::{Report, Status, ToolError, how_to_start, new_member, summary};
 use crate::config::Recover;
 use crate::multi;
+use crate::security::Secret;
 use crate::storage::{DataDirectory, FullState, Identity, LogEnd, StateSummary};
 
 pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, ToolError> {
@@ -46,9 +47,10 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         .await
         .map_err(|error| ToolError::writing(out, &error))?;
     let multi = copy_multi(dead.path(), &new.path())?;
+    let secured = copy_secret(dead.path(), &new.path())?;
     new.publish()?;
     Ok(Report::new(format!(
-        "{found}{multi}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
+        "{found}{multi}{secured}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
          members of the old cluster are refused: start them with empty directories too",
         made.cluster,
         made.name,
@@ -57,6 +59,26 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         options.data_dir.display(),
         how_to_start(&member, out)
     )))
+}
+
+/// Copies the secret, so that the new cluster is secured too. Returns a line for the report.
+fn copy_secret(from: &Path, to: &Path) -> Result<String, ToolError> {
+    let damaged = |reason| {
+        ToolError::new(
+            Status::Data,
+            format!("{reason}; replace it with another member's secret"),
+        )
+    };
+    let Some(secret) = Secret::find(None, Some(from), &mut Vec::new()).map_err(damaged)? else {
+        return Ok(String::new());
+    };
+    secret
+        .store_in(to)
+        .map_err(|error| ToolError::writing(to, &error))?;
+    Ok(format!(
+        "\n  secret {} is kept: tokens stay valid, and joining nodes need -secret",
+        secret.id()
+    ))
 }
 
 /// Copies the multi-master keys from one data directory to another. Returns a line for the report.

@@ -175,6 +175,15 @@ pub struct NodeStatus {
     /// The disk of the data directory; null if the node writes nothing to disk.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
+    /// Whether the node requires TLS and tokens. Null for older versions, which are always open.
+    #[serde(default)]
+    pub security: Option<super::access::SecurityMode>,
+    /// The public ID of the node's secret; null on an open node.
+    #[serde(default)]
+    pub secret_id: Option<String>,
+    /// True for an open node that other machines can reach, unless it was started with `-insecure`.
+    #[serde(default)]
+    pub exposed: bool,
     /// This node's wall clock, milliseconds since 1970.
     pub now_ms: u64,
 }

@@ -22,6 +22,8 @@ pub enum Applied {
 pub enum ErrorScope {
     /// Every route.
     Any,
+    /// Every route that needs a token on a secured node.
+    Token,
     /// Every route that takes a body.
     Body,
     /// Reads at a read level.
@@ -106,6 +108,8 @@ error_codes! {
     DiskFull = "disk_full", 507, retry: true, [Write, Members, Multi, Snapshot];
     /// The node is stopping.
     Draining = "draining", 503, retry: true, [Read, Write, Members, Multi];
+    /// The access token does not allow the request. `detail` names the missing permission.
+    Forbidden = "forbidden", 403, retry: false, [Token];
     /// The request id was used for a different request.
     IdempotencyKeyReused = "idempotency_key_reused", 422, retry: false, [Write];
     /// An error of the node. Its log has the details.
@@ -160,6 +164,8 @@ error_codes! {
     RouteNotFound = "route_not_found", 404, retry: false, [Any];
     /// The node has no cluster yet, or is recovering.
     Starting = "starting", 503, retry: true, [Any];
+    /// A secured node received plain HTTP from another machine. `detail` names the `https://` address.
+    TlsRequired = "tls_required", 403, retry: false, [Token];
     /// The lock was granted again since. `token` is the newer token.
     TokenSuperseded = "token_superseded", 412, retry: false, [Write];
     /// The body, a value or a count is above its limit. `limit` has the limit.
@@ -168,6 +174,8 @@ error_codes! {
     TooManyStreams = "too_many_streams", 429, retry: true, [Stream];
     /// The cluster has reached its limit of voters.
     TooManyVoters = "too_many_voters", 409, retry: false, [Members];
+    /// The access token is missing, invalid, expired or revoked. `detail` says which.
+    Unauthenticated = "unauthenticated", 401, retry: false, [Token];
     /// A browser used a host name that is not in `-hosts`.
     UnknownHost = "unknown_host", 421, retry: false, [Any];
     /// `Content-Encoding` is not gzip, deflate, br or identity.

@@ -3,6 +3,7 @@
 //!
 //! A type parameter `S` is the type of the texts: `String` for readers, `&str` where the server avoids copies.
 
+pub mod access;
 pub mod cluster;
 pub mod compat;
 pub mod error;

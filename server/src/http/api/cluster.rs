@@ -9,6 +9,7 @@ use conclave_shared::api::cluster::{
 use conclave_shared::limits;
 use http::{StatusCode, Uri};
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::body;
@@ -21,18 +22,18 @@ const MEMBERS: &str = "/api/cluster/members/";
 
 /// `GET /api/status`: this node's own view.
 pub(crate) async fn status(State(edge): State<Edge>) -> Result<Response, Failure> {
-    wire::json(StatusCode::OK, &edge.node()?.status())
+    wire::json(StatusCode::OK, &edge.node(Need::Status)?.status())
 }
 
 /// `GET /api/cluster`: every member as this node sees it.
 pub(crate) async fn cluster(State(edge): State<Edge>) -> Result<Response, Failure> {
-    wire::json(StatusCode::OK, &edge.node()?.cluster().await)
+    wire::json(StatusCode::OK, &edge.node(Need::Status)?.cluster().await)
 }
 
 /// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup. Peers that have only
 /// its HTTP address get its Raft address here.
 pub(crate) async fn here(State(edge): State<Edge>) -> Result<Response, Failure> {
-    let status = edge.node().ok().map(|node| node.status());
+    let status = edge.status().ok();
     let whoami = edge.whoami();
     let here = NodeInfo {
         node: whoami.name.clone(),
@@ -62,7 +63,11 @@ pub(crate) async fn add_member(
         replace,
     };
     members::check(&join)?;
-    let joined = edge.node_for_write()?.add_member(join).await?;
+    let joined = edge
+        .node_for_write(Need::Admin)
+        .await?
+        .add_member(join)
+        .await?;
     wire::json(StatusCode::CREATED, &members::join_result(joined))
 }
 
@@ -90,8 +95,8 @@ async fn change(edge: &Edge, uri: &Uri, action: MemberAction) -> Result<Response
         dry_run,
     };
     let node = match dry_run {
-        true => edge.node()?,
-        false => edge.node_for_write()?,
+        true => edge.node(Need::Admin)?,
+        false => edge.node_for_write(Need::Admin).await?,
     };
     let plan = node.change_member(request).await?;
     wire::json(StatusCode::OK, &plan)
@@ -124,14 +129,18 @@ pub(crate) async fn transfer(
     {
         return Err(Failure::invalid("`to` is longer than a node name can be"));
     }
-    let leader = edge.node_for_write()?.transfer_leader(transfer.to).await?;
+    let leader = edge
+        .node_for_write(Need::Admin)
+        .await?
+        .transfer_leader(transfer.to)
+        .await?;
     wire::json(StatusCode::OK, &TransferResult { leader })
 }
 
 /// `POST /api/cluster/snapshot`: builds a snapshot of this node's state now.
 pub(crate) async fn snapshot(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     Params::parse(uri.query())?.finish()?;
-    let snapshot_index = edge.node()?.snapshot().await?;
+    let snapshot_index = edge.node(Need::Admin)?.snapshot().await?;
     wire::json(StatusCode::OK, &SnapshotResult { snapshot_index })
 }
 

@@ -5,6 +5,7 @@ use conclave_shared::{ErrorCode, KeyHistory, KeyVersion, ReadLevel, limits};
 use http::StatusCode;
 use jiff::Timestamp;
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract;
@@ -24,7 +25,11 @@ pub(super) async fn history(
     let limit = extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
     let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let answer = edge.node()?.versions(&options, key, before, limit).await?;
+    let answer = edge
+        .node_for_read(Need::Read(key), &options)
+        .await?
+        .versions(&options, key, before, limit)
+        .await?;
     let Some(versions) = &answer.value else {
         return Err(wire::key_not_found(key, answer.meta));
     };
@@ -83,7 +88,11 @@ pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result
     let revision = number("restore", revision)?;
     let options = ReadOptions::level(ReadLevel::Consistent);
     let point = HistoryPoint::Revision(revision);
-    let answer = edge.node()?.get_historical(&options, key, point).await?;
+    let answer = edge
+        .node_for_read(Need::Read(key), &options)
+        .await?
+        .get_historical(&options, key, point)
+        .await?;
     match answer.value {
         Some(record) => Ok(Put {
             key: key.clone(),

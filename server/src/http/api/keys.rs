@@ -5,6 +5,7 @@ use axum::response::Response;
 use http::{HeaderMap, StatusCode};
 
 use super::{KEYS, history, list};
+use crate::http::access::Need;
 use crate::http::compat::tansu;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
@@ -47,8 +48,18 @@ async fn read_key(
     }
     let options = extract::read_options(&mut params)?;
     let answer = match moment {
-        None => edge.node()?.get(&options, key).await?,
-        Some(point) => edge.node()?.get_historical(&options, key, point).await?,
+        None => {
+            edge.node_for_read(Need::Read(key), &options)
+                .await?
+                .get(&options, key)
+                .await?
+        }
+        Some(point) => {
+            edge.node_for_read(Need::Read(key), &options)
+                .await?
+                .get_historical(&options, key, point)
+                .await?
+        }
     };
     let Some(record) = answer.value else {
         return Err(wire::key_not_found(key, answer.meta));

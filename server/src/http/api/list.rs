@@ -17,6 +17,7 @@ use http::{HeaderMap, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::clock;
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::headers;
@@ -43,7 +44,11 @@ pub(crate) async fn list(
     let options = extract::read_options(&mut params)?;
     if accepts_lines(headers) {
         query.check_streamable()?;
-        let answer = edge.node()?.view(&options).await?;
+        let answer = edge
+            .node_for_read(Need::Read(&query.prefix), &options)
+            .await?
+            .view(&options)
+            .await?;
         return Ok(stream_lines(answer, query));
     }
     // Taken before the read, so that the age reported for later pages is an upper bound.
@@ -72,7 +77,11 @@ pub(crate) async fn children(
     let options = extract::read_options(&mut params)?;
     let limit = extract::limit(&mut params)?;
     let requested_at = clock::now();
-    let answer = edge.node()?.view(&options).await?;
+    let answer = edge
+        .node_for_read(Need::Read(key), &options)
+        .await?
+        .view(&options)
+        .await?;
     let (view, key) = (answer.value.clone(), key.clone());
     let below = if key.ends_with('/') {
         key.to_string()
@@ -245,10 +254,15 @@ async fn view(
     query: &Query,
     options: &ReadOptions,
 ) -> Result<Answer<Arc<StateView>>, Failure> {
-    let node = edge.node()?;
+    let need = Need::Read(&query.prefix);
     let Some(cursor) = &query.cursor else {
-        return Ok(node.view(options).await?);
+        return Ok(edge
+            .node_for_read(need, options)
+            .await?
+            .view(options)
+            .await?);
     };
+    let node = edge.node(need)?;
     if options
         .min_revision
         .is_some_and(|wanted| wanted > cursor.revision)

@@ -16,6 +16,7 @@ use http::header::ACCEPT;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 
+use crate::http::access::Need;
 use crate::http::browser::cross_site;
 use crate::http::browser::origin::is_from_a_browser;
 use crate::http::connection::stream::ConnectionFlags;
@@ -71,7 +72,11 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     }
     let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let answer = edge.node()?.view(&options).await?;
+    let answer = edge
+        .node_for_read(Need::ReadLock(&name), &options)
+        .await?
+        .view(&options)
+        .await?;
     let state = &answer.value.state;
     let shown = match state.locks().get(&name) {
         Some(lock) => info(&name, lock, state.log_time_ms()),
@@ -107,7 +112,11 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     let limit = extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
     let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let answer = edge.node()?.view(&options).await?;
+    let answer = edge
+        .node_for_read(Need::ReadLock(&prefix), &options)
+        .await?
+        .view(&options)
+        .await?;
     // Each lock may have many waiters: keep rendering off the connection thread.
     let render = move || {
         let list = page(&answer.value, &prefix, &start, limit);
@@ -167,14 +176,23 @@ pub(crate) async fn acquire(
     extract::no_ttl(&headers)?;
     params.finish()?;
     let input: AcquireLock = body::read_optional_json(&edge, &headers, body).await?;
-    let claim = claim(lock.clone(), &input, &frame)?;
-    let node = edge.node_for_write()?;
+    let mut request = frame.request(Op::Tick);
+    request.client = edge.client_label(request.client);
+    let claim = claim(lock.clone(), &input, request.client.as_deref())?;
+    if let Some(guard) = &request.guard {
+        edge.authorize(Need::Lock(&guard.lock))?;
+    }
+    let node = edge.node_for_write(Need::Lock(&lock)).await?;
     // A stopping node ends waiting requests. Their sessions stay queued until the TTL expires.
-    let answer = node.acquire(claim, frame.request(Op::Tick)).await?;
+    let answer = node.acquire(claim, request).await?;
     granted(&lock, answer)
 }
 
-fn claim(lock: LockName, input: &AcquireLock, frame: &WriteFrame) -> Result<ClaimRequest, Failure> {
+fn claim(
+    lock: LockName,
+    input: &AcquireLock,
+    label: Option<&str>,
+) -> Result<ClaimRequest, Failure> {
     let ttl_ms = input.ttl_ms.unwrap_or(DEFAULT_TTL_MS);
     if !limits::LOCK_TTL_MS.contains(&ttl_ms) {
         return Err(Failure::invalid(format!(
@@ -188,7 +206,7 @@ fn claim(lock: LockName, input: &AcquireLock, frame: &WriteFrame) -> Result<Clai
             "`wait_ms` is {wait_ms}, above the limit of {most}"
         )));
     }
-    let owner = input.owner.as_deref().or_else(|| frame.client());
+    let owner = input.owner.as_deref().or(label);
     Ok(ClaimRequest {
         lock,
         owner: checked_owner(owner)?,
@@ -252,7 +270,7 @@ pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<
         lock: lock.clone(),
         session: session(&input.session)?,
     };
-    let answer = edge.node_for_write()?.write(frame.request(op)).await?;
+    let answer = edge.write(frame.request(op), None).await?;
     granted(&lock, answer)
 }
 
@@ -288,7 +306,7 @@ pub(crate) async fn release(
         lock: lock.clone(),
         by,
     };
-    let answer = edge.node_for_write()?.write(frame.request(op)).await?;
+    let answer = edge.write(frame.request(op), None).await?;
     let Answer { value, meta } = wire::applied(&lock, answer)?;
     let Outcome::LockReleased { revision } = value else {
         return Err(wire::unexpected(&value));
@@ -311,12 +329,14 @@ async fn hold(
     let owner = params.take("owner")?;
     params.finish()?;
     let label = extract::header(&request.headers, &headers::CLIENT)?;
+    let label = edge.client_label(label.map(Arc::from));
     let owner = checked_owner(owner.as_deref().or(label.as_deref()))?;
     if let Some(socket_options) = request.extensions.get::<ConnectionFlags>() {
         socket_options.detect_dead_client();
     }
+    edge.authorize(Need::Lock(&name))?;
     edge.check_changes()?;
-    if edge.node().is_ok_and(|node| node.is_removed()) {
+    if edge.node(Need::Status).is_ok_and(|node| node.is_removed()) {
         return Err(ServiceError::Removed.into());
     }
     let patience = WaitPolicy::of(&request.headers);
@@ -331,15 +351,19 @@ async fn open(
     name: LockName,
     owner: Arc<str>,
 ) -> Result<Response, Failure> {
+    let need = Need::Lock(&name);
+    edge.node_for_stream(need, patience).await?;
     let hold = match patience {
         WaitPolicy::Short => {
-            edge.node_for_stream().await?;
-            edge.node_for_write()?.hold(name.clone(), owner).await?
+            edge.node_for_write(need)
+                .await?
+                .hold(name.clone(), owner)
+                .await?
         }
         WaitPolicy::Long => {
-            edge.attached().await;
-            let node = edge.node_for_write()?;
-            node.hold_once_led(name.clone(), owner).await?
+            edge.node_for_local_write(need)?
+                .hold_once_led(name.clone(), owner)
+                .await?
         }
     };
     let connection = HoldConnection {

@@ -16,6 +16,7 @@ use http::{HeaderValue, StatusCode, Uri};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::clock;
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
@@ -65,7 +66,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
         }
     };
     multi::finish(params)?;
-    let state = multi::state(edge).await?;
+    let state = multi::state(edge, &key).await?;
     let values = state.values(&key);
     let shown = values.first().ok_or_else(|| multi::not_found(&key))?;
     if !is_json {
@@ -139,7 +140,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         is_of_conflicts: params.is_on("conflicts")?,
     };
     multi::finish(params)?;
-    let state = multi::state(edge).await?;
+    let state = multi::state(edge, &listing.prefix).await?;
     // A page may walk many keys: keep it off the connection thread.
     let rendered = tokio::task::spawn_blocking(move || {
         let (body, last) = listing.page(&state)?;
@@ -209,7 +210,7 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> 
 /// `GET /api/multi`.
 pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     multi::finish(Params::parse(uri.query())?)?;
-    let multi = edge.multi()?;
+    let multi = edge.multi(Need::Status)?;
     let (found, sync_status) = (multi.state_now(), multi.sync_status());
     let (state, reason) = match &found {
         Ok(_) => ("open", None),

@@ -5,6 +5,7 @@ use axum::response::Response;
 use conclave_shared::{FirstOutcome, RequestOutcome, RequestStatus};
 use http::StatusCode;
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract;
@@ -20,7 +21,7 @@ pub(crate) async fn look_up(
     request: Request,
 ) -> Result<Response, Failure> {
     let id = id(request.uri().path())?;
-    let answer = edge.node()?.request_outcome(&id).await?;
+    let answer = edge.node(Need::Status)?.request_outcome(&id).await?;
     let body = match &answer.value {
         Some(settled) => render(settled),
         None => RequestOutcome {
@@ -43,7 +44,11 @@ pub(crate) async fn settle(
     params.finish()?;
     let id = id(uri.path())?;
     let settled = async {
-        let answer = edge.node_for_write()?.settle(id, routing).await?;
+        let answer = edge
+            .node_for_write(Need::Withdraw)
+            .await?
+            .settle(id, routing)
+            .await?;
         wire::json_with_meta(StatusCode::OK, &render(&answer.value), &answer.meta)
     };
     settled.await

@@ -7,6 +7,7 @@ use axum::response::Response;
 use conclave_shared::api::metrics::{RANGE_S, STEP_S};
 use http::{StatusCode, Uri};
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract;
@@ -17,7 +18,7 @@ use crate::http::wire;
 pub(crate) async fn series(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let mut params = Params::parse(uri.query())?;
     let (range_s, step_s) = window(&mut params)?;
-    let status = edge.node()?.status();
+    let status = edge.node(Need::Status)?.status();
     let series = edge.metrics().series(&status, range_s, step_s);
     wire::json(StatusCode::OK, &series)
 }

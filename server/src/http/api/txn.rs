@@ -10,6 +10,7 @@ use conclave_shared::limits;
 use http::StatusCode;
 use http::request::Parts;
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
@@ -40,8 +41,13 @@ pub(crate) async fn transact(
     let op = Op::Transaction(transaction(&input)?);
     let request = frame.request(op);
     let answer = match is_dry_run {
-        true => edge.node()?.try_out(request).await?,
-        false => edge.node_for_write()?.write(request).await?,
+        true => {
+            edge.node_with_leader(Need::Request(&request))
+                .await?
+                .try_out(request)
+                .await?
+        }
+        false => edge.write(request, None).await?,
     };
     let Answer { value, meta } = wire::applied("", answer)?;
     let Outcome::Transaction {

@@ -8,6 +8,7 @@ use http::StatusCode;
 use http::request::Parts;
 
 use super::{KEYS, history};
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
@@ -29,6 +30,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         extract::no_ttl(&headers)?;
         let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
         params.finish()?;
+        edge.authorize(Need::Write(&key))?;
         let op = Op::Put {
             put: history::to_restore(&edge, &key, &revision).await?,
             condition,
@@ -62,10 +64,7 @@ async fn write_put(
     op: Op,
     revisions: Option<RevisionList>,
 ) -> Result<Response, Failure> {
-    let answer = edge
-        .node_for_write()?
-        .write_if(frame.request(op), revisions)
-        .await?;
+    let answer = edge.write(frame.request(op), revisions).await?;
     let answer = wire::applied(key, answer)?;
     let Outcome::Put { stamps, previous } = &answer.value else {
         return Err(wire::unexpected(&answer.value));
@@ -111,7 +110,7 @@ pub(crate) async fn delete(
     }
     match (is_recursive, is_dry_run) {
         (false, true) => Err(Failure::invalid("`dry_run` needs `recursive=true`")),
-        (true, true) => count_prefix(&edge, &key).await,
+        (true, true) => count_prefix(&edge, &frame, &key).await,
         (true, false) => delete_prefix(&edge, &frame, &key).await,
         (false, false) => {
             let op = Op::Delete {
@@ -131,10 +130,7 @@ async fn delete_key(
     op: Op,
     revisions: Option<RevisionList>,
 ) -> Result<Response, Failure> {
-    let answer = edge
-        .node_for_write()?
-        .write_if(frame.request(op), revisions)
-        .await?;
+    let answer = edge.write(frame.request(op), revisions).await?;
     let answer = wire::applied(key, answer)?;
     let Outcome::Deleted { revision, previous } = &answer.value else {
         return Err(wire::unexpected(&answer.value));
@@ -154,7 +150,7 @@ async fn delete_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<
     let op = Op::DeletePrefix {
         prefix: prefix.to_string(),
     };
-    let answer = edge.node_for_write()?.write(frame.request(op)).await?;
+    let answer = edge.write(frame.request(op), None).await?;
     let answer = wire::applied(prefix, answer)?;
     let Outcome::DeletedPrefix { revision, keys } = answer.value else {
         return Err(wire::unexpected(&answer.value));
@@ -169,9 +165,17 @@ async fn delete_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<
     wire::json_with_meta(StatusCode::OK, &deleted, &answer.meta)
 }
 
-async fn count_prefix(edge: &Edge, prefix: &Key) -> Result<Response, Failure> {
+async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<Response, Failure> {
     let options = ReadOptions::level(ReadLevel::Consistent);
-    let answer = edge.node()?.view(&options).await?;
+    // A dry run needs the permissions of the deletion, so that it predicts a refusal too.
+    let deletion = frame.request(Op::DeletePrefix {
+        prefix: prefix.to_string(),
+    });
+    let answer = edge
+        .node_for_read(Need::Request(&deletion), &options)
+        .await?
+        .view(&options)
+        .await?;
     let (view, text) = (answer.value, prefix.clone());
     let revision = view.state.revision();
     // Counting scans the whole prefix: keep it off the connection thread.

@@ -50,8 +50,8 @@ impl MemberOrigin {
         origin::is_ours(edge, headers, origin.to_str().ok()?).then(|| Self(origin.clone()))
     }
 
-    /// Responds to a preflight request.
-    pub(crate) fn preflight(self) -> Response {
+    /// Responds to a preflight request. Without `takes_tokens`, the browser sends no request that has a token.
+    pub(crate) fn preflight(self, takes_tokens: bool) -> Response {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NO_CONTENT;
         let headers = response.headers_mut();
@@ -61,6 +61,12 @@ impl MemberOrigin {
             (ACCESS_CONTROL_MAX_AGE, MAX_AGE_S),
         ] {
             headers.insert(name, HeaderValue::from_static(value));
+        }
+        if takes_tokens {
+            headers.append(
+                ACCESS_CONTROL_ALLOW_HEADERS,
+                HeaderValue::from_static("authorization"),
+            );
         }
         self.admit(headers);
         response
@@ -161,7 +167,7 @@ mod tests {
             let found = reader(method, "/api/keys/a", &headers).is_some();
             assert_eq!(found, is_read, "{method} {asks}");
         }
-        let response = MemberOrigin(HeaderValue::from_static(PAGE)).preflight();
+        let response = MemberOrigin(HeaderValue::from_static(PAGE)).preflight(false);
         assert_eq!(response.status(), StatusCode::NO_CONTENT);
         assert_eq!(response.headers()[ACCESS_CONTROL_ALLOW_ORIGIN], PAGE);
         assert_eq!(

@@ -24,6 +24,10 @@ pub(crate) fn check(edge: &Edge, method: &Method, headers: &HeaderMap) -> Result
 
 /// Refuses a claim from another site, whatever its method is: a lock can be taken by GET.
 pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failure> {
+    // A browser never adds a token by itself, so the page that sent one is authorised.
+    if edge.token().is_some() {
+        return Ok(());
+    }
     match headers.get("sec-fetch-site").map(HeaderValue::as_bytes) {
         // Pages cannot set this header, and it stays true behind a proxy that changes `Host`.
         Some(b"same-origin") => return Ok(()),

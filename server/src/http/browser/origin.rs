@@ -38,8 +38,8 @@ pub(super) fn is_ours(edge: &Edge, headers: &HeaderMap, origin: &str) -> bool {
     };
     serves_page(host(headers))
         || serves_page(edge.http_address())
-        || edge.node().is_ok_and(|node| {
-            node.status()
+        || edge.status().is_ok_and(|status| {
+            status
                 .members
                 .iter()
                 .any(|member| serves_page(&member.http))

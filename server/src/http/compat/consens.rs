@@ -10,6 +10,7 @@ use axum::response::Response;
 use http::request::Parts;
 use http::{StatusCode, Uri};
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
@@ -28,7 +29,11 @@ fn key(uri: &Uri) -> Result<Key, Failure> {
 pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let (key, headers) = (&key(request.uri())?, request.headers());
     let options = extract::read_options(&mut Params::parse(request.uri().query())?)?;
-    let answer = edge.node()?.get(&options, key).await?;
+    let answer = edge
+        .node_for_read(Need::Read(key), &options)
+        .await?
+        .get(&options, key)
+        .await?;
     match answer.value {
         Some(record) => wire::unmet(headers, key, &record, &answer.meta)
             .unwrap_or_else(|| Ok(wire::raw_value(&record, &answer.meta))),
@@ -62,7 +67,7 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
         return_previous: false,
     });
     let written = async {
-        let answer = edge.node_for_write()?.write_if(request, revisions).await?;
+        let answer = edge.write(request, revisions).await?;
         let answer = wire::applied(&key, answer)?;
         let Outcome::Put { stamps, .. } = &answer.value else {
             return Err(wire::unexpected(&answer.value));

@@ -15,6 +15,7 @@ use http::StatusCode;
 use http::request::Parts;
 use serde_json::{Map, Value};
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
@@ -42,7 +43,7 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     };
     let request = frame.request(op);
     let written = async {
-        let answer = edge.node_for_write()?.write(request).await?;
+        let answer = edge.write(request, None).await?;
         let answer = wire::applied("", answer)?;
         let Outcome::PutMany { revision, .. } = answer.value else {
             return Err(wire::unexpected(&answer.value));
@@ -93,7 +94,11 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEY, &mut params)?;
     let options = extract::read_options(&mut params)?;
-    let answer = edge.node()?.get(&options, &key).await?;
+    let answer = edge
+        .node_for_read(Need::Read(&key), &options)
+        .await?
+        .get(&options, &key)
+        .await?;
     let Some(record) = answer.value else {
         return absent(&key, &answer.meta);
     };
@@ -127,7 +132,7 @@ pub(crate) async fn delete(
     };
     let request = frame.request(op);
     let deleted = async {
-        let answer = edge.node_for_write()?.write_if(request, revisions).await?;
+        let answer = edge.write(request, revisions).await?;
         if answer.value == Outcome::Rejected(Rejection::KeyNotFound) {
             return absent(&key, &answer.meta);
         }
@@ -165,7 +170,11 @@ pub(crate) async fn join(State(edge): State<Edge>, request: Request) -> Result<R
         replace,
     };
     members::check(&join)?;
-    let joined = edge.node_for_write()?.add_member(join).await?;
+    let joined = edge
+        .node_for_write(Need::Admin)
+        .await?
+        .add_member(join)
+        .await?;
     wire::json(StatusCode::OK, &members::join_result(joined))
 }
 

@@ -20,6 +20,7 @@ use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 
 use crate::events::{Filter, Rendering};
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
@@ -30,7 +31,7 @@ use crate::state::{Change, ChangeSet, Key, Record};
 
 /// `GET /api/info`.
 pub(crate) async fn info(State(edge): State<Edge>) -> Result<Response, Failure> {
-    let status = edge.node()?.status();
+    let status = edge.node(Need::Status)?.status();
     wire::json(StatusCode::OK, &render(&status))
 }
 

@@ -15,6 +15,7 @@ use http::{StatusCode, Uri};
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
@@ -42,7 +43,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<YzmaKeyData<Value>, Failure>
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEYS, &mut params)?;
     multi::finish(params)?;
-    let state = multi::state(edge).await?;
+    let state = multi::state(edge, &key).await?;
     let values = state.values(&key);
     let absent = || Failure::new(ErrorCode::KeyNotFound, "not found");
     let shown = values.first().ok_or_else(absent)?;
@@ -132,15 +133,14 @@ async fn try_join(edge: &Edge, request: Request) -> Result<JoinOutcome, Failure>
             "peer `{peer}` is not `host:port`"
         )));
     }
-    edge.node_for_write()?;
-    Ok(edge.move_to(peers).await?)
+    edge.move_to(peers).await
 }
 
 /// `POST /cluster/leave`: this node leaves its cluster, and serves `stale` reads from then on.
 pub(crate) async fn leave(State(edge): State<Edge>, uri: Uri) -> Response {
     let left = async {
         Params::parse(uri.query())?.finish()?;
-        Ok::<_, Failure>(edge.node_for_write()?.leave().await?)
+        Ok::<_, Failure>(edge.node_for_write(Need::Admin).await?.leave().await?)
     };
     framed(left.await)
 }

@@ -16,7 +16,20 @@ use crate::clock;
 
 /// hyper's timer for one connection. It wakes only one task, so the whole connection must run in that task.
 #[derive(Debug, Clone, Default)]
-pub(super) struct HeadTimer(Arc<Mutex<Option<Pin<Box<Sleep>>>>>);
+pub(super) struct HeadTimer {
+    sleep: Arc<Mutex<Option<Pin<Box<Sleep>>>>>,
+    first_deadline: Option<Arc<Mutex<Option<Instant>>>>,
+}
+
+impl HeadTimer {
+    /// Sets the deadline of the first request's headers, so that a TLS handshake counts into their time limit.
+    pub(super) fn with_first_deadline(deadline: Instant) -> Self {
+        Self {
+            sleep: Arc::default(),
+            first_deadline: Some(Arc::new(Mutex::new(Some(deadline)))),
+        }
+    }
+}
 
 impl rt::Timer for HeadTimer {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn rt::Sleep>> {
@@ -24,7 +37,11 @@ impl rt::Timer for HeadTimer {
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn rt::Sleep>> {
-        let timer = self.clone();
+        let first = self
+            .first_deadline
+            .as_ref()
+            .and_then(|first| first.lock().take());
+        let (timer, deadline) = (self.clone(), first.unwrap_or(deadline));
         Box::pin(Deadline { timer, deadline })
     }
 
@@ -45,7 +62,7 @@ impl Future for Deadline {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let deadline = self.deadline.into();
-        let mut shared = self.timer.0.lock();
+        let mut shared = self.timer.sleep.lock();
         let Some(sleep) = shared.as_mut() else {
             let sleep = shared.insert(Box::pin(tokio::time::sleep_until(deadline)));
             return sleep.as_mut().poll(cx);

@@ -3,32 +3,20 @@
 //! `axum::serve` sets no timer, so a client that sends half a header would hold its connection forever; hence this
 //! loop. HTTP/1.1 only.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use http::{Request, Response};
-use http_body::Body as _;
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper_util::rt::TokioIo;
 use std::time::Instant;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tower::Service as _;
 
-use super::head_timer::HeadTimer;
 use super::options::HttpOptions;
-use super::stream::ClientStream;
-use super::threads::{Thread, Threads};
+use super::requests::HttpConnection;
+use super::threads::Threads;
 use crate::http::edge::Edge;
-use crate::http::measure::RequestTimer;
-use crate::http::service::{RequestService, service};
-use crate::metrics::Route;
 
 /// Pause after an accept error that concerns the process and not one connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -49,7 +37,7 @@ pub async fn serve(
 ) {
     let options = edge.options().clone();
     let server = HttpServer {
-        service: service(edge.clone()),
+        edge: edge.clone(),
         slots: Arc::new(Semaphore::new(options.max_connections)),
         connections: TaskTracker::new(),
         threads,
@@ -80,7 +68,7 @@ pub async fn serve(
 }
 
 struct HttpServer {
-    service: RequestService,
+    edge: Edge,
     slots: Arc<Semaphore>,
     connections: TaskTracker,
     threads: Arc<Threads>,
@@ -123,8 +111,7 @@ impl HttpServer {
         }
         let thread = self.threads.next();
         let connection = HttpConnection {
-            service: self.service.clone(),
-            options: self.options.clone(),
+            edge: self.edge.clone(),
             stop: self.stop.clone(),
             _thread: thread.clone(),
             _slot: slot,
@@ -138,72 +125,6 @@ impl HttpServer {
         self.connections.spawn_on(serve, thread.handle());
     }
 }
-
-/// The state needed to serve one connection.
-struct HttpConnection {
-    service: RequestService,
-    options: HttpOptions,
-    stop: CancellationToken,
-    /// Counts this connection towards its thread's load.
-    _thread: Thread,
-    _slot: OwnedSemaphorePermit,
-}
-
-impl HttpConnection {
-    async fn serve(self, stream: TcpStream) {
-        let stream = ClientStream::new(stream, self.options.write_idle_timeout);
-        let socket_options = stream.socket_options();
-        let handler = hyper::service::service_fn(|mut request: Request<Incoming>| {
-            let begun = RequestTimer::new(&request);
-            // A lock that is held by its connection tunes that connection's keep-alive.
-            if begun.route == Route::Locks {
-                request.extensions_mut().insert(socket_options.clone());
-            }
-            answer(self.service.clone(), request, begun)
-        });
-        let connection = http1::Builder::new()
-            .timer(HeadTimer::default())
-            .header_read_timeout(self.options.header_timeout)
-            .max_header_size(self.options.max_header_bytes)
-            // No `pipeline_flush`: it stops hyper 1.12 from sending a 431, because hyper mistakes unread header bytes
-            // for a pipelined request.
-            .serve_connection(TokioIo::new(stream), handler);
-        let mut connection = std::pin::pin!(connection);
-        let ended = tokio::select! {
-            ended = connection.as_mut() => Some(ended),
-            () = self.stop.cancelled() => {
-                connection.as_mut().graceful_shutdown();
-                tokio::time::timeout(self.options.stop_grace, connection).await.ok()
-            }
-        };
-        match ended {
-            Some(Ok(())) => {}
-            Some(Err(error)) => tracing::debug!(%error, "a connection ended: {error}"),
-            None => tracing::debug!("a connection did not finish in time and was closed"),
-        }
-    }
-}
-
-async fn answer(
-    mut service: RequestService,
-    request: Request<Incoming>,
-    begun: RequestTimer,
-) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
-{
-    // Most requests have no body: then nothing is allocated for it.
-    let request = request.map(|body| {
-        if body.is_end_stream() {
-            Body::empty()
-        } else {
-            Body::new(body)
-        }
-    });
-    let response = service.call(request).await?;
-    begun.end(service.get_ref().metrics(), &response);
-    Ok(response)
-}
-
-type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 fn concerns_one_connection(error: &io::Error) -> bool {
     matches!(

@@ -3,5 +3,6 @@
 mod head_timer;
 pub(super) mod listener;
 pub(super) mod options;
+mod requests;
 pub(super) mod stream;
 pub(super) mod threads;

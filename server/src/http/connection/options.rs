@@ -1,8 +1,10 @@
 //! Settings of the HTTP port.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::http::browser::host_check::HostCheck;
+use crate::security::NodeSecurity;
 
 /// Limits of the listener and its connections.
 #[derive(Debug, Clone)]
@@ -27,7 +29,9 @@ pub struct HttpOptions {
     pub stop_grace: Duration,
     /// Whether client writes are refused.
     pub read_only: bool,
-    /// `None` for a node that other machines can reach.
+    /// `None` for an open node.
+    pub security: Option<Arc<NodeSecurity>>,
+    /// `None` for a node that is secured, or that other machines can reach.
     pub host_check: Option<HostCheck>,
 }
 
@@ -44,6 +48,7 @@ impl Default for HttpOptions {
             stream_comment: Duration::from_secs(5),
             stop_grace: Duration::from_secs(5),
             read_only: false,
+            security: None,
             host_check: None,
         }
     }

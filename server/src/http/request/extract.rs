@@ -259,11 +259,6 @@ impl WriteFrame {
         })
     }
 
-    /// Returns the client's own label.
-    pub(crate) fn client(&self) -> Option<&str> {
-        self.client.as_deref()
-    }
-
     pub(crate) fn request(&self, op: Op) -> WriteRequest {
         WriteRequest {
             op,

@@ -6,5 +6,7 @@ mod router;
 mod row;
 mod typos;
 
-pub(super) use router::Router;
-pub(super) use row::{Media, ResponseFuture, RouteRow, delete, get, json, options, post, put};
+pub(super) use router::{Router, at_once};
+pub(super) use row::{
+    Media, Needs, ResponseFuture, RouteRow, delete, get, json, options, post, put,
+};

@@ -10,11 +10,13 @@ use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
 use super::parameters::{self, Parameter, ParameterType};
-use super::row::{Media, RouteRow};
+use super::row::{Media, Needs, RouteRow};
 
 const JSON: &str = "application/json";
 const DESCRIPTION: &str = "A distributed key-value and lock store. Every node takes every request. \
     Errors are `application/problem+json`: decide by `code` and `applied`. Later versions may add fields and codes.";
+
+const TOKEN: &str = "From `conclave token create`. Only secured nodes require it.";
 
 /// Returns the whole document.
 pub(crate) fn document(rows: &[RouteRow]) -> Value {
@@ -45,7 +47,10 @@ pub(crate) fn document(rows: &[RouteRow]) -> Value {
         "openapi": "3.1.0",
         "info": {"title": "Conclave", "version": env!("CARGO_PKG_VERSION"), "description": DESCRIPTION},
         "paths": paths,
-        "components": {"schemas": schemas},
+        "components": {
+            "schemas": schemas,
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": TOKEN}},
+        },
     })
 }
 
@@ -70,6 +75,7 @@ impl DocumentBuilder {
         let mut operation = json!({
             "summary": row.summary,
             "tags": [tag(row)],
+            "security": security(row.needs),
             "parameters": parameters,
             "responses": self.responses(row),
         });
@@ -137,6 +143,21 @@ impl DocumentBuilder {
             json!({"allOf": [problem, {"properties": {"code": {"enum": codes}}}]});
         json!({"description": lines.join("\n"), "content": content})
     }
+}
+
+/// Lists the ways to call a route. The empty requirement stands for open nodes.
+fn security(needs: Needs) -> Value {
+    let permissions: &[&str] = match needs {
+        Needs::Nothing => return json!([]),
+        Needs::Varying => &[],
+        Needs::Status => &["status"],
+        Needs::Read => &["read:PREFIX"],
+        Needs::ReadAll => &["read:"],
+        Needs::Write => &["write:PREFIX"],
+        Needs::Lock => &["lock:PREFIX"],
+        Needs::Admin => &["admin"],
+    };
+    json!([{"token": permissions}, {}])
 }
 
 /// Describes the possible bodies by media type.

@@ -15,8 +15,9 @@ use http::header::{ALLOW, CONTENT_LENGTH};
 use http::{HeaderValue, Method, StatusCode, Uri};
 use http_body::Body as _;
 
-use super::row::{ResponseFuture, RouteRow};
+use super::row::{Needs, ResponseFuture, RouteRow};
 use super::typos;
+use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::decode_path;
@@ -102,6 +103,17 @@ impl Router {
         })
     }
 
+    /// Returns true when a request needs no token. `OPTIONS *` is a health check.
+    pub(crate) fn is_public(&self, request: &Request) -> bool {
+        let path = request.uri().path();
+        let is_public = |number: &usize| self.rows[*number].needs == Needs::Nothing;
+        (path == "*" && request.method() == Method::OPTIONS)
+            || self
+                .paths
+                .at(path)
+                .is_ok_and(|found| found.value.iter().all(is_public))
+    }
+
     /// Turns `//api/status` and `/api/status/` into `/api/status`. Keys and names keep all their slashes.
     pub(crate) fn remove_extra_slashes(&self, uri: &mut Uri) {
         let original = uri.path();
@@ -165,6 +177,9 @@ impl Router {
                 format!("this path does not take the method `{method}`; it takes {methods}");
             return Err(Failure::new(ErrorCode::MethodNotAllowed, detail).with_allow(allow));
         };
+        if row.needs == Needs::Admin {
+            edge.authorize(Need::Admin)?;
+        }
         let response = (row.handler)(edge, request);
         if row.method != Method::OPTIONS {
             return Ok(response);
@@ -233,7 +248,7 @@ fn allowing(methods: HeaderValue) -> Response {
     (StatusCode::NO_CONTENT, [(ALLOW, methods)]).into_response()
 }
 
-fn at_once(response: impl IntoResponse) -> ResponseFuture {
+pub(crate) fn at_once(response: impl IntoResponse) -> ResponseFuture {
     ready(Ok(response.into_response())).boxed()
 }
 

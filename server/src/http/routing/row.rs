@@ -52,6 +52,22 @@ impl Media {
     }
 }
 
+/// The kind of permission that a route needs on a secured node. The handler checks the prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Needs {
+    /// No token.
+    Nothing,
+    Status,
+    Read,
+    /// `read:` for all keys.
+    ReadAll,
+    Write,
+    Lock,
+    /// The permissions depend on the request's parameters or body.
+    Varying,
+    Admin,
+}
+
 /// One method of one path.
 pub(crate) struct RouteRow {
     pub(crate) method: Method,
@@ -61,6 +77,7 @@ pub(crate) struct RouteRow {
     pub(super) handler: Box<dyn Fn(Edge, Request) -> ResponseFuture + Send + Sync>,
     /// The label `route` in `/metrics`.
     pub(super) class: Route,
+    pub(super) needs: Needs,
     pub(super) allows_cors: bool,
     /// The path without its parameter, where the query can carry the parameter instead.
     pub(super) query_path: Option<&'static str>,
@@ -92,6 +109,7 @@ impl RouteRow {
                 handler.clone().call(request, edge).map(Ok).boxed()
             }),
             class: Route::Other,
+            needs: Needs::Admin,
             allows_cors: false,
             query_path: None,
             parameters: Vec::new(),
@@ -102,9 +120,11 @@ impl RouteRow {
         }
     }
 
-    /// Sets the metrics class and the one-line description.
-    pub(crate) const fn about(mut self, class: Route, summary: &'static str) -> Self {
-        (self.class, self.summary) = (class, summary);
+    /// Sets the metrics class, the permission and the one-line description.
+    pub(crate) fn about(mut self, class: Route, needs: Needs, summary: &'static str) -> Self {
+        (self.class, self.needs, self.summary) = (class, needs, summary);
+        self.scopes
+            .extend((needs != Needs::Nothing).then_some(ErrorScope::Token));
         self
     }
 

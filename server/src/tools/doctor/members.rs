@@ -1,4 +1,4 @@
-//! Checks the other members: reachability, cluster id, version, round-trip time and clock skew.
+//! Checks the other members: reachability, secret, cluster id, version, round-trip time and clock skew.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tokio::net::TcpStream;
 use super::directory::DirectoryInfo;
 use super::network::targets;
 use super::{Finding, paths};
+use crate::client::{HttpFailure, ToolClient};
 use crate::clock;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::raft::RaftOptions;
-use crate::tools::client;
 
 /// Longest wait for a member.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -53,16 +53,14 @@ fn fitting(distance: Duration) -> Duration {
     Duration::from_millis((ms / STEP + 1) * STEP)
 }
 
-async fn ask(node: &HostPort) -> Result<MemberSample, String> {
+async fn ask(client: &ToolClient, node: &HostPort) -> Result<MemberSample, HttpFailure> {
     let (before, began) = (clock::wall_ms(), clock::now());
-    let answer = client::get(node, "/api/status", ANSWER).await?;
+    let answer = client.send(node, "/api/status", None, ANSWER).await?;
     let round = clock::millis(clock::since(began));
-    if answer.status != 200 {
-        return Err(answer.refusal().await);
+    if answer.status == ErrorCode::WrongPort.status() {
+        return Err(HttpFailure::RaftPort(answer.refusal().await));
     }
-    let body = answer.whole().await?;
-    let status: NodeStatus = serde_json::from_slice(&body)
-        .map_err(|_other| "not a Conclave node, or an incompatible version".to_owned())?;
+    let status: NodeStatus = answer.json().await.map_err(HttpFailure::Connect)?;
     Ok(MemberSample {
         ahead_ms: i128::from(status.now_ms) - i128::from(before + round / 2),
         uncertain_ms: i128::from(round / 2 + 1),
@@ -72,12 +70,16 @@ async fn ask(node: &HostPort) -> Result<MemberSample, String> {
 }
 
 /// Returns the status of the node running at the configured HTTP address, if any.
-pub(super) async fn running_here(config: &Config) -> Option<NodeStatus> {
-    ask(&config.http).await.ok().map(|asked| asked.status)
+pub(super) async fn running_here(client: &ToolClient, config: &Config) -> Option<NodeStatus> {
+    ask(client, &config.http)
+        .await
+        .ok()
+        .map(|asked| asked.status)
 }
 
 /// Checks every member listed in the flags, the running node's status or the last snapshot.
 pub(super) async fn examine(
+    client: &ToolClient,
     config: &Config,
     running: Option<&NodeStatus>,
     dir_info: &DirectoryInfo,
@@ -106,7 +108,7 @@ pub(super) async fn examine(
             findings.push(Finding::warn(what, "the address is not host:port"));
             continue;
         };
-        match ask(&node).await {
+        match ask(client, &node).await {
             Ok(asked) => {
                 answered = true;
                 findings.push(judge(
@@ -115,9 +117,13 @@ pub(super) async fn examine(
                     own.as_deref(),
                     config.raft_options.round_trip,
                 ));
-                findings.extend(paths::examine(&node, &asked.status).await);
+                findings.extend(paths::examine(client, &node, &asked.status).await);
             }
-            Err(reason) if reason.contains(ErrorCode::WrongPort.as_str()) => {
+            Err(HttpFailure::Secret(reason)) => {
+                answered = true;
+                findings.push(Finding::fail(what, reason));
+            }
+            Err(HttpFailure::RaftPort(reason)) => {
                 answered = true;
                 findings.push(match config.forming {
                     FormationMode::List(_) => {

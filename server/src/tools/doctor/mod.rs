@@ -6,6 +6,7 @@ mod members;
 mod multicast;
 mod network;
 mod paths;
+mod security;
 
 use serde::Serialize;
 
@@ -126,9 +127,11 @@ pub(super) async fn examine(config: &Config) -> Findings {
     let (dir_info, mut checks) = directory::examine(config);
     checks.extend(disk::examine(&dir_info));
     checks.extend(network::names(config).await);
-    let running = members::running_here(config).await;
+    let (client, findings) = security::examine(config, &dir_info);
+    checks.extend(findings);
+    let running = members::running_here(&client, config).await;
     checks.extend(network::ports(config, running.as_ref(), &dir_info).await);
-    checks.extend(members::examine(config, running.as_ref(), &dir_info).await);
+    checks.extend(members::examine(&client, config, running.as_ref(), &dir_info).await);
     checks.extend(multicast::examine(config).await);
     Findings::of(&config.name, checks)
 }

@@ -6,9 +6,9 @@ use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
 use super::Finding;
+use crate::client::ToolClient;
 use crate::clock;
 use crate::config::HostPort;
-use crate::tools::client;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);
@@ -16,14 +16,18 @@ const SLOW_LOOKUP: Duration = Duration::from_secs(1);
 const LARGE_REQUEST_BYTES: usize = 32 << 10;
 
 /// Returns the problems on the path to a member that has just answered a small request at `http`.
-pub(super) async fn examine(http: &HostPort, status: &NodeStatus) -> Vec<Finding> {
+pub(super) async fn examine(
+    client: &ToolClient,
+    http: &HostPort,
+    status: &NodeStatus,
+) -> Vec<Finding> {
     let mut problems = Vec::new();
     let member = status.members.iter().find(|member| member.id == status.id);
     if let Some(raft) = member.and_then(|member| member.raft.parse().ok()) {
         problems = raft_port(&raft).await;
     }
     let large = format!("/livez?padding={}", "x".repeat(LARGE_REQUEST_BYTES));
-    if let Err(error) = client::get(http, &large, TIMEOUT).await {
+    if let Err(error) = client.send(http, &large, None, TIMEOUT).await {
         problems.push(format!(
             "small requests arrive, but a large one failed ({error}); check the MTU of the path"
         ));

@@ -1,0 +1,45 @@
+//! Prepares a node's secret and certificate before any port is bound.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+
+use crate::config::{Config, SecretPlan};
+use crate::security::{NodeSecurity, SECRET_FILE, Secret, certificate_names};
+
+/// Returns `None` for an open node. `is_new` says that the data directory has no identity yet.
+pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Arc<NodeSecurity>>> {
+    let mut warnings = Vec::new();
+    let plan = config.secret_plan(is_new, &mut warnings);
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    let secret = match plan? {
+        SecretPlan::Open => return Ok(None),
+        SecretPlan::Create => Secret::generate().context("cannot create a secret")?,
+        SecretPlan::Use(secret) => *secret,
+    };
+    let directory = config.data_dir.as_deref();
+    let stored = directory.map(|directory| directory.join(SECRET_FILE));
+    let file = stored
+        .or_else(|| config.secret_file.clone())
+        .unwrap_or_default();
+    let file = file.display();
+    if let Some(directory) = directory {
+        secret
+            .store_in(directory)
+            .with_context(|| format!("cannot write the secret `{file}`"))?;
+    }
+    let hosts = [&config.http.host, &config.http_listen.host]
+        .into_iter()
+        .chain(&config.hosts);
+    let names = certificate_names(hosts.map(String::as_str));
+    let security = NodeSecurity::new(&secret, &names, directory)
+        .context("cannot create this node's certificate")?;
+    tracing::info!(
+        secret_id = %secret.id(),
+        "secured by {file}: nodes join with -secret, clients get in with \
+         conclave token create NAME PERMISSION… -secret {file}"
+    );
+    Ok(Some(Arc::new(security)))
+}

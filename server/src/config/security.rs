@@ -1,0 +1,78 @@
+//! Decides whether a node is open or secured.
+//!
+//! Only the flags and the data directory count. Otherwise whoever answers in the network could open a node.
+
+use std::path::PathBuf;
+
+use super::{Config, FormationMode};
+use crate::security::{SECRET_FILE, Secret};
+
+/// What a start does about the secret.
+#[derive(Debug)]
+pub enum SecretPlan {
+    Open,
+    /// The node founds a cluster, and creates the secret for it.
+    Create,
+    Use(Box<Secret>),
+}
+
+/// Why a node can start neither open nor secured.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    #[error(
+        "-secure needs a secret, and this node has none. Copy the file secret from a member's data directory, or \
+         make one with conclave secret create FILE. Then start every node with -secret FILE."
+    )]
+    Missing,
+    #[error(
+        "-insecure cannot be used with the secret `{}`. Remove -insecure or CONCLAVE_INSECURE. \
+         To open the cluster, delete the secret on every node.", .0.display()
+    )]
+    Insecure(PathBuf),
+    #[error("{0}")]
+    Unreadable(String),
+}
+
+impl Config {
+    /// Reads the secret, if there is one. `is_new` says that the data directory has no identity yet. Problems that do
+    /// not prevent the start are added to `warnings`.
+    ///
+    /// # Errors
+    ///
+    /// The secret is unreadable, or the flags contradict the data directory.
+    pub fn secret_plan(
+        &self,
+        is_new: bool,
+        warnings: &mut Vec<String>,
+    ) -> Result<SecretPlan, SecretError> {
+        let directory = self.data_dir.as_deref();
+        let found = Secret::find(self.secret_file.as_deref(), directory, warnings)
+            .map_err(SecretError::Unreadable)?;
+        let is_founder = is_new
+            && directory.is_some()
+            && self.join.is_empty()
+            && self.forming == FormationMode::Alone;
+        match found {
+            Some(_) if self.insecure => Err(SecretError::Insecure(
+                self.data_dir.clone().unwrap_or_default().join(SECRET_FILE),
+            )),
+            Some(secret) => Ok(SecretPlan::Use(Box::new(secret))),
+            None if self.secure && is_founder => Ok(SecretPlan::Create),
+            None if self.secure => Err(SecretError::Missing),
+            None => {
+                warnings.extend(self.open_warning());
+                Ok(SecretPlan::Open)
+            }
+        }
+    }
+
+    /// Returns the warning for running without a secret; `None` for a local node and with `-insecure`.
+    #[must_use]
+    pub fn open_warning(&self) -> Option<String> {
+        let address = self.reachable_address().filter(|_| !self.insecure)?;
+        Some(format!(
+            "anyone who reaches {address} can read, change and delete everything. Start with -secure to close the \
+             node, or with -insecure if it is meant to be open."
+        ))
+    }
+}

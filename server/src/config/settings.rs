@@ -1,0 +1,155 @@
+//! A node's validated configuration, and the reasons for refusing one.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_shared::limits;
+
+use super::{FormationMode, HostPort, InvalidAddress};
+use crate::raft::RaftOptions;
+use crate::security::NodeSecurity;
+
+/// Log format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum LogFormat {
+    /// Human-readable lines.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// History retention limits. The oldest changes are dropped when any limit is exceeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HistoryOptions {
+    pub revisions: u64,
+    pub bytes: u64,
+    pub age: Duration,
+}
+
+impl Default for HistoryOptions {
+    fn default() -> Self {
+        Self {
+            revisions: 100_000,
+            bytes: 1 << 30,
+            age: Duration::from_secs(7 * 24 * 60 * 60),
+        }
+    }
+}
+
+/// A node's validated configuration.
+#[derive(Debug, Clone)]
+pub struct Config {
+    pub name: String,
+    /// The name was set explicitly, so it must match the one in the data directory.
+    pub name_given: bool,
+    pub http: HostPort,
+    pub raft: HostPort,
+    pub http_listen: HostPort,
+    pub raft_listen: HostPort,
+    /// Entries of `-hosts`, in lower case.
+    pub hosts: Vec<String>,
+    /// `-secure`: the node must not start without a secret.
+    pub secure: bool,
+    /// `-insecure`: the node must not start with a secret.
+    pub insecure: bool,
+    pub secret_file: Option<PathBuf>,
+    /// The keys of a secured node. Set at startup, once the data directory is locked.
+    pub security: Option<Arc<NodeSecurity>>,
+    pub join: Vec<HostPort>,
+    pub join_timeout: Duration,
+    /// How an empty node bootstraps without `join`.
+    pub forming: FormationMode,
+    /// `None` keeps everything in memory.
+    pub data_dir: Option<PathBuf>,
+    pub env: String,
+    pub raft_options: RaftOptions,
+    /// A clean stop removes the node from its cluster first.
+    pub leave_on_stop: bool,
+    /// Whether client writes are refused.
+    pub read_only: bool,
+    pub history: HistoryOptions,
+    /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
+    pub disk_reserve: Option<u64>,
+    pub log_filter: String,
+    pub log_format: LogFormat,
+}
+
+impl Config {
+    /// Returns true when all addresses, as they are written, are loopback addresses.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        self.reachable_address().is_none()
+    }
+
+    /// Returns the first address that is not a loopback address.
+    pub(super) fn reachable_address(&self) -> Option<&HostPort> {
+        let addresses = [&self.http, &self.http_listen, &self.raft, &self.raft_listen];
+        addresses.into_iter().find(|address| !address.is_loopback())
+    }
+}
+
+/// Why a configuration is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    /// A message that is ready to print, usually from clap.
+    #[error("{0}")]
+    Usage(String),
+    #[error("{flag}: {source}")]
+    Address {
+        flag: &'static str,
+        source: InvalidAddress,
+    },
+    #[error(
+        "{flag} {address}: cannot advertise an unspecified address; use one that other nodes can \
+         reach, and bind {address} with {listen}"
+    )]
+    Unspecified {
+        flag: &'static str,
+        listen: &'static str,
+        address: HostPort,
+    },
+    #[error(
+        "-id: a node name must have 1 to {} bytes and no control characters",
+        limits::NODE_NAME_BYTES
+    )]
+    Name,
+    #[error("PORT `{0}` is not a port number")]
+    Port(String),
+    #[error(
+        "-join: {0} is this node's own address; name another member, or leave -join out to start a new cluster"
+    )]
+    JoinSelf(HostPort),
+    #[error("{0} and {1} cannot be used together")]
+    Both(&'static str, &'static str),
+    #[error("JOIN must be `true` or `false`, not `{0}`")]
+    Join(String),
+    #[error("JOIN=true needs CLUSTER: the node joins through its first address")]
+    JoinNobody,
+    #[error(
+        "-env: the name must have 1 to {} bytes and no control characters",
+        limits::NODE_NAME_BYTES
+    )]
+    Env,
+    /// The configuration file is unusable. The message names the file and the line.
+    #[error("{0}")]
+    File(String),
+}
+
+impl ConfigError {
+    /// Returns the flag that caused the error.
+    pub(super) const fn flag(&self) -> Option<&'static str> {
+        match self {
+            Self::Address { flag, .. } | Self::Unspecified { flag, .. } => Some(flag),
+            Self::Name => Some("-id"),
+            Self::JoinSelf(_) => Some("-join"),
+            Self::Env => Some("-env"),
+            Self::Usage(_)
+            | Self::Port(_)
+            | Self::Both(..)
+            | Self::Join(_)
+            | Self::JoinNobody
+            | Self::File(_) => None,
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Identifies the caller of each request on a secured node.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::response::{IntoResponse as _, Response};
+use conclave_shared::ErrorCode;
+use http::header::{AUTHORIZATION, HOST, LOCATION};
+use http::uri::Authority;
+use http::{HeaderMap, Method, StatusCode};
+use parking_lot::Mutex;
+
+use super::Need;
+use crate::clock;
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::http::routes::ROUTER;
+use crate::metrics::Route;
+use crate::mutants::{self, Mutant};
+use crate::security::{NodeSecurity, Token, TokenCache};
+
+/// How often an open connection checks that its token is still valid.
+const RECHECK: Duration = Duration::from_secs(1);
+
+/// One client connection of a secured node.
+#[derive(Debug)]
+pub(crate) struct SecuredClient {
+    security: Arc<NodeSecurity>,
+    address: IpAddr,
+    is_tls: bool,
+    /// Holds the token of the latest request, if that token was accepted.
+    token: Mutex<TokenCache>,
+}
+
+/// The sender of one request to a secured node.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub(super) address: IpAddr,
+    pub(crate) is_tls: bool,
+    /// A token with a valid signature. [`Self::authorize`] checks expiry and revocation.
+    pub(crate) token: Option<Arc<Token>>,
+    /// The action to record in the audit log when the request ends.
+    pub(super) audited: Mutex<Option<String>>,
+}
+
+impl SecuredClient {
+    pub(crate) fn new(security: Arc<NodeSecurity>, address: IpAddr, is_tls: bool) -> Self {
+        Self {
+            security,
+            address: address.to_canonical(),
+            is_tls,
+            token: Mutex::default(),
+        }
+    }
+
+    /// Returns true when the network cannot read this connection.
+    pub(crate) const fn is_private(&self) -> bool {
+        self.is_tls || self.address.is_loopback()
+    }
+
+    /// Returns the caller, and the reason if the request may use only the routes that need no token.
+    pub(crate) fn identify(&self, edge: &Edge, request: &Request) -> (Caller, Option<Failure>) {
+        let mut cache = self.token.lock();
+        let verified = match self.is_private() {
+            true => bearer(request.headers()).and_then(|text| {
+                cache
+                    .verify(&self.security.token_key, text)
+                    .map_err(unauthenticated)
+            }),
+            false => Err(tls_required(edge, request.headers())),
+        };
+        let (token, refusal) = match verified {
+            Ok(token) => {
+                let refusal = check_still_valid(edge, &token).err();
+                (Some(token), refusal)
+            }
+            Err(refusal) => (None, Some(refusal)),
+        };
+        if refusal.is_some() {
+            *cache = TokenCache::default();
+        }
+        (
+            Caller {
+                address: self.address,
+                is_tls: self.is_tls,
+                token,
+                audited: Mutex::default(),
+            },
+            refusal,
+        )
+    }
+
+    /// Redirects a page that another machine requested over plain HTTP.
+    pub(crate) fn redirect_to_https(&self, edge: &Edge, request: &Request) -> Option<Response> {
+        let uri = request.uri();
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        if self.is_private() || !is_read || ROUTER.class_of(uri.path()) != Route::Dashboard {
+            return None;
+        }
+        let location = https_origin(edge, request.headers()) + uri.path_and_query()?.as_str();
+        Some((StatusCode::TEMPORARY_REDIRECT, [(LOCATION, location)]).into_response())
+    }
+
+    /// Completes when the token of the latest request has expired or was revoked.
+    pub(crate) async fn token_ended(&self, edge: &Edge) {
+        loop {
+            tokio::time::sleep(RECHECK).await;
+            let token = self.token.lock().last();
+            if token.is_some_and(|token| check_still_valid(edge, &token).is_err())
+                && !mutants::is(Mutant::StreamOutlivesToken)
+            {
+                return;
+            }
+        }
+    }
+}
+
+impl Caller {
+    /// Checks a permission. The token is checked again, because a request can wait long for its body or for the node.
+    pub(crate) fn authorize(&self, edge: &Edge, need: Need<'_>) -> Result<(), Failure> {
+        let token = self.token.as_ref().ok_or_else(no_token)?;
+        check_still_valid(edge, token)?;
+        if let Some(action) = need.check(&token.claims)? {
+            *self.audited.lock() = Some(action);
+        }
+        Ok(())
+    }
+}
+
+fn bearer(headers: &HeaderMap) -> Result<&str, Failure> {
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let value = values.next().ok_or_else(no_token)?;
+    match value.to_str().unwrap_or_default().split_once(' ') {
+        Some((scheme, token))
+            if scheme.eq_ignore_ascii_case("bearer") && values.next().is_none() =>
+        {
+            Ok(token.trim())
+        }
+        _ => Err(unauthenticated(
+            "the token is invalid: send one header of the form `Authorization: Bearer TOKEN`",
+        )),
+    }
+}
+
+fn check_still_valid(edge: &Edge, token: &Token) -> Result<(), Failure> {
+    if let Some(expires) = token.claims.expires
+        && let Some(ago) = (clock::wall_ms() / 1_000).checked_sub(expires)
+    {
+        let name = &token.claims.name;
+        let detail =
+            format!("token {name} expired {ago} s ago by this node's clock; create a new token");
+        return Err(Failure::new(ErrorCode::Unauthenticated, detail));
+    }
+    match edge.is_revoked_locally(token) {
+        true => Err(revoked(token)),
+        false => Ok(()),
+    }
+}
+
+fn unauthenticated(detail: &'static str) -> Failure {
+    Failure::new(ErrorCode::Unauthenticated, detail)
+}
+
+pub(crate) fn no_token() -> Failure {
+    unauthenticated(
+        "no token: this node is secured; send `Authorization: Bearer TOKEN` with a token from conclave token create",
+    )
+}
+
+pub(crate) fn revoked(token: &Token) -> Failure {
+    let detail = format!(
+        "token {} was revoked; create a token with another name",
+        token.claims.name
+    );
+    Failure::new(ErrorCode::Unauthenticated, detail)
+}
+
+fn tls_required(edge: &Edge, headers: &HeaderMap) -> Failure {
+    let mut detail = format!("this node is secured: use {}", https_origin(edge, headers));
+    if headers.contains_key(AUTHORIZATION) {
+        detail += " instead. The token was sent in clear text and must be revoked: conclave token revoke NAME";
+    }
+    Failure::new(ErrorCode::TlsRequired, detail)
+}
+
+/// Returns the HTTPS address of the port that a plain request was sent to.
+fn https_origin(edge: &Edge, headers: &HeaderMap) -> String {
+    match headers
+        .get(HOST)
+        .and_then(|host| Authority::try_from(host.as_bytes()).ok())
+    {
+        Some(used) => format!("https://{}:{}", used.host(), used.port_u16().unwrap_or(80)),
+        None => format!("https://{}", edge.http_address()),
+    }
+}

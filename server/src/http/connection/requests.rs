@@ -1,0 +1,169 @@
+//! Serves the requests of one connection. A secured node takes HTTPS and plain HTTP on the same port.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use http::{Request, Response};
+use http_body::Body as _;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio_util::sync::CancellationToken;
+use tower::Service as _;
+
+use super::head_timer::HeadTimer;
+use super::stream::{ClientStream, ConnectionFlags};
+use super::threads::Thread;
+use crate::clock;
+use crate::http::access::SecuredClient;
+use crate::http::edge::Edge;
+use crate::http::measure::RequestTimer;
+use crate::http::service::{RequestService, service_for};
+use crate::metrics::Route;
+use crate::security::{MaybeTls, starts_with_tls};
+
+/// Time that a running request gets to finish after its token has expired or was revoked.
+const TOKEN_GRACE: Duration = Duration::from_secs(1);
+
+/// The state needed to serve one connection.
+pub(super) struct HttpConnection {
+    pub(super) edge: Edge,
+    pub(super) stop: CancellationToken,
+    /// Counts this connection towards its thread's load.
+    pub(super) _thread: Thread,
+    pub(super) _slot: OwnedSemaphorePermit,
+}
+
+/// A connection that is ready for its first request.
+struct ReadyConnection {
+    stream: MaybeTls<ClientStream<TcpStream>>,
+    socket_options: ConnectionFlags,
+    timer: HeadTimer,
+    /// `None` on an open node.
+    client: Option<Arc<SecuredClient>>,
+}
+
+impl HttpConnection {
+    pub(super) async fn serve(self, socket: TcpStream) {
+        let handshake =
+            tokio::time::timeout(self.edge.options().header_timeout, self.handshake(socket));
+        match self.stop.run_until_cancelled(handshake).await {
+            Some(Ok(Ok(ready))) => self.serve_requests(ready).await,
+            Some(Ok(Err(error))) => tracing::debug!(%error, "a TLS handshake failed: {error}"),
+            Some(Err(_elapsed)) => {
+                tracing::debug!("a connection sent no request in time and was closed")
+            }
+            None => {}
+        }
+    }
+
+    /// Performs the TLS handshake if the node is secured and the client begins one.
+    async fn handshake(&self, socket: TcpStream) -> io::Result<ReadyConnection> {
+        let options = self.edge.options();
+        let wrap = |socket| {
+            let stream = ClientStream::new(socket, options.write_idle_timeout);
+            (stream.socket_options(), stream)
+        };
+        let Some(security) = &options.security else {
+            let (socket_options, stream) = wrap(socket);
+            return Ok(ReadyConnection {
+                stream: MaybeTls::Left(stream),
+                socket_options,
+                timer: HeadTimer::default(),
+                client: None,
+            });
+        };
+        let timer = HeadTimer::with_first_deadline(clock::now() + options.header_timeout);
+        let (from, is_tls) = (socket.peer_addr()?.ip(), starts_with_tls(&socket).await?);
+        let (socket_options, stream) = wrap(socket);
+        let stream = match is_tls {
+            true => Box::pin(security.accept_client(stream, from)).await?,
+            false => MaybeTls::Left(stream),
+        };
+        let client = Some(Arc::new(SecuredClient::new(security.clone(), from, is_tls)));
+        Ok(ReadyConnection {
+            stream,
+            socket_options,
+            timer,
+            client,
+        })
+    }
+
+    async fn serve_requests(&self, ready: ReadyConnection) {
+        let ReadyConnection {
+            stream,
+            socket_options,
+            timer,
+            client,
+        } = ready;
+        let options = self.edge.options();
+        let service = service_for(self.edge.clone(), client.clone());
+        let handler = hyper::service::service_fn(|mut request: Request<Incoming>| {
+            let begun = RequestTimer::new(&request);
+            // A lock that is held by its connection tunes that connection's keep-alive.
+            if begun.route == Route::Locks {
+                request.extensions_mut().insert(socket_options.clone());
+            }
+            answer(service.clone(), request, begun)
+        });
+        let connection = http1::Builder::new()
+            .timer(timer)
+            .header_read_timeout(options.header_timeout)
+            .max_header_size(options.max_header_bytes)
+            // No `pipeline_flush`: it stops hyper 1.12 from sending a 431, because hyper mistakes unread header bytes
+            // for a pipelined request.
+            .serve_connection(TokioIo::new(stream), handler);
+        let mut connection = std::pin::pin!(connection);
+        // Closing the connection ends whatever it carries: a stream, a held lock, a download or a waiting request.
+        let must_close = async {
+            let token_ended = async {
+                match &client {
+                    Some(client) => client.token_ended(&self.edge).await,
+                    None => std::future::pending().await,
+                }
+            };
+            self.stop
+                .run_until_cancelled(token_ended)
+                .await
+                .map_or(options.stop_grace, |()| TOKEN_GRACE)
+        };
+        let ended = tokio::select! {
+            ended = connection.as_mut() => Some(ended),
+            grace = must_close => {
+                connection.as_mut().graceful_shutdown();
+                tokio::time::timeout(grace, connection).await.ok()
+            }
+        };
+        match ended {
+            Some(Ok(())) => {}
+            Some(Err(error)) => tracing::debug!(%error, "a connection ended: {error}"),
+            None => tracing::debug!("a connection did not finish in time and was closed"),
+        }
+    }
+}
+
+async fn answer(
+    mut service: RequestService,
+    request: Request<Incoming>,
+    begun: RequestTimer,
+) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
+{
+    // Most requests have no body: then nothing is allocated for it.
+    let request = request.map(|body| {
+        if body.is_end_stream() {
+            Body::empty()
+        } else {
+            Body::new(body)
+        }
+    });
+    let response = service.call(request).await?;
+    begun.end(service.get_ref().metrics(), &response);
+    Ok(response)
+}
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -1,0 +1,187 @@
+//! The only ways from a handler to the data. Each checks the caller's permission first.
+
+use std::sync::Arc;
+
+use conclave_shared::{ReadLevel, limits};
+
+use super::Edge;
+use crate::http::access::{self, Caller, Need};
+use crate::http::error::Failure;
+use crate::http::waiting::WaitPolicy;
+use crate::multi::Multi;
+use crate::node::{
+    Answer, JoinOutcome, Node, ReadOptions, RevisionList, ServiceError, WriteRequest,
+};
+use crate::security::Token;
+use crate::state::Outcome;
+
+impl Edge {
+    /// Returns the edge for one request to a secured node.
+    pub(crate) fn with_caller(&self, caller: Caller) -> Self {
+        Self {
+            shared: self.shared.clone(),
+            caller: Some(Arc::new(caller)),
+        }
+    }
+
+    pub(crate) fn caller(&self) -> Option<&Caller> {
+        self.caller.as_deref()
+    }
+
+    pub(crate) fn token(&self) -> Option<&Token> {
+        self.caller()?.token.as_deref()
+    }
+
+    /// Returns the URL scheme of the current request.
+    pub(crate) fn scheme(&self) -> &'static str {
+        match self.caller().is_some_and(|caller| caller.is_tls) {
+            true => "https",
+            false => "http",
+        }
+    }
+
+    /// Returns the label for history and events: `NAME` or `NAME/label` with a token, else the client's own label.
+    pub(crate) fn client_label(&self, own: Option<Arc<str>>) -> Option<Arc<str>> {
+        let Some(token) = self.token() else {
+            return own;
+        };
+        let name = &token.claims.name;
+        let label = own.map_or_else(|| name.clone(), |own| format!("{name}/{own}"));
+        Some(label[..label.floor_char_boundary(limits::CLIENT_LABEL_BYTES)].into())
+    }
+
+    /// Checks the caller's permission. An open node allows everything.
+    pub(crate) fn authorize(&self, need: Need<'_>) -> Result<(), Failure> {
+        match self.caller() {
+            Some(caller) => caller.authorize(self, need),
+            None if self.options().security.is_none() => Ok(()),
+            None => Err(access::no_token()),
+        }
+    }
+
+    /// Returns false while the node is starting, because revocations are part of its state.
+    pub(crate) fn is_revoked_locally(&self, token: &Token) -> bool {
+        match (&token.revocation_key, &*self.shared.node.load()) {
+            (Some(key), Some(node)) => node.is_revoked_locally(key),
+            _ => false,
+        }
+    }
+
+    /// Checks for a revocation that this node has not applied yet. See [`Node::is_revoked`].
+    async fn confirm_token(&self, node: &Node) -> Result<(), Failure> {
+        match self.token() {
+            Some(
+                token @ Token {
+                    revocation_key: Some(key),
+                    ..
+                },
+            ) if node.is_revoked(key).await? => Err(access::revoked(token)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the node for a request that works without a leader.
+    pub(crate) fn node(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
+        // Loaded first, so that the check sees this node's revocations.
+        let node = self.unchecked_node();
+        self.authorize(need)?;
+        Ok(node?)
+    }
+
+    /// Returns the node for a request that needs a leader but changes nothing.
+    pub(crate) async fn node_with_leader(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
+        let node = self.node(need)?;
+        self.confirm_token(&node).await?;
+        Ok(node)
+    }
+
+    /// Returns the node for a read at any level.
+    pub(crate) async fn node_for_read(
+        &self,
+        need: Need<'_>,
+        options: &ReadOptions,
+    ) -> Result<Arc<Node>, Failure> {
+        let node = self.node(need)?;
+        let is_local = || {
+            options.level == ReadLevel::Stale
+                && options
+                    .max_stale
+                    .is_none_or(|bound| node.is_fresh_within(bound))
+        };
+        if self.caller.is_some() && !is_local() {
+            self.confirm_token(&node).await?;
+        }
+        Ok(node)
+    }
+
+    /// Returns the node for a stream, and waits for a node that is starting. Cancel safe.
+    pub(crate) async fn node_for_stream(
+        &self,
+        need: Need<'_>,
+        patience: WaitPolicy,
+    ) -> Result<Arc<Node>, Failure> {
+        self.authorize(need)?;
+        match patience {
+            WaitPolicy::Short => {
+                drop(tokio::time::timeout(self.options().starting_wait, self.attached()).await)
+            }
+            WaitPolicy::Long => drop(self.attached().await),
+        }
+        self.node(need)
+    }
+
+    /// Returns the node for a change that must not fail for lack of a leader.
+    pub(crate) fn node_for_local_write(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
+        let node = self.unchecked_node();
+        self.authorize(need)?;
+        self.check_changes()?;
+        if self.is_draining() {
+            return Err(ServiceError::Draining.into());
+        }
+        Ok(node?)
+    }
+
+    /// Returns the node for a change that goes through the leader.
+    pub(crate) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
+        let node = self.node_for_local_write(need)?;
+        self.confirm_token(&node).await?;
+        Ok(node)
+    }
+
+    /// Checks a write's permissions, adds the token's name, and applies the write.
+    pub(crate) async fn write(
+        &self,
+        mut request: WriteRequest,
+        revisions: Option<RevisionList>,
+    ) -> Result<Answer<Outcome>, Failure> {
+        let node = self.node_for_write(Need::Request(&request)).await?;
+        request.client = self.client_label(request.client);
+        Ok(node.write_if(request, revisions).await?)
+    }
+
+    /// Returns the multi-master keys for a read. They open before the node starts, but a token needs the node's
+    /// revocations.
+    pub(crate) fn multi(&self, need: Need<'_>) -> Result<&Multi, Failure> {
+        match self.token() {
+            Some(_) if !matches!(need, Need::Status) => drop(self.node(need)?),
+            _ => self.authorize(need)?,
+        }
+        let starting =
+            || ServiceError::Starting("the multi-master keys are not open yet".to_owned());
+        Ok(self.shared.multi.get().ok_or_else(starting)?)
+    }
+
+    /// Returns the multi-master keys for a change of `key`.
+    pub(crate) fn multi_for_write(&self, key: &str) -> Result<&Multi, Failure> {
+        if self.node_for_local_write(Need::Write(key))?.is_removed() {
+            return Err(ServiceError::Removed.into());
+        }
+        self.multi(Need::Status)
+    }
+
+    /// Moves this node to the cluster of `peers`.
+    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<JoinOutcome, Failure> {
+        self.node_for_write(Need::Admin).await?;
+        Ok(self.request_move(peers).await?)
+    }
+}

@@ -1,0 +1,40 @@
+//! Looks up whether a token name is revoked. A revocation is an ordinary key.
+
+use std::time::Duration;
+
+use conclave_shared::ReadLevel;
+
+use super::{Node, ReadOptions, ServiceError};
+use crate::state::Key;
+
+/// A node whose state may be older than this asks the leader about revocations.
+const MAX_STALE: Duration = Duration::from_secs(2);
+
+impl Node {
+    /// Returns true when this node has applied the revocation `key`.
+    #[must_use]
+    pub fn is_revoked_locally(&self, key: &str) -> bool {
+        self.0
+            .consensus
+            .published()
+            .read(|view| view.state.get(key).is_some())
+    }
+
+    /// As [`Self::is_revoked_locally`], but a node that is behind asks the leader. Otherwise a new or lagging member
+    /// would forward the requests of revoked tokens.
+    ///
+    /// # Errors
+    ///
+    /// `NoLeader`.
+    pub async fn is_revoked(&self, key: &str) -> Result<bool, ServiceError> {
+        if self.is_removed()
+            || self.is_fresh_within(MAX_STALE.max(4 * self.0.options.raft.round_trip))
+        {
+            return Ok(self.is_revoked_locally(key));
+        }
+        let key = Key::try_from(key).map_err(|error| ServiceError::Internal(error.to_string()))?;
+        // Boxed, so that the rare read does not enlarge the future of every request.
+        let options = ReadOptions::level(ReadLevel::Default);
+        Ok(Box::pin(self.get(&options, &key)).await?.value.is_some())
+    }
+}

@@ -1,0 +1,103 @@
+//! Reads and writes the small files that hold keys, certificates and tokens.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use rustls_pki_types::pem::PemObject as _;
+use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+
+/// Large enough for a system's bundle of CA certificates.
+const FILE_BYTES: u64 = 1 << 20;
+
+pub(super) fn invalid(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+/// Reads a file or a pipe as UTF-8 or UTF-16, and trims every line.
+pub(super) fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take(FILE_BYTES + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES {
+        return Err(invalid("the file is larger than 1 MiB"));
+    }
+    let text = crate::text::decode(&bytes).ok_or_else(|| invalid("the file is not text"))?;
+    Ok(text
+        .split(['\r', '\n'])
+        .flat_map(|line| [line.trim(), "\n"])
+        .collect())
+}
+
+/// Creates a file that only its owner can read, durably. Fails if the file exists.
+pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    let written = file.write_all(content).and_then(|()| file.sync_all());
+    written.inspect_err(|_| drop(fs::remove_file(path)))?;
+    sync_parent(path)
+}
+
+/// Replaces a private file atomically and durably.
+pub(super) fn replace_private(path: &Path, content: &[u8]) -> io::Result<()> {
+    let temporary = path.with_extension("tmp");
+    // A crash may have left the temporary file behind.
+    drop(fs::remove_file(&temporary));
+    create_private(&temporary, content)?;
+    fs::rename(&temporary, path)?;
+    sync_parent(path)
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    let absolute = std::path::absolute(path)?;
+    File::open(absolute.parent().unwrap_or(&absolute))?.sync_all()
+}
+
+/// Group access does not count: Kubernetes grants access to a mounted Secret through the group.
+pub(super) fn is_world_readable(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o004 != 0)
+}
+
+/// A certificate with its private key. It has no `Debug`, so that the key cannot reach a log.
+#[derive(PartialEq, Eq)]
+pub(super) struct KeyAndCertificate {
+    pub(super) certificate: CertificateDer<'static>,
+    pub(super) key: PrivatePkcs8KeyDer<'static>,
+}
+
+impl KeyAndCertificate {
+    /// The parser's own errors are dropped, because they can quote the file.
+    pub(super) fn from_pem(text: &str) -> io::Result<Self> {
+        Ok(Self {
+            certificate: CertificateDer::from_pem_slice(text.as_bytes())
+                .map_err(|_error| invalid("the file contains no complete PEM certificate"))?,
+            key: PrivatePkcs8KeyDer::from_pem_slice(text.as_bytes()).map_err(|_error| {
+                invalid("the file contains a certificate, but no complete private key")
+            })?,
+        })
+    }
+
+    pub(super) fn certificate_pem(&self) -> String {
+        pem("CERTIFICATE", &self.certificate)
+    }
+
+    pub(super) fn to_pem(&self) -> String {
+        self.certificate_pem() + &pem("PRIVATE KEY", self.key.secret_pkcs8_der())
+    }
+}
+
+fn pem(label: &str, der: &[u8]) -> String {
+    // 48 bytes make the 64 characters of one line (RFC 7468).
+    let lines: String = der
+        .chunks(48)
+        .map(|line| BASE64_STANDARD.encode(line) + "\n")
+        .collect();
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+}

@@ -1,0 +1,23 @@
+//! The cluster secret and everything derived from it: node certificates, TLS and access tokens.
+//!
+//! The secret is a certificate authority. Each node signs its own certificate with it, and tokens are signed with a key
+//! derived from it, so nothing about security is replicated except the revoked token names. This module does not depend
+//! on HTTP, Raft or the state.
+
+mod certificate;
+mod credentials;
+mod files;
+mod secret;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod token;
+
+pub use certificate::{certificate_names, missing_from_certificate};
+pub use credentials::Credentials;
+pub use secret::{SECRET_FILE, Secret};
+pub use tls::{
+    MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch, socket_of,
+    starts_with_tls,
+};
+pub use token::{Token, TokenCache, TokenKey, TokenText, revocation_key, token_name};

@@ -1,0 +1,189 @@
+//! The cluster secret: a PEM file with a CA certificate and its private key.
+//!
+//! The certificate is stored and never made again, because Firefox refuses two different certificates for one CA.
+
+use std::path::Path;
+use std::{fmt, fs, io};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData as _,
+};
+use rustls_pki_types::CertificateDer;
+
+use super::certificate;
+use super::files::{self, KeyAndCertificate, invalid};
+use super::token::TokenKey;
+
+/// The name of the secret's file in a data directory.
+pub const SECRET_FILE: &str = "secret";
+
+/// Whoever has the secret can run a node of the cluster and create tokens.
+pub struct Secret {
+    id: String,
+    pair: KeyAndCertificate,
+    pub(super) issuer: Issuer<'static, KeyPair>,
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("***")
+    }
+}
+
+impl Secret {
+    /// Generates a new secret.
+    ///
+    /// # Errors
+    ///
+    /// The system's random number generator fails.
+    pub fn generate() -> io::Result<Self> {
+        let key = KeyPair::generate().map_err(io::Error::other)?;
+        let signed = authority(&id_of(&key))
+            .self_signed(&key)
+            .map_err(io::Error::other)?;
+        Self::new(KeyAndCertificate {
+            certificate: signed.into(),
+            key: key.serialize_der().into(),
+        })
+    }
+
+    /// Reads a secret from a file or a pipe.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read or is not a secret. The message never quotes the content.
+    pub fn read(path: &Path) -> io::Result<Self> {
+        Self::new(KeyAndCertificate::from_pem(&files::read_text(path)?)?)
+    }
+
+    fn new(pair: KeyAndCertificate) -> io::Result<Self> {
+        let key =
+            KeyPair::try_from(&pair.key).map_err(|_error| invalid("the private key is damaged"))?;
+        let id = id_of(&key);
+        let secret = Self {
+            issuer: Issuer::new(authority(&id), key),
+            id,
+            pair,
+        };
+        // Signing and verifying one certificate proves that the key and the CA certificate belong together.
+        certificate::issue(&secret, &certificate::certificate_names([])).map_err(|_error| {
+            invalid("the file is damaged, or was not made by conclave secret create")
+        })?;
+        Ok(secret)
+    }
+
+    /// Returns the secret that a node must use: the one in `file`, else the one in its data directory. Problems that
+    /// do not prevent the start are added to `warnings`. Nothing is written.
+    ///
+    /// # Errors
+    ///
+    /// A secret is configured or stored, but none is usable. The node must not start as an open node then.
+    pub fn find(
+        file: Option<&Path>,
+        directory: Option<&Path>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Self>, String> {
+        let stored = directory.map(|directory| directory.join(SECRET_FILE));
+        let is_absent = |error: io::Error| {
+            matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            )
+        };
+        let stored = stored.filter(|path| !path.symlink_metadata().is_err_and(is_absent));
+        let mut paths: Vec<_> = file.into_iter().chain(stored.as_deref()).collect();
+        paths.dedup();
+        for path in paths.iter().filter(|path| files::is_world_readable(path)) {
+            let path = path.display();
+            warnings.push(format!(
+                "every user of this machine can read the secret: run chmod 600 {path}"
+            ));
+        }
+        let mut problems = Vec::new();
+        for path in paths {
+            let shown = path.display();
+            match Self::read(path) {
+                Ok(secret) => {
+                    warnings.extend(
+                        problems
+                            .iter()
+                            .map(|problem| format!("{problem}; using `{shown}`")),
+                    );
+                    return Ok(Some(secret));
+                }
+                Err(error) => problems.push(format!("cannot read the secret `{shown}`: {error}")),
+            }
+        }
+        match problems.is_empty() {
+            true => Ok(None),
+            false => Err(problems.join("; ")),
+        }
+    }
+
+    /// Writes the secret to a new file that only its owner can read.
+    ///
+    /// # Errors
+    ///
+    /// The file exists or cannot be written.
+    pub fn write_new(&self, path: &Path) -> io::Result<()> {
+        files::create_private(path, self.pair.to_pem().as_bytes())
+    }
+
+    /// Stores the secret in a data directory. A different secret that was there is kept as `secret.old`.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn store_in(&self, directory: &Path) -> io::Result<()> {
+        let path = directory.join(SECRET_FILE);
+        if Self::read(&path).is_ok_and(|stored| stored.pair == self.pair) {
+            return Ok(());
+        }
+        // The old secret is copied, not renamed: after a crash, a directory without a secret would start open.
+        match fs::read(&path) {
+            Ok(old) => files::replace_private(&path.with_extension("old"), &old)?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        files::replace_private(&path, self.pair.to_pem().as_bytes())
+    }
+
+    /// Returns the public ID that logs and the status show.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Returns the CA certificate that clients must trust.
+    #[must_use]
+    pub fn certificate_pem(&self) -> String {
+        self.pair.certificate_pem()
+    }
+
+    pub(super) const fn certificate(&self) -> &CertificateDer<'static> {
+        &self.pair.certificate
+    }
+
+    /// Returns the key that signs and verifies tokens.
+    #[must_use]
+    pub fn token_key(&self) -> TokenKey {
+        TokenKey::derive(self.pair.key.secret_pkcs8_der())
+    }
+}
+
+/// Returns the first 16 hexadecimal digits of the public key's SHA-256.
+fn id_of(key: &KeyPair) -> String {
+    let digest = ring::digest::digest(&ring::digest::SHA256, &key.subject_public_key_info());
+    digest.as_ref()[..8]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
+
+/// Describes the CA certificate. Existing secrets sign with these parameters too, so the name must never change.
+fn authority(id: &str) -> CertificateParams {
+    let mut params = certificate::never_expiring(&format!("conclave {id}"));
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params
+}

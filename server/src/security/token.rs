@@ -1,0 +1,171 @@
+//! Signs and verifies access tokens. Tokens are not stored, so any node can verify one without a leader.
+
+use std::fmt;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use conclave_shared::api::access::{ADMIN_KEYS, Permission, TOKEN_PREFIX, TokenClaims};
+use ring::hmac;
+use subtle::ConstantTimeEq as _;
+
+const TOKEN_BYTES: usize = 4 << 10;
+const NAME_BYTES: usize = 32;
+const PERMISSIONS: usize = 32;
+/// The name under which nodes and tools use the secret. It cannot be revoked, so an operator is never locked out.
+const ROOT: &str = "root";
+
+/// Checks a token name that a user chose.
+///
+/// # Errors
+///
+/// The name is reserved or has the wrong form.
+pub fn token_name(name: &str) -> Result<String, &'static str> {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'_');
+    if name == ROOT {
+        return Err("the name root is reserved for nodes and tools");
+    }
+    match (1..=NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed) {
+        true => Ok(name.to_owned()),
+        false => Err("a token name has 1 to 32 of the characters a-z 0-9 . - _"),
+    }
+}
+
+/// Returns the key whose existence revokes all tokens of a name.
+#[must_use]
+pub fn revocation_key(name: &str) -> String {
+    format!("{ADMIN_KEYS}revoked/{name}")
+}
+
+/// A token as a client sends it. It prints as `***`.
+#[derive(Clone)]
+pub struct TokenText(pub(super) String);
+
+impl TokenText {
+    /// Returns the text, which must not be logged.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for TokenText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("***")
+    }
+}
+
+/// A token with a valid signature. It may still be expired or revoked.
+#[derive(Debug)]
+pub struct Token {
+    pub claims: TokenClaims,
+    /// `None` for `root`, which cannot be revoked.
+    pub revocation_key: Option<String>,
+}
+
+/// The HMAC key for tokens.
+#[derive(Debug)]
+pub struct TokenKey(hmac::Key);
+
+impl TokenKey {
+    pub(super) fn derive(private_key: &[u8]) -> Self {
+        let derived = hmac::sign(
+            &hmac::Key::new(hmac::HMAC_SHA256, private_key),
+            b"conclave token",
+        );
+        Self(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
+    }
+
+    /// Creates a token.
+    ///
+    /// # Errors
+    ///
+    /// The token would have too many permissions or be too long.
+    pub fn sign(&self, claims: &TokenClaims) -> Result<TokenText, String> {
+        let count = claims.allow.len();
+        if count > PERMISSIONS {
+            return Err(format!(
+                "the token would have {count} permissions; the limit is {PERMISSIONS}"
+            ));
+        }
+        let token = self.sign_json(&serde_json::to_vec(claims).map_err(|error| error.to_string())?);
+        match token.0.len() {
+            ..=TOKEN_BYTES => Ok(token),
+            bytes => Err(format!(
+                "the token would be {bytes} bytes long; the limit is {TOKEN_BYTES}"
+            )),
+        }
+    }
+
+    pub(super) fn sign_json(&self, json: &[u8]) -> TokenText {
+        let signed = format!("{TOKEN_PREFIX}{}", BASE64.encode(json));
+        let signature = BASE64.encode(hmac::sign(&self.0, signed.as_bytes()));
+        TokenText(format!("{signed}.{signature}"))
+    }
+
+    pub(super) fn root(&self) -> TokenText {
+        let claims = TokenClaims {
+            name: ROOT.to_owned(),
+            allow: vec![Permission::Admin],
+            expires: None,
+        };
+        self.sign(&claims)
+            .expect("the root token is within the limits")
+    }
+
+    /// Checks the signature before anything is parsed.
+    pub(super) fn verify(&self, text: &str) -> Result<Token, &'static str> {
+        const MALFORMED: &str =
+            "the token is invalid: it is incomplete, or was not made by conclave token create";
+        let (signed, signature) = text
+            .rsplit_once('.')
+            .filter(|_| text.len() <= TOKEN_BYTES)
+            .ok_or(MALFORMED)?;
+        let payload = signed.strip_prefix(TOKEN_PREFIX).ok_or(MALFORMED)?;
+        let signature = BASE64.decode(signature).or(Err(MALFORMED))?;
+        hmac::verify(&self.0, signed.as_bytes(), &signature).or(Err(
+            "the token is invalid: it was changed, or made with another secret",
+        ))?;
+        let json = BASE64.decode(payload).or(Err(MALFORMED))?;
+        let claims: TokenClaims = serde_json::from_slice(&json).or(Err(
+            "the token is invalid: it has a field or permission that this version does not support",
+        ))?;
+        let is_root = claims.name == ROOT;
+        if claims.allow.len() > PERMISSIONS || !(is_root || token_name(&claims.name).is_ok()) {
+            return Err(MALFORMED);
+        }
+        Ok(Token {
+            revocation_key: (!is_root).then(|| revocation_key(&claims.name)),
+            claims,
+        })
+    }
+}
+
+/// The last token of one connection, so that a repeated token is verified only once.
+#[derive(Debug, Default)]
+pub struct TokenCache(Option<(TokenText, Arc<Token>)>);
+
+impl TokenCache {
+    /// Verifies a token's signature and form.
+    ///
+    /// # Errors
+    ///
+    /// The token is invalid. The message is for the client.
+    pub fn verify(&mut self, key: &TokenKey, text: &str) -> Result<Arc<Token>, &'static str> {
+        // The comparison takes constant time, because clients behind a proxy share connections.
+        if let Some((last, token)) = &self.0
+            && bool::from(last.0.as_bytes().ct_eq(text.as_bytes()))
+        {
+            return Ok(token.clone());
+        }
+        let token = Arc::new(key.verify(text)?);
+        self.0 = Some((TokenText(text.to_owned()), token.clone()));
+        Ok(token)
+    }
+
+    /// Returns the last valid token.
+    #[must_use]
+    pub fn last(&self) -> Option<Arc<Token>> {
+        self.0.as_ref().map(|(_, token)| token.clone())
+    }
+}

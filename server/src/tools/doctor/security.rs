@@ -1,0 +1,36 @@
+//! Checks the secret and the certificate, and warns of an open node that other machines can reach.
+
+use super::Finding;
+use super::directory::DirectoryInfo;
+use crate::client::ToolClient;
+use crate::config::{Config, SecretPlan};
+use crate::security::{Credentials, missing_from_certificate};
+
+const WHAT: &str = "security";
+
+/// Also returns the client for checking the members, which logs in with the node's secret.
+pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (ToolClient, Vec<Finding>) {
+    let (mut warnings, mut credentials) = (Vec::new(), None);
+    let finding = match config.secret_plan(dir_info.identity.is_none(), &mut warnings) {
+        Err(error) => Some(Finding::fail(WHAT, error.to_string())),
+        Ok(SecretPlan::Open) => config.insecure.then(|| {
+            Finding::warn(WHAT, "-insecure is set: anyone who reaches this node can read, change and delete everything")
+        }),
+        Ok(SecretPlan::Create) => Some(Finding::ok(WHAT, "the node creates the cluster's secret at its first start")),
+        Ok(SecretPlan::Use(secret)) => {
+            credentials = Some(Credentials::root(&secret, "this node"));
+            let host = &config.http.host;
+            if config.data_dir.as_ref().is_some_and(|directory| missing_from_certificate(directory, host)) {
+                warnings.push(format!("the node's certificate is not valid for {host}: restart the node with this -haddr"));
+            }
+            Some(Finding::ok(WHAT, format!("secured by the secret {}", secret.id())))
+        }
+    };
+    let warnings = warnings
+        .into_iter()
+        .map(|warning| Finding::warn(WHAT, warning));
+    (
+        ToolClient(credentials),
+        finding.into_iter().chain(warnings).collect(),
+    )
+}
