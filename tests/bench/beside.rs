@@ -21,6 +21,9 @@ use crate::target::Target;
 
 /// A build counts as slower when the whole confidence interval is below this ratio.
 const SLOWER_BELOW: f64 = 0.98;
+/// The ratios that a secured cluster must reach against an open cluster.
+const SECURED_GETS: f64 = 0.75;
+const SECURED_PUTS: f64 = 0.9;
 /// Nodes are idle when they use at most this much CPU time per sample. The kernel counts in steps of 10 ms.
 const REST: Duration = Duration::from_millis(10);
 const REST_OF: Duration = Duration::from_millis(100);
@@ -66,9 +69,13 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
         options.repeat,
         options.seconds.as_secs()
     );
+    let open = Options {
+        secure: false,
+        ..options.clone()
+    };
     let mut targets = [
         runtime.block_on(Target::open_binary(options, own.as_deref()))?,
-        runtime.block_on(Target::open_binary(options, Some(&other)))?,
+        runtime.block_on(Target::open_binary(&open, Some(&other)))?,
     ];
     for target in &mut targets {
         let loaded = measure(runtime, target, options, LOAD)?;
@@ -82,7 +89,14 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
             continue;
         }
         let pairs = in_turns(runtime, options, &mut targets, row)?;
-        let compared = BuildComparison::of(&pairs).with_context(|| row.name())?;
+        let mut compared = BuildComparison::of(&pairs).with_context(|| row.name())?;
+        if options.secure {
+            compared.slower_below = if matches!(row.operation, BenchOp::Get(_)) {
+                SECURED_GETS
+            } else {
+                SECURED_PUTS
+            };
+        }
         println!("| {} | {} |", row.name(), compared.cells());
         std::io::stdout().flush()?;
         if compared.is_slower() {
@@ -145,6 +159,7 @@ fn wait_at_rest(target: &Target) -> Result<()> {
 #[derive(Debug)]
 struct BuildComparison {
     estimate: Estimate,
+    slower_below: f64,
     /// Median operations per second of each build.
     rates: [f64; 2],
     errors: [u64; 2],
@@ -173,6 +188,7 @@ impl BuildComparison {
         let errors = |system: usize| pairs.iter().map(|pair| pair[system].outcome.errors).sum();
         Ok(Self {
             estimate: estimate(ratios)?,
+            slower_below: SLOWER_BELOW,
             rates: [estimate(ours)?.median, estimate(theirs)?.median],
             errors: [errors(0), errors(1)],
         })
@@ -180,7 +196,7 @@ impl BuildComparison {
 
     /// Returns whether the whole confidence interval is below the regression threshold.
     fn is_slower(&self) -> bool {
-        self.estimate.high < SLOWER_BELOW
+        self.estimate.high < self.slower_below
     }
 
     fn cells(&self) -> String {

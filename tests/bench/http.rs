@@ -2,16 +2,17 @@
 
 use std::io::{self, Write as _};
 
+use conclave_tests::secured::{NodeStream, authorization, connect};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
-use crate::load::{BenchReply, BenchRequest, BenchSession, connect};
+use crate::load::{BenchReply, BenchRequest, BenchSession};
 
 /// One connection.
 #[derive(Debug)]
 pub(crate) struct Http {
-    stream: TcpStream,
-    host: String,
+    stream: NodeStream,
+    /// The header lines that every request has.
+    headers: String,
     request: Vec<u8>,
     answer: Vec<u8>,
 }
@@ -20,7 +21,7 @@ impl BenchSession for Http {
     async fn open(address: &str) -> io::Result<Self> {
         Ok(Self {
             stream: connect(address).await?,
-            host: address.to_owned(),
+            headers: format!("Host: {address}\r\n{}", authorization(address)),
             request: Vec::with_capacity(1024),
             answer: Vec::with_capacity(4096),
         })
@@ -29,6 +30,7 @@ impl BenchSession for Http {
     async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply> {
         self.render(request)?;
         self.stream.write_all(&self.request).await?;
+        self.stream.flush().await?;
         match self.read_answer().await? {
             200 | 201 => Ok(BenchReply::Done),
             _ => Ok(BenchReply::Refused(
@@ -40,13 +42,13 @@ impl BenchSession for Http {
 
 impl Http {
     fn render(&mut self, request: BenchRequest<'_>) -> io::Result<()> {
-        let host = &self.host;
+        let headers = &self.headers;
         let rendered = &mut self.request;
         rendered.clear();
         match request {
             BenchRequest::Get { key, level } => write!(
                 rendered,
-                "GET /api/keys/{key}?level={level} HTTP/1.1\r\nHost: {host}\r\n\r\n"
+                "GET /api/keys/{key}?level={level} HTTP/1.1\r\n{headers}\r\n"
             ),
             BenchRequest::Put { key, value } | BenchRequest::MultiPut { key, value } => {
                 let keys = match request {
@@ -55,7 +57,7 @@ impl Http {
                 };
                 write!(
                     rendered,
-                    "PUT {keys}/{key} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n\r\n",
+                    "PUT {keys}/{key} HTTP/1.1\r\n{headers}Content-Length: {}\r\n\r\n",
                     value.len()
                 )?;
                 rendered.extend_from_slice(value);

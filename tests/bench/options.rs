@@ -19,6 +19,8 @@ machine and prints one table.
   --keys N       keys that the requests are spread over (100000)
   --value N      bytes of each value (256)
   --only TEXT    only rows whose name contains TEXT; the keys are loaded all the same
+  --secure       the nodes of BINARY get a secret, and clients use HTTPS and a token. With --beside, a
+                 row fails below 0.9 for puts and below 0.75 for gets
   --inmem        nodes without a disk
   --etcd PATH    also start three members of this etcd server binary and run each row against both
                  systems, one after the other, while the other one is idle; prints the ratios
@@ -59,6 +61,7 @@ pub(crate) struct Options {
     pub(crate) beside: Option<PathBuf>,
     pub(crate) repeat: u64,
     pub(crate) goals: bool,
+    pub(crate) secure: bool,
     pub(crate) watch: Option<WatchMode>,
     pub(crate) rate: u64,
 }
@@ -91,6 +94,7 @@ impl Options {
             beside: None,
             repeat: 1,
             goals: false,
+            secure: false,
             watch: None,
             rate: 1_000,
         };
@@ -107,6 +111,7 @@ impl Options {
                 "--inmem" => options.node_args.push("-inmem".to_owned()),
                 "--etcd" => options.etcd = Some(value()?.into()),
                 "--beside" => options.beside = Some(value()?.into()),
+                "--secure" => options.secure = true,
                 "--goals" => options.goals = true,
                 "--watch" if options.watch.is_none() => {
                     options.watch = Some(WatchMode::Readers(vec![1, 100, 1_000]));
@@ -140,8 +145,8 @@ impl Options {
             "--goals needs --etcd"
         );
         ensure!(
-            options.etcd.is_none() || options.watch.is_none(),
-            "change streams are not measured beside etcd"
+            (options.etcd.is_none() && !options.secure) || options.watch.is_none(),
+            "change streams are not measured with --etcd or --secure"
         );
         Ok(Some(options))
     }

@@ -72,6 +72,11 @@ impl Target {
     pub(crate) async fn open_binary(options: &Options, binary: Option<&Path>) -> Result<Self> {
         let args: Vec<_> = options.node_args.iter().map(String::as_str).collect();
         let nodes = Cluster::builder().args(&args).binary(binary);
+        let nodes = if options.secure {
+            nodes.secured()
+        } else {
+            nodes
+        };
         let cluster = nodes.start().await;
         let mut target = Self {
             name: "Conclave",

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::{Cluster, TestNode, Writers, wait_closely_for, wait_for};
 
 use crate::large_snapshots::{FLAGS, SENT_WITHIN, leave_behind, load};

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use conclave_tests::campaign::chaos::Chaos;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::settings::{self, CHAOS_SECONDS};
 
 #[tokio::test]

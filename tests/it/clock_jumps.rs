@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::load::strict_reads::StrictReads;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Writers};
 
 const HOUR: i64 = 3_600;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
 
 const FLAGS: [&str; 2] = ["-snapshot-log-keep", "100"];

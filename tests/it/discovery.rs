@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::faults::bridge::Bridge;
 use conclave_tests::faults::far_host;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Ports, TestNode, settings};
 
 /// Timeout for forming or rejoining. A wiped node retries its join until the cluster releases its

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::faults::bridge::{Bridge, Host};
 use conclave_tests::faults::far_host;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Ports};
 use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
 

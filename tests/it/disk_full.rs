@@ -13,7 +13,7 @@ use conclave_tests::http::assert_problem;
 use conclave_tests::http::openmetrics::MetricsPage;
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::WriteLog;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::rounds;
 use conclave_tests::{Client, Cluster, Request, Response, TestNode, Writers, wait_for};
 

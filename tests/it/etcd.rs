@@ -10,7 +10,7 @@ use std::time::Duration;
 use conclave_tests::campaign::{Campaign, FaultKind, System as _, find_stale_read};
 use conclave_tests::etcd::{self, EtcdCluster};
 use conclave_tests::history::{self, SearchLimits};
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{CAMPAIGN_SECONDS, number, rounds, seed};
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};

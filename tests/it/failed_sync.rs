@@ -11,7 +11,7 @@ use std::time::Duration;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::native::{FAILING_DISK, FAILING_LOG, has_compiler};
 use conclave_tests::load::writers::WriteLog;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::rounds;
 use conclave_tests::{Cluster, Writers};
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::Cluster;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::go_on::wait_written;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 
 /// Timeout for writes to succeed through every node again.
 const GO_ON_WITHIN: Duration = Duration::from_secs(10);

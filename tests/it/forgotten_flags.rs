@@ -6,7 +6,7 @@ use std::time::Duration;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::faults::bridge::Bridge;
 use conclave_tests::faults::far_host;
-use conclave_tests::said::skipped;
+use conclave_tests::report::skipped;
 use conclave_tests::{Cluster, TestNode, wait_for};
 
 /// Timeout for a node to exit.

@@ -325,7 +325,7 @@ async fn consens_document_as_it_is_written() {
         .iter()
         .all(|ports| is_free(ports.http) && is_free(ports.raft))
     {
-        return conclave_tests::said::skipped("consens' own ports 3000, 4000 and 5000 are taken");
+        return conclave_tests::report::skipped("consens' own ports 3000, 4000 and 5000 are taken");
     }
     let mut cluster = Cluster::builder().nodes(3).prepare().await;
     for (index, ports) in ports.into_iter().enumerate() {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::settings::rounds;
 use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Writers};

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::load::increments::{CounterPlan, CounterTally, Increments};
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Links, Random, settings, wait_for};
 
 /// Longest wait for the increments, or for a part of them, on a busy machine.

@@ -7,7 +7,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::Faults;
 use conclave_tests::http::assert_is_problem;
 use conclave_tests::load::stale_reads::{Readers, RegisterWriter, age_of, judge};
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::spread::Spread;
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::wait::before_retry;

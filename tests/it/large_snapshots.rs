@@ -8,7 +8,7 @@ use conclave_tests::cluster::usage::peak_resident_bytes;
 use conclave_tests::cluster::{RECOVERED_WITHIN, TestNode};
 use conclave_tests::http::Client;
 use conclave_tests::load::marks::{self, Marks};
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::settings::{self, SNAPSHOT_KILLS, rounds, seed};
 use conclave_tests::{Cluster, Random, Request, Writers, wait_closely_for, wait_for};
 

@@ -9,7 +9,7 @@ use conclave_tests::Cluster;
 use conclave_tests::campaign::{Campaign, Clocks, find_stale_read, pause_leaders};
 use conclave_tests::faults::clocks::{self, FakedClocks};
 use conclave_tests::history::{self, CheckSummary, Counts, SearchLimits};
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{self, CAMPAIGN_SECONDS};
 
 #[expect(clippy::print_stdout, reason = "what a run did")]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Client, Cluster, Ports, Request, TestNode, Writers, said, wait_for};
+use conclave_tests::{Client, Cluster, Ports, Request, TestNode, Writers, report, wait_for};
 use serde_json::Value;
 
 /// Timeout for a node to detect its own removal.
@@ -200,7 +200,7 @@ async fn a_leader_that_is_removed_or_leaves_hands_over_first() {
         writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
         let log = writers.stop().await;
         let pause = log.longest_pause();
-        said::measured(&format!(
+        report::measured(&format!(
             "a leader goes, round {round}: writes pause for {pause:?}"
         ));
         assert!(pause < LONGEST_PAUSE, "writes paused for {pause:?}");

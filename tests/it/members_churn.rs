@@ -7,7 +7,7 @@ use std::time::Duration;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::load::writers::WriteLog;
 use conclave_tests::{
-    Cluster, Ports, Random, Request, TestNode, Writers, said, settings, wait_for,
+    Cluster, Ports, Random, Request, TestNode, Writers, report, settings, wait_for,
 };
 
 /// Initial member count; later it varies by one in either direction.
@@ -282,14 +282,14 @@ async fn nothing_is_lost_while_the_members_change() {
     let id = churn.cluster[0].status().await["cluster_id"].clone();
     let writers = Writers::start(&churn.addresses(), 3);
     for (number, change) in churn.plan(changes).into_iter().enumerate() {
-        said::measured(&format!("change {number}: {change:?}"));
+        report::measured(&format!("change {number}: {change:?}"));
         churn.make(change).await;
         writers.set_addresses(churn.addresses());
         churn.agree().await;
         writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
     }
     let log = writers.stop().await;
-    said::measured(&format!(
+    report::measured(&format!(
         "{changes} changes of members: {} of {} writes acknowledged, longest pause {:?}",
         log.acknowledged(),
         log.attempts.len(),

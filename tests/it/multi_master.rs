@@ -9,7 +9,7 @@ use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::rounds;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, Request, Response, TestNode, wait_for};

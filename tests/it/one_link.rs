@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::Cluster;
 use conclave_tests::faults::go_on::wait_written;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 
 /// Timeout for writes to resume. Covers lease expiry and an election on a busy machine.
 const ELECTED_WITHIN: Duration = Duration::from_secs(10);

@@ -7,7 +7,7 @@ use std::process::Command;
 use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
 use conclave_tests::cluster::run::run_node;
-use conclave_tests::said::skipped;
+use conclave_tests::report::skipped;
 use tempfile::TempDir;
 
 use crate::ordinary_requests::utf16;

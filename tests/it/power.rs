@@ -13,7 +13,7 @@ use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, NativeProgram};
 use conclave_tests::faults::power::{Cut, Neighbour, PowerSwitch};
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::{WriteLog, Writers};
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{self, rounds};
 use conclave_tests::{Cluster, Random, wait_for};
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use conclave_tests::cluster::RECOVERED_WITHIN as SOON;
-use conclave_tests::said::skipped;
+use conclave_tests::report::skipped;
 use conclave_tests::sse::EventStream;
 use conclave_tests::{Client, Cluster, Ports, Request, Response, wait_for};
 use flate2::read::GzDecoder;

@@ -14,7 +14,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::history::{self, SearchLimits};
 use conclave_tests::load::writers::WriteLog;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Random, TestNode, Writers, settings, wait_for};
 
 const NODES: usize = 3;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::TestNode;
 use conclave_tests::faults::go_on::wait_written;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Links, wait_for};
 use serde_json::json;
 

@@ -9,7 +9,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::load::multi_values::{self, MultiValues};
-use conclave_tests::said::skipped;
+use conclave_tests::report::skipped;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, wait_for};
 

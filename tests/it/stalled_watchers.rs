@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::cluster::usage::open_connections;
 use conclave_tests::load::feed::{FeedEvent, RawFeed};
 use conclave_tests::load::stalled::StalledClient;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

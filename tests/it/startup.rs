@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use conclave_tests::cluster::run::{Exit, run_in};
-use conclave_tests::said::skipped;
+use conclave_tests::report::skipped;
 use conclave_tests::{Cluster, Ports, TestNode, run_node, wait_for};
 use tempfile::TempDir;
 

@@ -7,7 +7,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::ttl_keys::{LATE, Outages, TtlKeys};
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::{Cluster, Random, Request, TestNode, wait_for};
 

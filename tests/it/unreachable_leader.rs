@@ -6,7 +6,7 @@ use conclave_tests::Cluster;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::go_on::wait_written;
 use conclave_tests::faults::links::DialRule;
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 
 /// Timeout for writes to succeed through the followers again.
 const GO_ON_WITHIN: Duration = Duration::from_secs(5);

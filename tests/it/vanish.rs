@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::faults::far_host::{self, FarHost};
 use conclave_tests::load::feed::{FeedEvent, RawFeed};
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 use tokio::net::TcpStream;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use conclave_tests::campaign::{FaultKind, Nemesis, Schedule};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::watched_writes::{WatchedWrites, keys_below, wait_expired};
-use conclave_tests::said::measured;
+use conclave_tests::report::measured;
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::sse::{EventStream, SseResponse, Subscription};
 use conclave_tests::watch::{Break, ReferenceLog, Watcher, WatcherPlan, check};

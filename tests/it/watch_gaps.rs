@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use conclave_tests::load::watched_writes::WatchedWrites;
-use conclave_tests::said::{measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::watch::{

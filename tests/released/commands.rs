@@ -7,7 +7,7 @@ use std::process::{Command, Output, id};
 use std::time::Duration;
 
 use conclave_tests::cluster::run::{Exit, run_in};
-use conclave_tests::{Cluster, Ports, TestNode, said};
+use conclave_tests::{Cluster, Ports, TestNode, report};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 
@@ -110,7 +110,7 @@ impl Shell<'_> {
     /// Skips commands that cannot run on this machine and reuses their recorded results.
     fn skip(&mut self, lines: &[&str], missing: &str) {
         assert!(recording::target().is_none(), "{lines:?}: {missing}");
-        said::skipped(&format!("exit codes of {lines:?}: {missing}"));
+        report::skipped(&format!("exit codes of {lines:?}: {missing}"));
         let released = recording::read("commands");
         for line in lines {
             let at = format!("conclave {line}");

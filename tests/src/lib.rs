@@ -10,19 +10,21 @@
 //! - [`cluster`]: processes of the binary, their ports, output and resource usage.
 //! - [`etcd`]: another system under the same campaigns and checkers, which validates them.
 //! - [`http`]: the client, the shape of error responses, golden transcripts.
+//! - [`secured`]: secrets, tokens and HTTPS for secured clusters.
 //! - [`sse`]: the client of event streams.
 //! - [`faults`]: fault injection: links, clocks, power.
 //! - [`load`]: client workloads, each with its check.
 //! - [`campaign`]: load and faults together, for a history.
 //! - [`history`]: the checker of linearizability.
 //! - [`watch`]: watchers of change streams, and the checker of what they saw.
-//! - [`wait`], [`random`], [`spread`], [`said`] and [`settings`]: shared utilities.
+//! - [`wait`], [`random`], [`spread`], [`report`] and [`settings`]: shared utilities.
 //!
 //! Environment variables:
 //!
 //! - `CONCLAVE_BIN`: the binary to test; else `conclave` next to the test's own executable, which is
 //!   built when that is needed.
 //! - `CONCLAVE_EARLIER_BIN`: the server that rolling restarts begin with; else the binary to test.
+//! - `CONCLAVE_TEST_SECRET`: the absolute path of a secret that secures every node.
 //! - `CONCLAVE_TEST_SEED`: repeats the faults or requests of a random test, which prints its seed.
 //! - `CONCLAVE_TEST_FULL`: `1` makes the long tests do ten times as much and more, for minutes to hours,
 //!   and lets the harness check etcd where that is installed.
@@ -45,7 +47,8 @@ pub mod history;
 pub mod http;
 pub mod load;
 pub mod random;
-pub mod said;
+pub mod report;
+pub mod secured;
 pub mod settings;
 pub mod spread;
 pub mod sse;

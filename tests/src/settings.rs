@@ -15,6 +15,7 @@ pub const PAUSES: &str = "CONCLAVE_TEST_PAUSES";
 pub const SNAPSHOT_KILLS: &str = "CONCLAVE_TEST_SNAPSHOT_KILLS";
 pub const CHAOS_SECONDS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
+const SECRET: &str = "CONCLAVE_TEST_SECRET";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 
 /// Returns the configured random seed or a new one, and prints it so that a failed run can be repeated.
@@ -59,6 +60,11 @@ pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
 /// Returns the binary in `CONCLAVE_BIN`, if set.
 pub(crate) fn binary() -> Option<PathBuf> {
     env::var_os(BINARY).map(PathBuf::from)
+}
+
+/// Returns the file in `CONCLAVE_TEST_SECRET`, if set.
+pub(crate) fn secret() -> Option<PathBuf> {
+    env::var_os(SECRET).map(PathBuf::from)
 }
 
 /// Returns the older server binary in `CONCLAVE_EARLIER_BIN`, if set.

@@ -34,12 +34,13 @@ pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     command.stdin(Stdio::null());
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
-        let seeds_own = matches!(text.as_ref(), "CLUSTER" | "PORT" | "JOIN");
+        let is_of_consens = matches!(text.as_ref(), "CLUSTER" | "PORT" | "JOIN");
         let is_kept = text.starts_with("CONCLAVE_LOG") || text == "CONCLAVE_MUTANT";
-        if (text.starts_with("CONCLAVE_") && !is_kept) || seeds_own {
+        if (text.starts_with("CONCLAVE_") && !is_kept) || is_of_consens {
             command.env_remove(name);
         }
     }
+    command.envs(settings::secret().map(|file| ("CONCLAVE_SECRET", file)));
     command
 }
 

@@ -8,6 +8,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::Cluster;
 use crate::faults::clocks;
 use crate::faults::links::Links;
+use crate::secured::TestSecret;
 
 /// Nodes alive at once: four clusters of three.
 const NODES_ALIVE: u32 = 12;
@@ -35,6 +36,7 @@ pub struct Builder {
     args: Vec<String>,
     env: Vec<(String, String)>,
     binary: Option<PathBuf>,
+    is_secured: bool,
     share: Share,
     disk_mib: Option<u64>,
     wiring: Wiring,
@@ -56,6 +58,7 @@ impl Builder {
             args: Vec::new(),
             env: Vec::new(),
             binary: None,
+            is_secured: false,
             share: Share::OwnNodes,
             disk_mib: None,
             wiring: Wiring::Direct,
@@ -87,6 +90,13 @@ impl Builder {
     #[must_use]
     pub fn binary(mut self, binary: Option<&Path>) -> Self {
         self.binary = binary.map(Path::to_owned);
+        self
+    }
+
+    /// Gives the cluster a secret of its own; see [`crate::secured`].
+    #[must_use]
+    pub const fn secured(mut self) -> Self {
+        self.is_secured = true;
         self
     }
 
@@ -136,7 +146,15 @@ impl Builder {
         };
         let permit = room(wanted).await;
         let root = TempDir::with_prefix("conclave-test-").expect("a temporary folder");
+        let secret = self.is_secured.then(|| {
+            let binary = self
+                .binary
+                .as_deref()
+                .unwrap_or_else(|| super::binary::conclave());
+            TestSecret::create(binary, &root.path().join("secret"))
+        });
         let mut cluster = Cluster {
+            secret,
             nodes: Vec::new(),
             args: self.args,
             env: self.env,

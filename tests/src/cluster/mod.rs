@@ -17,6 +17,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::ops::{Index, IndexMut};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -24,6 +25,7 @@ use tempfile::TempDir;
 use tokio::sync::SemaphorePermit;
 
 use crate::faults::links::{Links, ProcessId};
+use crate::secured::TestSecret;
 use crate::wait::wait_for;
 
 pub use binary::conclave;
@@ -48,6 +50,7 @@ pub struct Cluster {
     env: Vec<(String, String)>,
     /// Overrides the binary under test.
     binary: Option<PathBuf>,
+    secret: Option<Arc<TestSecret>>,
     links: Option<Links>,
     root: TempDir,
     _permit: SemaphorePermit<'static>,
@@ -119,6 +122,7 @@ impl Cluster {
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .collect();
         node.set_env(&env);
+        node.secret.clone_from(&self.secret);
         node.set_binary(self.binary.as_deref());
         node
     }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -14,6 +15,7 @@ use crate::faults::bridge::Host;
 use crate::faults::links::ProcessId;
 use crate::faults::loop_disk::LoopDisk;
 use crate::http::{Client, Request, Response, SendFailure};
+use crate::secured::{self, TestSecret};
 use crate::wait::wait_for;
 
 /// Timeout from process start to readiness, including an election. It allows for many nodes starting at once on a slow
@@ -35,6 +37,7 @@ pub struct TestNode {
     env: Vec<(String, String)>,
     /// Overrides the binary under test.
     binary: Option<PathBuf>,
+    pub(super) secret: Option<Arc<TestSecret>>,
     child: Process,
     /// If set, holds `data`. Unmounted after the process is killed.
     disk: Option<LoopDisk>,
@@ -65,6 +68,7 @@ impl TestNode {
             args: Vec::new(),
             env: Vec::new(),
             binary: None,
+            secret: None,
             disk: None,
             process: ProcessId::default(),
             host: None,
@@ -100,6 +104,7 @@ impl TestNode {
         self.args.extend(old.args.iter().skip(usual).cloned());
         self.env.clone_from(&old.env);
         self.binary.clone_from(&old.binary);
+        self.secret.clone_from(&old.secret);
         self.disk = old.disk.take();
     }
 
@@ -207,6 +212,12 @@ impl TestNode {
             .arg(self.data_dir())
             .envs(self.env.iter().map(|(name, value)| (name, value)))
             .current_dir(self.working_dir());
+        command.envs(
+            self.secret
+                .iter()
+                .map(|secret| ("CONCLAVE_SECRET", &secret.file)),
+        );
+        secured::register(self.ports.http, self.secret.clone());
         self.child.spawn(&mut command);
         self.process.set(self.process_id());
     }

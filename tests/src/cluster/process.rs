@@ -99,10 +99,10 @@ impl Process {
 
     /// Returns the stderr output, accumulated across restarts.
     pub(crate) fn stderr(&self) -> String {
-        self.said("stderr")
+        self.read_output("stderr")
     }
 
-    fn said(&self, output: &str) -> String {
+    fn read_output(&self, output: &str) -> String {
         let bytes = fs::read(self.folder.join(output)).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }
@@ -111,7 +111,7 @@ impl Process {
     pub(crate) fn log_tail(&self) -> String {
         let mut text = String::new();
         for name in ["stdout", "stderr"] {
-            let log = self.said(name);
+            let log = self.read_output(name);
             let lines: Vec<_> = log.lines().collect();
             let tail = lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n");
             text.push_str(&format!("--- {} {name}\n{tail}\n", self.name));

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::{Request, Response};
+use crate::secured::{self, NodeStream};
 
 /// Maximum size of the status line and headers.
 const HEAD_BYTES: usize = 64 << 10;
@@ -16,7 +16,7 @@ const HEAD_BYTES: usize = 64 << 10;
 /// A TCP connection and its read buffer.
 #[derive(Debug)]
 pub struct ClientSocket {
-    stream: TcpStream,
+    stream: NodeStream,
     unread: Vec<u8>,
 }
 
@@ -27,10 +27,9 @@ impl ClientSocket {
     ///
     /// The connection fails.
     pub async fn open(address: &str) -> Result<Self> {
-        let stream = TcpStream::connect(address)
+        let stream = secured::connect(address)
             .await
             .with_context(|| format!("connect to {address}"))?;
-        stream.set_nodelay(true)?;
         Ok(Self {
             stream,
             unread: Vec::new(),
@@ -40,9 +39,13 @@ impl ClientSocket {
     /// Returns false if the server closed the idle connection or sent unsolicited data.
     #[must_use]
     pub fn is_open(&self) -> bool {
+        let socket = match &self.stream {
+            NodeStream::Left(socket) => socket,
+            NodeStream::Right(tls) => tls.get_ref().0,
+        };
         let mut byte = [0];
         let closed = !matches!(
-            self.stream.try_read(&mut byte),
+            socket.try_read(&mut byte),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock
         );
         !closed && self.unread.is_empty()
@@ -69,7 +72,8 @@ impl ClientSocket {
     ///
     /// The server has closed the connection.
     pub async fn send_raw(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.stream.write_all(bytes).await
+        self.stream.write_all(bytes).await?;
+        self.stream.flush().await
     }
 
     /// Reads one answer to a request with `method`.
@@ -201,8 +205,12 @@ impl ClientSocket {
     async fn read_to_end(&mut self) -> Result<Vec<u8>> {
         match self.stream.read_to_end(&mut self.unread).await {
             Ok(_) => {}
-            // Treat a reset like EOF.
-            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
+            // Treat a reset, and the end of TLS without a closing message, like EOF.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof
+                ) => {}
             Err(error) => return Err(error.into()),
         }
         Ok(std::mem::take(&mut self.unread))

@@ -64,15 +64,28 @@ impl Request {
         self
     }
 
-    /// Returns the bytes to send to `host`.
+    /// Sends this token instead of the harness's token; an empty string sends none.
+    #[must_use]
+    pub fn token(self, token: &str) -> Self {
+        let scheme = if token.is_empty() { "" } else { "Bearer " };
+        self.header("Authorization", &format!("{scheme}{token}"))
+    }
+
+    /// Returns the bytes to send to `host`. A secured node gets the harness's token, unless the request sets
+    /// `Authorization` itself. An empty `Authorization` is left out.
     #[must_use]
     pub fn render(&self, host: &str) -> Vec<u8> {
         let mut head = format!(
             "{} {} HTTP/1.1\r\nHost: {host}\r\n",
             self.method, self.target
         );
+        if !self.headers.iter().any(|(name, _)| name == "Authorization") {
+            head.push_str(&crate::secured::authorization(host));
+        }
         for (name, value) in &self.headers {
-            head.push_str(&format!("{name}: {value}\r\n"));
+            if name != "Authorization" || !value.is_empty() {
+                head.push_str(&format!("{name}: {value}\r\n"));
+            }
         }
         let has_body = !matches!(self.method.as_str(), "GET" | "HEAD" | "DELETE");
         if has_body || !self.body.is_empty() {

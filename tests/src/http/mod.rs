@@ -138,7 +138,10 @@ impl Client {
 /// Splits `http://host:port/path` into `host:port` and `/path`; the scheme may be absent.
 #[must_use]
 pub fn split_url(url: &str) -> Option<(String, String)> {
-    let rest = url.strip_prefix("http://").unwrap_or(url);
+    let rest = url
+        .strip_prefix("http://")
+        .or_else(|| url.strip_prefix("https://"))
+        .unwrap_or(url);
     let (address, target) = match rest.find(['/', '?']) {
         Some(at) => rest.split_at(at),
         None => (rest, "/"),

@@ -14,7 +14,7 @@ pub(crate) struct MutantSpec {
 }
 
 /// All mutants, in order.
-pub(crate) const MUTANTS: [MutantSpec; 17] = [
+pub(crate) const MUTANTS: [MutantSpec; 19] = [
     MutantSpec {
         id: "M1",
         what: "an append is acknowledged before the sync",
@@ -133,6 +133,20 @@ pub(crate) const MUTANTS: [MutantSpec; 17] = [
         what: "a multi-master write is answered before the sync",
         check: "multi_master::a_write_is_answered_after_its_sync",
         words: "answered before the sync",
+        budget: 60,
+    },
+    MutantSpec {
+        id: "M22",
+        what: "a token's prefixes are not checked",
+        check: "permissions::every_route_checks_every_kind_of_token",
+        words: "wrong access",
+        budget: 60,
+    },
+    MutantSpec {
+        id: "M23",
+        what: "streams outlive a revoked token name",
+        check: "tokens::streams_and_held_locks_end_with_their_token",
+        words: "outlives its token",
         budget: 60,
     },
 ];

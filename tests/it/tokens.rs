@@ -1,0 +1,198 @@
+//! Tokens in a running cluster: revocation, expiry, and the name in history.
+
+use std::time::Duration;
+
+use conclave_tests::http::{ClientSocket, assert_problem};
+use conclave_tests::secured::secret_at;
+use conclave_tests::sse::EventStream;
+use conclave_tests::{Cluster, Request, wait_for};
+
+const ENDS_WITHIN: Duration = Duration::from_secs(5);
+
+#[tokio::test]
+async fn streams_and_held_locks_end_with_their_token() {
+    let cluster = Cluster::builder().secured().start().await;
+    let addresses = cluster.addresses();
+    let secret = secret_at(&addresses[0]).unwrap();
+    let open = async |node: usize, target, token: &str| {
+        EventStream::expect_open(&addresses[node], &Request::get(target).token(token)).await
+    };
+    let jobs = secret.token("create jobs write:jobs/ lock:jobs/");
+    let mut held = open(1, "/api/locks/jobs%2Fl", &jobs).await;
+    held.expect("granted", ENDS_WITHIN).await;
+    let mut waiting = open(0, "/api/locks/jobs%2Fl", &secret.token("create next lock:")).await;
+    assert_eq!(
+        waiting.expect("not_granted", ENDS_WITHIN).await.json()["locked_by"],
+        "jobs"
+    );
+    let mut events = open(2, "/api/events?prefix=jobs/", &jobs).await;
+    let short = secret.token("create short read: -ttl 3s");
+    let mut expiring = open(0, "/api/keys/a?stream=true", &short).await;
+
+    let report = secret.token(&format!("revoke jobs -at {}", addresses[2]));
+    assert!(report.ends_with("every member refuses it now"), "{report}");
+    for node in cluster.nodes() {
+        let response = node
+            .send(&Request::get("/api/keys/jobs/1?level=stale").token(&jobs))
+            .await;
+        assert_problem(&response, 401, "unauthenticated");
+        assert!(response.text().contains("was revoked"));
+    }
+    let ended = tokio::join!(
+        held.ended_within(ENDS_WITHIN),
+        events.ended_within(ENDS_WITHIN),
+        expiring.ended_within(2 * ENDS_WITHIN)
+    );
+    for ended in [ended.0, ended.1, ended.2] {
+        ended.expect("a stream outlives its token");
+    }
+    waiting
+        .expect_until("the next holder", ENDS_WITHIN, |event| {
+            event.name == "granted"
+        })
+        .await;
+    assert!(
+        cluster[0]
+            .send(&Request::get("/api/status").token(&short))
+            .await
+            .text()
+            .contains("token short expired")
+    );
+}
+
+#[tokio::test]
+async fn a_member_that_missed_the_revocation_forwards_nothing_for_the_token() {
+    let cluster = Cluster::builder().links().secured().start().await;
+    let (leader, behind) = (cluster.leader().await, cluster.followers().await[0]);
+    let address = cluster[leader].http_address();
+    let secret = secret_at(&address).unwrap();
+    let leaked = secret.token("create leaked admin");
+    // The large entry blocks replication to the member. Heartbeats and forwarded requests still pass.
+    cluster.links().largest(leader, behind, Some(8 << 10));
+    cluster[leader]
+        .put("/api/keys/large", &"x".repeat(200_000))
+        .await
+        .expect_status(201);
+    let report = secret.token(&format!("revoke leaked -at {address}"));
+    assert!(
+        report.ends_with(&format!("until they catch up: {}", cluster[behind].name())),
+        "{report}"
+    );
+
+    let send = async |request: Request| cluster[behind].send(&request.token(&leaked)).await;
+    wait_for("the member asks the leader", ENDS_WITHIN, async || {
+        let response = send(Request::get("/api/keys/a")).await;
+        (response.status == 401)
+            .then_some(())
+            .ok_or(format!("{response:?}"))
+    })
+    .await;
+    send(Request::delete("/api/keys/conclave/revoked/leaked"))
+        .await
+        .expect_status(401);
+    send(Request::get("/api/keys/a?level=stale&max_stale=1ms"))
+        .await
+        .expect_status(401);
+    send(Request::get("/api/keys/a?level=stale"))
+        .await
+        .expect_status(404);
+    cluster[behind]
+        .put("/api/keys/b", "another token")
+        .await
+        .expect_status(201);
+}
+
+#[tokio::test]
+async fn history_names_the_token_and_a_write_can_be_repeated_under_another() {
+    let cluster = Cluster::builder().nodes(1).secured().start().await;
+    let node = &cluster[0];
+    let secret = secret_at(&node.http_address()).unwrap();
+    let [old, new] =
+        ["create jobs write:", "create jobs2 write:"].map(|arguments| secret.token(arguments));
+    let put = || Request::put("/api/keys/a", "1");
+    for token in [&old, &new] {
+        node.send(&put().header("Idempotency-Key", "once").token(token))
+            .await
+            .expect_status(201);
+    }
+    let mut numbers = Vec::new();
+    for label in ["worker".to_owned(), "ä".repeat(32)] {
+        let request = put()
+            .header("Conclave-Client", &label)
+            .header("Sec-Fetch-Site", "cross-site");
+        let response = node.send(&request.token(&old)).await.expect_status(200);
+        numbers.push(
+            u64::from_str_radix(
+                response
+                    .expect_header("conclave-request-id")
+                    .split_once('-')
+                    .unwrap()
+                    .1,
+                36,
+            )
+            .unwrap(),
+        );
+    }
+    assert!(
+        numbers[0].abs_diff(numbers[1]) > 1_000,
+        "request ids can be guessed: {numbers:?}"
+    );
+    let history = node.get("/api/keys/a?history=true").await.json();
+    let clients: Vec<_> = history["versions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|version| version["client"].as_str().unwrap())
+        .collect();
+    assert_eq!(
+        clients,
+        [&format!("jobs/{}", "ä".repeat(29)), "jobs/worker", "jobs"]
+    );
+}
+
+#[tokio::test]
+async fn a_token_counts_for_one_request_and_is_checked_before_and_after_the_body() {
+    let cluster = Cluster::builder().nodes(1).secured().start().await;
+    let (node, address) = (&cluster[0], cluster[0].http_address());
+    let secret = secret_at(&address).unwrap();
+    let [admin, weak] =
+        ["create ops admin", "create weak status"].map(|arguments| secret.token(arguments));
+    let mut shared = node.client();
+    for (token, status) in [
+        (&*admin, 200),
+        ("", 401),
+        (&admin, 200),
+        (&weak, 403),
+        (&admin, 200),
+    ] {
+        shared
+            .send(&Request::get("/api/keys").token(token))
+            .await
+            .unwrap()
+            .expect_status(status);
+    }
+
+    let without_last_byte = async |token| {
+        let bytes = Request::put("/api/keys/a", "xx")
+            .token(token)
+            .render(&address);
+        let mut socket = ClientSocket::open(&address).await.unwrap();
+        socket.send_raw(&bytes[..bytes.len() - 1]).await.unwrap();
+        socket
+    };
+    assert_eq!(
+        without_last_byte("")
+            .await
+            .read_head()
+            .await
+            .unwrap()
+            .status,
+        401
+    );
+    let mut slow = without_last_byte(&admin).await;
+    node.put("/api/keys/conclave/revoked/ops", "")
+        .await
+        .expect_status(201);
+    slow.send_raw(b"x").await.unwrap();
+    assert_eq!(slow.read_head().await.unwrap().status, 401);
+}

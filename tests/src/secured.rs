@@ -1,0 +1,128 @@
+//! Secured clusters in tests. The harness's clients use HTTPS and an `admin` token for every port that has a secret.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Arc, LazyLock, PoisonError, RwLock};
+
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+use crate::cluster::conclave;
+use crate::settings;
+
+/// The secrets of single clusters, by HTTP port.
+static BY_PORT: RwLock<BTreeMap<u16, Arc<TestSecret>>> = RwLock::new(BTreeMap::new());
+/// The secret of all nodes, from `CONCLAVE_TEST_SECRET`.
+static OF_ALL: LazyLock<Option<Arc<TestSecret>>> =
+    LazyLock::new(|| settings::secret().map(|file| TestSecret::open(conclave(), &file)));
+
+/// A plain or encrypted connection to a node's HTTP port.
+pub type NodeStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+/// A secret's file, with what a client needs to get in.
+#[derive(Debug)]
+pub struct TestSecret {
+    pub file: PathBuf,
+    admin_token: String,
+    tls: Arc<ClientConfig>,
+}
+
+impl TestSecret {
+    /// Creates a secret with the server `binary`.
+    pub(crate) fn create(binary: &Path, file: &Path) -> Arc<Self> {
+        run_tool(binary, &["secret", "create"], file);
+        Self::open(binary, file)
+    }
+
+    fn open(binary: &Path, file: &Path) -> Arc<Self> {
+        let pem = run_tool(binary, &["secret", "certificate"], file);
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(CertificateDer::from_pem_slice(pem.as_bytes()));
+        #[expect(deprecated, reason = "the server uses ring too")]
+        let provider = rustls::crypto::ring::default_provider();
+        let builder = ClientConfig::builder_with_provider(provider.into())
+            .with_safe_default_protocol_versions()
+            .expect("ring supports TLS 1.2 and 1.3");
+        Arc::new(Self {
+            file: file.to_owned(),
+            admin_token: run_tool(
+                binary,
+                &["token", "create", "harness", "admin", "-secret"],
+                file,
+            ),
+            tls: Arc::new(builder.with_root_certificates(roots).with_no_client_auth()),
+        })
+    }
+
+    /// Runs `conclave token` with space-separated arguments and this secret, and returns its output.
+    #[must_use]
+    pub fn token(&self, arguments: &str) -> String {
+        let line = format!("token {arguments} -secret");
+        run_tool(conclave(), &Vec::from_iter(line.split(' ')), &self.file)
+    }
+}
+
+fn run_tool(binary: &Path, arguments: &[&str], file: &Path) -> String {
+    let output = Command::new(binary)
+        .args(arguments)
+        .arg(file)
+        .output()
+        .expect("the binary starts");
+    assert!(
+        output.status.success(),
+        "conclave {arguments:?}: {output:?}"
+    );
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+/// Records whether the node on an HTTP port is secured.
+pub(crate) fn register(port: u16, secret: Option<Arc<TestSecret>>) {
+    let mut ports = BY_PORT.write().unwrap_or_else(PoisonError::into_inner);
+    match secret {
+        Some(secret) => ports.insert(port, secret),
+        None => ports.remove(&port),
+    };
+}
+
+/// Returns the secret of the node at an HTTP address; `None` for an open node.
+#[must_use]
+pub fn secret_at(address: &str) -> Option<Arc<TestSecret>> {
+    let port = address.rsplit_once(':')?.1.parse().ok()?;
+    let own = BY_PORT
+        .read()
+        .unwrap_or_else(PoisonError::into_inner)
+        .get(&port)
+        .cloned();
+    own.or_else(|| OF_ALL.clone())
+}
+
+/// Returns the whole `Authorization` header line for a secured node, else an empty string.
+#[must_use]
+pub fn authorization(address: &str) -> String {
+    secret_at(address).map_or_else(String::new, |secret| {
+        format!("Authorization: Bearer {}\r\n", secret.admin_token)
+    })
+}
+
+/// Connects to a node's HTTP port, with TLS if the node is secured.
+///
+/// # Errors
+///
+/// The connection or the handshake fails.
+pub async fn connect(address: &str) -> io::Result<NodeStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    let Some(secret) = secret_at(address) else {
+        return Ok(Either::Left(stream));
+    };
+    let name = ServerName::try_from("conclave.internal").map_err(io::Error::other)?;
+    let stream = Box::pin(TlsConnector::from(secret.tls.clone()).connect(name, stream)).await?;
+    Ok(Either::Right(Box::new(stream)))
+}
