@@ -11,13 +11,13 @@ use tokio::process::Command;
 const LIMIT: &str = "180";
 
 async fn run(script: &str) {
-    let probe = "ip link set lo up && type curl openssl faketime";
+    let probe = "ip link set lo up && type curl openssl && ls /usr/lib/*/faketime";
     let probed = Command::new("unshare")
         .args(["-rn", "bash", "-c", probe])
         .output()
         .await;
     if !probed.is_ok_and(|output| output.status.success()) {
-        return skipped("needs `unshare -rn`, ip, curl, openssl and faketime");
+        return skipped("needs `unshare -rn`, ip, curl, openssl and libfaketime");
     }
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
     let reserved = Cluster::builder().prepare().await;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::secured::secret_at;
-use conclave_tests::sse::EventStream;
-use conclave_tests::{Cluster, Request, wait_for};
+use conclave_tests::sse::{EventStream, SseResponse};
+use conclave_tests::{Cluster, Request, TestNode, wait_closely_for, wait_for};
 
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
 
@@ -90,6 +91,9 @@ async fn a_member_that_missed_the_revocation_forwards_nothing_for_the_token() {
     send(Request::delete("/api/keys/conclave/revoked/leaked"))
         .await
         .expect_status(401);
+    send(Request::put("/api/multi/keys/a", ""))
+        .await
+        .expect_status(401);
     send(Request::get("/api/keys/a?level=stale&max_stale=1ms"))
         .await
         .expect_status(401);
@@ -100,6 +104,78 @@ async fn a_member_that_missed_the_revocation_forwards_nothing_for_the_token() {
         .put("/api/keys/b", "another token")
         .await
         .expect_status(201);
+}
+
+#[tokio::test]
+async fn a_revocation_holds_on_a_joining_node_and_after_a_restart_without_a_quorum() {
+    let mut cluster = Cluster::builder().nodes(2).secured().prepare().await;
+    let [first, joining] = [0, 1].map(|index| cluster[index].http_address());
+    cluster[0].start().await;
+    let secret = secret_at(&first).unwrap();
+    let revoked = |name| {
+        assert!(
+            secret
+                .token(&format!("revoke {name} -at {first}"))
+                .ends_with("refuses it now")
+        );
+        secret.token(&format!("create {name} admin"))
+    };
+    let early = revoked("early");
+    cluster[0]
+        .put("/api/keys/later", "")
+        .await
+        .expect_status(201);
+
+    // The paused leader keeps the new node starting, so that the streams wait for it.
+    cluster[0].pause();
+    cluster[1].add_args(["-join", &first]);
+    cluster[1].spawn();
+    let mut streams = Vec::new();
+    for target in ["/api/events?since=0&prefix=later", "/api/locks/l"] {
+        let request = Request::get(target)
+            .header("Accept", "text/event-stream")
+            .token(&early);
+        let open = async || match EventStream::open(&joining, &request).await {
+            Ok(SseResponse::Stream(stream)) => Ok(stream),
+            other => Err(format!("{other:?}")),
+        };
+        streams.push(wait_for("a waiting stream", READY_WITHIN, open).await);
+    }
+    cluster[0].resume();
+    let multi_put = Request::put("/api/multi/keys/a", "");
+    let status_once_started = async |node: &TestNode, request: Request| {
+        let answered = async || match node.client().send(&request).await {
+            Ok(response) if response.status != 503 => Ok(response.status),
+            other => Err(format!("{other:?}")),
+        };
+        wait_closely_for("the node has started", READY_WITHIN, answered).await
+    };
+    assert_eq!(
+        status_once_started(&cluster[1], multi_put.clone().token(&early)).await,
+        401
+    );
+    for mut stream in streams {
+        let (events, _) = stream.ended_within(READY_WITHIN).await.unwrap();
+        assert!(
+            events
+                .iter()
+                .all(|event| event.name != "put" && event.name != "granted"),
+            "{events:?}"
+        );
+    }
+
+    cluster.wait_voters(2).await;
+    let late = revoked("late");
+    cluster.nodes_mut().iter_mut().for_each(TestNode::kill);
+    for node in cluster.nodes_mut() {
+        node.spawn();
+        assert_eq!(
+            status_once_started(node, multi_put.clone().token(&late)).await,
+            401
+        );
+        node.send(&multi_put).await.expect_status(201);
+        node.kill();
+    }
 }
 
 #[tokio::test]

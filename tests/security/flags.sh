@@ -42,7 +42,9 @@ ready $IP:11002
 answers 403 tls_required $IP:11002/api/keys/a
 stop c
 
-rm c/secret* c/certificate
+rm c/secret
+exits 1 'its secret is missing' conclave "${c[@]}" c
+rm c/certificate
 start c "${c[@]}" -insecure
 ready $IP:11002
 answers 200 kept $IP:11002/api/keys/a

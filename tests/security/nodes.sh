@@ -5,6 +5,8 @@ conclave secret create s1
 conclave secret create s2
 exits 73 'cannot create' conclave secret create s1
 conclave secret certificate s1 >ca.pem
+id=$(openssl pkey -in s1 -pubout -outform der | sha256sum | cut -c 1-16)
+exits 0 "conclave $id" openssl x509 -noout -subject -in s1
 H="Authorization: Bearer $(conclave token create ops admin -secret s1)"
 for i in 0 1 2; do
   start n$i -haddr localhost:1100$i -raddr localhost:1200$i -cluster :11000,:11001,:11002 -secret s1
@@ -40,7 +42,8 @@ is_back() {
 }
 for years in +30 -50; do
   stop n0
-  LD_PRELOAD=$(faketime -m now printenv LD_PRELOAD) FAKETIME=${years}y DONT_FAKE_MONOTONIC=1 start n0
+  LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketime.so.1) FAKETIME=${years}y \
+    DONT_FAKE_MONOTONIC=1 start n0
   is_back
   eventually grep "^$(date -u -d "$((years * 365)) days" +%Y)-" n0.log
 done

@@ -133,6 +133,7 @@ mod tests {
 
     #[test]
     fn readiness_says_which_check_failed() {
+        let edge = Edge::new(crate::http::HttpOptions::default(), "localhost:11000");
         let uri = "/readyz?verbose".parse().unwrap();
         let fine = answer(&edge, &uri, &[HealthCheck::passed("a")]).unwrap();
         assert_eq!(fine.status(), 200);
@@ -142,6 +143,6 @@ mod tests {
             (response.status().as_u16(), &response.headers()[RETRY_AFTER]),
             (503, &"1".parse().unwrap())
         );
-        assert!(answer(&"/livez?verbose=maybe".parse().unwrap(), &[]).is_err());
+        assert!(answer(&edge, &"/livez?verbose=maybe".parse().unwrap(), &[]).is_err());
     }
 }

@@ -45,7 +45,7 @@ pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
 
 /// Returns this node's local copy of all keys. The caller may read only the keys that start with `prefix`.
 pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
-    Ok(edge.multi(Need::Read(prefix))?.state().await?)
+    Ok(edge.multi(Need::Read(prefix)).await?.state().await?)
 }
 
 /// Parses the value names in a write's `Conclave-Context`; `None` without that header.
@@ -78,7 +78,7 @@ pub(crate) async fn write(
         context,
         content,
     };
-    match edge.multi_for_write(key)?.write(write).await {
+    match edge.multi_for_write(key).await?.write(write).await {
         Err(Error::NotFound) => Err(not_found(key)),
         written => Ok(written?),
     }

@@ -22,6 +22,7 @@ use super::request::extract;
 use super::request::params::number;
 use super::waiting::WaitPolicy;
 use crate::events::{Filter, Rendering, RingEntry, Selection};
+use crate::mutants::{self, Mutant};
 use crate::node::watch::{Watch, WatchEvent, WatchRequest};
 use crate::state::{Change, ChangeSet};
 
@@ -141,7 +142,10 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
                 piece = writer.next() => piece?,
                 () = edge.draining() => return None,
             };
-            Some((piece, (edge, writer)))
+            // Changes are applied before they are published, so no change after a revocation passes this check.
+            let is_allowed =
+                edge.authorize(Need::Status).is_ok() || mutants::is(Mutant::StreamOutlivesToken);
+            is_allowed.then_some((piece, (edge, writer)))
         },
     ))
 }

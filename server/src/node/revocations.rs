@@ -5,10 +5,13 @@ use std::time::Duration;
 use conclave_shared::ReadLevel;
 
 use super::{Node, ReadOptions, ServiceError};
+use crate::runtime;
 use crate::state::Key;
 
 /// A node whose state may be older than this asks the leader about revocations.
 const MAX_STALE: Duration = Duration::from_secs(2);
+/// How long a request that needs no leader waits for the leader to confirm its token.
+const LEADER_ANSWER: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Returns true when this node has applied the revocation `key`.
@@ -36,5 +39,28 @@ impl Node {
         // Boxed, so that the rare read does not enlarge the future of every request.
         let options = ReadOptions::level(ReadLevel::Default);
         Ok(Box::pin(self.get(&options, &key)).await?.value.is_some())
+    }
+
+    /// As [`Self::is_revoked`], for requests that must work without a leader. A member that cannot reach a leader
+    /// relies on its own state.
+    ///
+    /// # Errors
+    ///
+    /// `NoLeader` on a node that is still joining, because its state lacks the earlier revocations.
+    pub async fn is_revoked_if_known(&self, key: &str) -> Result<bool, ServiceError> {
+        if !self.facts().members.contains_key(&self.0.consensus.id()) {
+            return self.is_revoked(key).await;
+        }
+        let hears_leader = self
+            .0
+            .contact
+            .since_last_contact()
+            .is_some_and(|since| since < MAX_STALE);
+        if hears_leader
+            && let Ok(Ok(is_revoked)) = runtime::timeout(LEADER_ANSWER, self.is_revoked(key)).await
+        {
+            return Ok(is_revoked);
+        }
+        Ok(self.is_revoked_locally(key))
     }
 }

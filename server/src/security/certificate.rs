@@ -21,7 +21,7 @@ use super::{Secret, tls};
 
 /// The name in every node's certificate. Nodes verify this name, so their addresses can change freely.
 pub(super) const INTERNAL_NAME: &str = "conclave.internal";
-const FILE: &str = "certificate";
+pub(super) const FILE: &str = "certificate";
 
 /// Returns the names for a node's certificate: `hosts`, the loopback names and `conclave.internal`.
 pub fn certificate_names<'a>(hosts: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {

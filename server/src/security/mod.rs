@@ -20,4 +20,4 @@ pub use tls::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch, socket_of,
     starts_with_tls,
 };
-pub use token::{Token, TokenCache, TokenKey, TokenText, revocation_key, token_name};
+pub use token::{TokenCache, TokenKey, TokenText, VerifiedToken, revocation_key, token_name};

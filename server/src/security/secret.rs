@@ -114,6 +114,16 @@ impl Secret {
                 Err(error) => problems.push(format!("cannot read the secret `{shown}`: {error}")),
             }
         }
+        // Only a secured node has a certificate, so its secret was lost.
+        if let Some(path) = directory
+            .map(|directory| directory.join(certificate::FILE))
+            .filter(|path| stored.is_none() && path.exists())
+        {
+            problems.push(format!(
+                "this node was secured, but its secret is missing: start with -secret FILE, or delete `{}` to open the node",
+                path.display()
+            ));
+        }
         match problems.is_empty() {
             true => Ok(None),
             false => Err(problems.join("; ")),
@@ -141,7 +151,14 @@ impl Secret {
         }
         // The old secret is copied, not renamed: after a crash, a directory without a secret would start open.
         match fs::read(&path) {
-            Ok(old) => files::replace_private(&path.with_extension("old"), &old)?,
+            Ok(old) => {
+                let kept = path.with_extension("old");
+                files::replace_private(&kept, &old)?;
+                tracing::warn!(
+                    "replacing this node's secret; the previous secret is kept as `{}`",
+                    kept.display()
+                );
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }

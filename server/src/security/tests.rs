@@ -16,6 +16,19 @@ fn claims(allow: Vec<Permission>) -> TokenClaims {
     }
 }
 
+/// Tokens never expire, so their format must not change. The expected text was computed with Python's `hmac`.
+#[test]
+fn the_token_format_is_stable() {
+    let token = TokenKey::derive(b"key")
+        .sign(&claims(vec![Permission::Status]))
+        .unwrap();
+    assert_eq!(
+        token.expose(),
+        "conclave_eyJuYW1lIjoiam9icyIsImFsbG93IjpbInN0YXR1cyJdLCJleHBpcmVzIjo3fQ.\
+         ezCFdS982QKrj7w0lSvhTtjdSEhFhNzbQQq4e9HooME"
+    );
+}
+
 #[test]
 fn every_change_of_a_token_makes_it_invalid() {
     let key = Secret::generate().unwrap().token_key();

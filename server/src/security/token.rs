@@ -57,7 +57,7 @@ impl fmt::Debug for TokenText {
 
 /// A token with a valid signature. It may still be expired or revoked.
 #[derive(Debug)]
-pub struct Token {
+pub struct VerifiedToken {
     pub claims: TokenClaims,
     /// `None` for `root`, which cannot be revoked.
     pub revocation_key: Option<String>,
@@ -114,7 +114,7 @@ impl TokenKey {
     }
 
     /// Checks the signature before anything is parsed.
-    pub(super) fn verify(&self, text: &str) -> Result<Token, &'static str> {
+    pub(super) fn verify(&self, text: &str) -> Result<VerifiedToken, &'static str> {
         const MALFORMED: &str =
             "the token is invalid: it is incomplete, or was not made by conclave token create";
         let (signed, signature) = text
@@ -134,7 +134,7 @@ impl TokenKey {
         if claims.allow.len() > PERMISSIONS || !(is_root || token_name(&claims.name).is_ok()) {
             return Err(MALFORMED);
         }
-        Ok(Token {
+        Ok(VerifiedToken {
             revocation_key: (!is_root).then(|| revocation_key(&claims.name)),
             claims,
         })
@@ -143,7 +143,7 @@ impl TokenKey {
 
 /// The last token of one connection, so that a repeated token is verified only once.
 #[derive(Debug, Default)]
-pub struct TokenCache(Option<(TokenText, Arc<Token>)>);
+pub struct TokenCache(Option<(TokenText, Arc<VerifiedToken>)>);
 
 impl TokenCache {
     /// Verifies a token's signature and form.
@@ -151,7 +151,11 @@ impl TokenCache {
     /// # Errors
     ///
     /// The token is invalid. The message is for the client.
-    pub fn verify(&mut self, key: &TokenKey, text: &str) -> Result<Arc<Token>, &'static str> {
+    pub fn verify(
+        &mut self,
+        key: &TokenKey,
+        text: &str,
+    ) -> Result<Arc<VerifiedToken>, &'static str> {
         // The comparison takes constant time, because clients behind a proxy share connections.
         if let Some((last, token)) = &self.0
             && bool::from(last.0.as_bytes().ct_eq(text.as_bytes()))
@@ -165,7 +169,7 @@ impl TokenCache {
 
     /// Returns the last valid token.
     #[must_use]
-    pub fn last(&self) -> Option<Arc<Token>> {
+    pub fn last(&self) -> Option<Arc<VerifiedToken>> {
         self.0.as_ref().map(|(_, token)| token.clone())
     }
 }

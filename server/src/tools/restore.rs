@@ -52,7 +52,9 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     };
     new.publish()?;
     Ok(Report::new(format!(
-        "restored `{}`: {}\n{multi}new cluster {} of node `{}` (id {}) in `{}`\n{}",
+        "restored `{}`: {}\n{multi}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
+         a backup has no secret: if the cluster was secured, add -secret FILE to both commands, \
+         and repeat the revocations made since the backup",
         options.r#in.display(),
         summary(&figures),
         identity.cluster,

@@ -87,26 +87,36 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
     };
     let path = format!("/api/keys?key={}", revocation_key(name));
     let value = serde_json::json!({"revoked_ms": clock::wall_ms()});
-    let response = client.send(node, &path, Some(&value), REQUEST).await;
-    let response = response.map_err(|failure| failed(failure.to_string()))?;
-    let WriteResult { revision, .. } = response.json().await.map_err(failed)?;
-
-    let began = clock::now();
-    let outcome = loop {
-        match members_behind(client, node, revision).await {
-            Ok(behind) if behind.is_empty() => break "every member refuses it now".to_owned(),
-            _ if clock::since(began) < APPLIED_WITHIN => tokio::time::sleep(POLL).await,
-            Ok(behind) => {
-                break format!(
-                    "these members accept it until they catch up: {}",
-                    behind.join(", ")
-                );
-            }
-            Err(reason) => break format!("the members could not be checked: {reason}"),
-        }
+    let write = async || {
+        let response = client.send(node, &path, Some(&value), REQUEST).await;
+        let written: WriteResult = response
+            .map_err(|failure| failure.to_string())?
+            .json()
+            .await?;
+        Ok::<_, String>(written.revision)
     };
+    let revision = write().await.map_err(failed)?;
+    let began = clock::now();
+    let wait = async |revision| loop {
+        let behind = members_behind(client, node, revision).await;
+        if behind.as_ref().is_ok_and(Vec::is_empty) || clock::since(began) >= APPLIED_WITHIN {
+            break behind;
+        }
+        tokio::time::sleep(POLL).await;
+    };
+    let outcome = match wait(revision).await {
+        Ok(behind) if behind.is_empty() => "every member refuses it now".to_owned(),
+        Ok(behind) => format!(
+            "these members accept it until they catch up: {}",
+            behind.join(", ")
+        ),
+        Err(reason) => format!("the members could not be checked: {reason}"),
+    };
+    // A node saves its commit index only with the next log entry. Without this second write, a member that restarts
+    // without a quorum would not apply the revocation again.
+    drop(wait(write().await.map_err(failed)?).await);
     Ok(Report::new(format!(
-        "revoked `{name}` at revision {revision}; {outcome}"
+        "revoked the name `{name}` (check the spelling: the cluster has no list of tokens); {outcome}"
     )))
 }
 

@@ -105,7 +105,6 @@ pub(crate) fn try_programs(workspace: &Workspace) {
         ("ip", "iproute2"),
         ("jq", "jq"),
         ("openssl", "openssl"),
-        ("faketime", "faketime"),
     ] {
         let is_there = which(program).is_some() || Path::new("/usr/sbin").join(program).exists();
         if !is_there && let Err(error) = install_without_services(workspace, package) {

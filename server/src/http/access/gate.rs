@@ -19,7 +19,7 @@ use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
 use crate::metrics::Route;
 use crate::mutants::{self, Mutant};
-use crate::security::{NodeSecurity, Token, TokenCache};
+use crate::security::{NodeSecurity, TokenCache, VerifiedToken};
 
 /// How often an open connection checks that its token is still valid.
 const RECHECK: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ pub(crate) struct Caller {
     pub(super) address: IpAddr,
     pub(crate) is_tls: bool,
     /// A token with a valid signature. [`Self::authorize`] checks expiry and revocation.
-    pub(crate) token: Option<Arc<Token>>,
+    pub(crate) token: Option<Arc<VerifiedToken>>,
     /// The action to record in the audit log when the request ends.
     pub(super) audited: Mutex<Option<String>>,
 }
@@ -144,7 +144,7 @@ fn bearer(headers: &HeaderMap) -> Result<&str, Failure> {
     }
 }
 
-fn check_still_valid(edge: &Edge, token: &Token) -> Result<(), Failure> {
+fn check_still_valid(edge: &Edge, token: &VerifiedToken) -> Result<(), Failure> {
     if let Some(expires) = token.claims.expires
         && let Some(ago) = (clock::wall_ms() / 1_000).checked_sub(expires)
     {
@@ -169,7 +169,7 @@ pub(crate) fn no_token() -> Failure {
     )
 }
 
-pub(crate) fn revoked(token: &Token) -> Failure {
+pub(crate) fn revoked(token: &VerifiedToken) -> Failure {
     let detail = format!(
         "token {} was revoked; create a token with another name",
         token.claims.name

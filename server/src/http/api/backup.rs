@@ -60,7 +60,7 @@ pub(crate) async fn download_multi(
 ) -> Result<Response, Failure> {
     cross_site::check_claim(&edge, request.headers())?;
     Params::parse(request.uri().query())?.finish()?;
-    let (state, permit) = edge.multi(Need::Backup)?.backup().await?;
+    let (state, permit) = edge.multi(Need::Backup).await?.backup().await?;
     let records = (state_file::records(state), permit);
     let body = stream::try_unfold(records, |(mut records, permit)| async move {
         let next = tokio::task::spawn_blocking(move || (records.next(), records));

@@ -361,7 +361,8 @@ async fn open(
                 .await?
         }
         WaitPolicy::Long => {
-            edge.node_for_local_write(need)?
+            edge.node_for_patient_write(need)
+                .await?
                 .hold_once_led(name.clone(), owner)
                 .await?
         }

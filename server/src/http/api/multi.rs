@@ -210,7 +210,7 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> 
 /// `GET /api/multi`.
 pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     multi::finish(Params::parse(uri.query())?)?;
-    let multi = edge.multi(Need::Status)?;
+    let multi = edge.multi(Need::Status).await?;
     let (found, sync_status) = (multi.state_now(), multi.sync_status());
     let (state, reason) = match &found {
         Ok(_) => ("open", None),

@@ -1,8 +1,9 @@
 //! The only ways from a handler to the data. Each checks the caller's permission first.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use conclave_shared::{ReadLevel, limits};
+use conclave_shared::{ErrorCode, ReadLevel, limits};
 
 use super::Edge;
 use crate::http::access::{self, Caller, Need};
@@ -12,8 +13,11 @@ use crate::multi::Multi;
 use crate::node::{
     Answer, JoinOutcome, Node, ReadOptions, RevisionList, ServiceError, WriteRequest,
 };
-use crate::security::Token;
+use crate::security::VerifiedToken;
 use crate::state::Outcome;
+
+/// Pause between attempts to reach a leader.
+const RETRY: Duration = Duration::from_millis(100);
 
 impl Edge {
     /// Returns the edge for one request to a secured node.
@@ -28,7 +32,7 @@ impl Edge {
         self.caller.as_deref()
     }
 
-    pub(crate) fn token(&self) -> Option<&Token> {
+    pub(crate) fn token(&self) -> Option<&VerifiedToken> {
         self.caller()?.token.as_deref()
     }
 
@@ -60,7 +64,7 @@ impl Edge {
     }
 
     /// Returns false while the node is starting, because revocations are part of its state.
-    pub(crate) fn is_revoked_locally(&self, token: &Token) -> bool {
+    pub(crate) fn is_revoked_locally(&self, token: &VerifiedToken) -> bool {
         match (&token.revocation_key, &*self.shared.node.load()) {
             (Some(key), Some(node)) => node.is_revoked_locally(key),
             _ => false,
@@ -71,7 +75,7 @@ impl Edge {
     async fn confirm_token(&self, node: &Node) -> Result<(), Failure> {
         match self.token() {
             Some(
-                token @ Token {
+                token @ VerifiedToken {
                     revocation_key: Some(key),
                     ..
                 },
@@ -130,8 +134,8 @@ impl Edge {
         self.node(need)
     }
 
-    /// Returns the node for a change that must not fail for lack of a leader.
-    pub(crate) fn node_for_local_write(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
+    /// Returns the node if the caller is allowed and this node takes changes.
+    fn writable_node(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
         let node = self.unchecked_node();
         self.authorize(need)?;
         self.check_changes()?;
@@ -143,9 +147,24 @@ impl Edge {
 
     /// Returns the node for a change that goes through the leader.
     pub(crate) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
-        let node = self.node_for_local_write(need)?;
+        let node = self.writable_node(need)?;
         self.confirm_token(&node).await?;
         Ok(node)
+    }
+
+    /// As [`Self::node_for_write`], but waits as long as a token cannot be confirmed for lack of a leader.
+    pub(crate) async fn node_for_patient_write(
+        &self,
+        need: Need<'_>,
+    ) -> Result<Arc<Node>, Failure> {
+        loop {
+            match self.node_for_write(need).await {
+                Err(failure) if failure.code() == ErrorCode::NoLeader => {
+                    tokio::time::sleep(RETRY).await
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Checks a write's permissions, adds the token's name, and applies the write.
@@ -159,12 +178,15 @@ impl Edge {
         Ok(node.write_if(request, revisions).await?)
     }
 
-    /// Returns the multi-master keys for a read. They open before the node starts, but a token needs the node's
-    /// revocations.
-    pub(crate) fn multi(&self, need: Need<'_>) -> Result<&Multi, Failure> {
-        match self.token() {
-            Some(_) if !matches!(need, Need::Status) => drop(self.node(need)?),
-            _ => self.authorize(need)?,
+    /// Returns the multi-master keys. They open before the node starts, but a token needs the node's revocations.
+    pub(crate) async fn multi(&self, need: Need<'_>) -> Result<&Multi, Failure> {
+        self.authorize(need)?;
+        if let Some(token) = self.token()
+            && let Some(key) = &token.revocation_key
+            && !matches!(need, Need::Status)
+            && Box::pin(self.unchecked_node()?.is_revoked_if_known(key)).await?
+        {
+            return Err(access::revoked(token));
         }
         let starting =
             || ServiceError::Starting("the multi-master keys are not open yet".to_owned());
@@ -172,11 +194,11 @@ impl Edge {
     }
 
     /// Returns the multi-master keys for a change of `key`.
-    pub(crate) fn multi_for_write(&self, key: &str) -> Result<&Multi, Failure> {
-        if self.node_for_local_write(Need::Write(key))?.is_removed() {
+    pub(crate) async fn multi_for_write(&self, key: &str) -> Result<&Multi, Failure> {
+        if self.writable_node(Need::Write(key))?.is_removed() {
             return Err(ServiceError::Removed.into());
         }
-        self.multi(Need::Status)
+        self.multi(Need::Write(key)).await
     }
 
     /// Moves this node to the cluster of `peers`.
