@@ -19,7 +19,13 @@ fn main() -> Result<()> {
         let name = tool.get_name().replace("conclave ", "");
         whole = whole.subcommand(tool.clone().name(name));
     }
-    for command in [node].into_iter().chain(tools) {
+    let verbs = tools.iter().flat_map(|tool| {
+        tool.get_subcommands().map(|verb| {
+            verb.clone()
+                .name(format!("{} {}", tool.get_name(), verb.get_name()))
+        })
+    });
+    for command in [node].into_iter().chain(tools.clone()).chain(verbs) {
         let words = command.get_name().to_owned();
         let page = words.replace(' ', "-");
         let command = command.name(page.clone()).bin_name(words);

@@ -88,9 +88,20 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
         PackagePorts::free()?,
         PackagePorts::free()?,
     ];
+    let secret_of = |number: usize| folder.join(format!("secret{number}"));
+    let tool = |arguments: &[&str]| {
+        let mut conclave = workspace.command("/usr/bin/conclave");
+        conclave.args(arguments).arg(secret_of(1));
+        output_of(conclave).with_context(|| format!("conclave {arguments:?} failed"))
+    };
+    tool(&["secret", "create"])?;
+    for number in [2, 3] {
+        fs::copy(secret_of(1), secret_of(number)).context("copying the first node's secret")?;
+    }
+    let token = tool(&["token", "create", "check", "status", "-secret"])?;
     let mut nodes = Vec::new();
-    for (place, ports) in all.iter().enumerate() {
-        let number = place + 1;
+    for (index, ports) in all.iter().enumerate() {
+        let number = index + 1;
         let mut text = example.replace("id = \"node1\"", &format!("id = \"node{number}\""));
         let raft = format!("raddr = \"localhost:{}\"", ports.raft);
         text = text.replace("raddr = \"node1.example.com:12000\"", &raft);
@@ -102,6 +113,7 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
         }
         let data = folder.join(format!("data{number}"));
         text = text.replace("/var/lib/conclave", &data.to_string_lossy());
+        text = text.replace("/etc/conclave/secret", &secret_of(number).to_string_lossy());
         let file = folder.join(format!("node{number}.toml"));
         fs::write(&file, text).context("a configuration")?;
         let mut conclave = workspace.command("/usr/bin/conclave");
@@ -110,7 +122,8 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     }
     for (node, ports) in nodes.iter_mut().zip(&all) {
         node.has_dashboard(workspace, ports)?;
-        let members = curl(workspace, ports, "/api/cluster").context("no answer")?;
+        needs_token(workspace, ports)?;
+        let members = curl(workspace, ports, "/api/cluster", Some(&token)).context("no answer")?;
         if (1..=3).any(|number| !members.contains(&format!("\"node{number}\""))) {
             bail!("no cluster of three: {members}");
         }
@@ -135,8 +148,28 @@ fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let mut chroot = workspace.command("chroot");
     chroot.arg("--userspec").arg(USER).arg(&root);
     chroot.arg("/usr/bin/conclave").args(ports.flags());
-    chroot.env("CONCLAVE_DATA_DIR", "/data");
-    PackagedNode::start(chroot)?.has_dashboard(workspace, &ports)
+    let recipe = fs::read_to_string(workspace.root().join("packaging/Containerfile"))
+        .context("the Containerfile")?;
+    let variables = recipe
+        .lines()
+        .filter_map(|line| line.strip_prefix("ENV "))
+        .flat_map(|line| line.split(' '));
+    // The check listens on free loopback ports instead of the image's ports.
+    chroot.envs(
+        variables
+            .filter_map(|pair| pair.split_once('='))
+            .filter(|(name, _)| !name.ends_with("LISTEN")),
+    );
+    let mut node = PackagedNode::start(chroot)?;
+    node.has_dashboard(workspace, &ports)?;
+    needs_token(workspace, &ports)
+}
+
+fn needs_token(workspace: &Workspace, ports: &PackagePorts) -> Result<()> {
+    match curl(workspace, ports, "/api/status", None) {
+        Some(_) => bail!("the node answers without a token"),
+        None => Ok(()),
+    }
 }
 
 fn unpack(workspace: &Workspace, path: &Path, folder: &Path, more: &[&str]) -> Result<()> {
@@ -190,8 +223,9 @@ impl PackagedNode {
             if let Some(status) = self.0.try_wait().context("a node")? {
                 bail!("the node ended: {status}");
             }
-            let is_ready = curl(workspace, ports, "/readyz").is_some();
-            if is_ready && curl(workspace, ports, "/ui/").is_some_and(|page| page.contains(PROGRAM))
+            let is_ready = curl(workspace, ports, "/readyz", None).is_some();
+            if is_ready
+                && curl(workspace, ports, "/ui/", None).is_some_and(|page| page.contains(PROGRAM))
             {
                 return Ok(());
             }
@@ -208,9 +242,15 @@ impl Drop for PackagedNode {
     }
 }
 
-fn curl(workspace: &Workspace, ports: &PackagePorts, path: &str) -> Option<String> {
+fn curl(
+    workspace: &Workspace,
+    ports: &PackagePorts,
+    path: &str,
+    token: Option<&str>,
+) -> Option<String> {
     let mut curl = workspace.command("curl");
     curl.args(["--fail", "--silent", "--max-time", "2"]);
+    curl.args(token.iter().flat_map(|token| ["--oauth2-bearer", token]));
     curl.arg(format!("http://localhost:{}{path}", ports.http));
     output_of(curl)
 }
