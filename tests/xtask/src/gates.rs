@@ -16,7 +16,7 @@ use crate::{
     process::{run as run_it, run_reading},
     program::{PACKAGE, PROFILE},
     report::{StepReport, Tally},
-    tools::WASM,
+    tools::{self, WASM},
     workspace::Workspace,
 };
 
@@ -24,9 +24,10 @@ use crate::{
 type GateStep = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
 
 /// The steps. The dashboard comes before everything that compiles the server, which embeds it.
-const STEPS: [GateStep; 12] = [
+const STEPS: [GateStep; 13] = [
     ("fmt", "formatting", fmt),
     ("lock", "Cargo.lock is complete", lock),
+    ("deny", "licences and sources of dependencies", deny),
     (DASHBOARD, "dashboard: build and size", build_dashboard),
     ("build", "build and lints of server and tests", build),
     (CLUSTERS, "tests of clusters, and the house rules", test),
@@ -93,6 +94,11 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
 
 fn fmt(workspace: &Workspace) -> Result<Tally> {
     pass(workspace.cargo(&["fmt", "--all", "--check"]))
+}
+
+fn deny(workspace: &Workspace) -> Result<Tally> {
+    tools::cargo_deny(workspace, &["licenses", "bans", "sources"])?;
+    Ok(Tally::PASS)
 }
 
 fn build_dashboard(workspace: &Workspace) -> Result<Tally> {

@@ -1,4 +1,4 @@
-//! Installs the tools for the dashboard, fuzzing and Debian packages into a per-user cache outside `target/`.
+//! Installs the tools for the dashboard, fuzzing, packages and dependency checks into a per-user cache outside `target/`.
 //!
 //! All tools are put on Trunk's PATH so that it downloads nothing. Each tool
 //! version has its own folder, so upgrades do not affect older checkouts.
@@ -17,6 +17,7 @@ use crate::{
 };
 
 const CARGO_DEB: &str = "3.8.0";
+const CARGO_DENY: &str = "0.19.0";
 const CARGO_FUZZ: &str = "0.13.2";
 const TRUNK: &str = "0.21.14";
 const BINARYEN: &str = "132.0.0";
@@ -118,6 +119,18 @@ pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
 /// When it cannot be installed.
 pub(crate) fn ensure_cargo_deb(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-deb", CARGO_DEB)
+}
+
+/// Runs these checks of `deny.toml`, and installs cargo-deny when it is missing.
+///
+/// # Errors
+///
+/// When it cannot be installed, or a check fails.
+pub(crate) fn cargo_deny(workspace: &Workspace, checks: &[&str]) -> Result<()> {
+    let mut deny =
+        workspace.command(ensure_one(workspace, "cargo-deny", CARGO_DENY)?.join("cargo-deny"));
+    deny.args(["--locked", "--workspace", "check"]).args(checks);
+    run(deny)
 }
 
 /// Installs a crate whose binary has the crate's name, and returns the binary's folder.
