@@ -125,7 +125,7 @@ async fn commands_for_keys_and_locks() {
 
 #[tokio::test]
 async fn commands_for_operators_and_other_projects() {
-    for page in ["monitoring", "compatibility", "install"] {
+    for page in ["monitoring", "compatibility", "install", "security"] {
         run(&format!("docs/{page}.md")).await;
     }
 }
