@@ -1,8 +1,8 @@
-//! The wire contract: what a browser or a client library must understand.
+//! The types and limits of the HTTP API, shared by the server and its clients.
 //!
-//! Everything here is serde types, limits and their parsing; no async, no HTTP library, no
-//! consensus library, and it builds for wasm. Compatibility: fields may be added, never renamed or
-//! given another meaning; readers ignore fields they do not know.
+//! This crate must build for wasm, so it uses no async runtime, HTTP library or consensus library.
+//! For compatibility, fields may be added, but never renamed or given another meaning. Readers
+//! ignore unknown fields.
 
 pub mod api;
 pub mod limits;

@@ -1,4 +1,4 @@
-//! Every public limit, in one place. Bytes unless the name says otherwise.
+//! Every public limit, in one place. Sizes are in bytes.
 
 /// Longest key.
 pub const KEY_BYTES: usize = 1_024;
@@ -6,17 +6,17 @@ pub const KEY_BYTES: usize = 1_024;
 pub const VALUE_BYTES: usize = 1 << 20;
 /// Largest request body.
 pub const BODY_BYTES: usize = 8 << 20;
-/// Keys in one `POST /key` body, operations in one transaction.
+/// Maximum number of keys in one `POST /key`, and of operations or conditions in one transaction.
 pub const OPS_PER_REQUEST: usize = 128;
-/// Total size of the values that one transaction returns.
+/// Maximum total size of the values that one transaction returns.
 pub const TXN_RESULT_BYTES: usize = 8 << 20;
-/// Keys that one recursive delete removes.
+/// Maximum number of keys in one recursive delete.
 pub const RECURSIVE_DELETE_KEYS: usize = 10_000;
-/// Entries of one listing page.
+/// Maximum number of entries in one listing page.
 pub const PAGE_ENTRIES: usize = 1_000;
 /// Entries per listing page when the request has no `limit`.
 pub const PAGE_ENTRIES_DEFAULT: usize = 100;
-/// Highest count shown for a folder of a listing.
+/// A listing stops counting the keys in a folder at this number.
 pub const FOLDER_COUNT: u64 = 10_000;
 /// Longest client label (`Conclave-Client`).
 pub const CLIENT_LABEL_BYTES: usize = 64;
@@ -28,13 +28,13 @@ pub const CONTENT_TYPE_BYTES: usize = 255;
 pub const NODE_NAME_BYTES: usize = 128;
 /// Longest wait that a read may ask for (`?wait=`), milliseconds.
 pub const READ_WAIT_MS: u64 = 30_000;
-/// Voters in a cluster; further members stay learners.
+/// Maximum number of voters in a cluster; further members stay learners.
 pub const VOTERS: usize = 7;
 /// Longest lock name.
 pub const LOCK_NAME_BYTES: usize = 256;
 /// Longest name of a lock owner.
 pub const LOCK_OWNER_BYTES: usize = 256;
-/// Waiters per lock.
+/// Maximum number of waiters per lock.
 pub const LOCK_WAITERS: usize = 1_000;
 /// Shortest and longest TTL of a lock session, milliseconds.
 pub const LOCK_TTL_MS: std::ops::RangeInclusive<u64> = 500..=60 * 60 * 1_000;
@@ -42,7 +42,7 @@ pub const LOCK_TTL_MS: std::ops::RangeInclusive<u64> = 500..=60 * 60 * 1_000;
 pub const LOCK_WAIT_MS: u64 = 60 * 60 * 1_000;
 /// Shortest and longest TTL of a key, milliseconds.
 pub const KEY_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=365 * 24 * 60 * 60 * 1_000;
-/// Lock sessions that one command renews.
+/// Maximum number of lock sessions that one Raft command renews.
 pub const CLAIMS_PER_RENEWAL: usize = 1_000;
-/// Keys and lock sessions that one command expires.
+/// Maximum number of keys and lock sessions that one Raft command expires.
 pub const EXPIRIES_PER_TICK: usize = 1_000;

@@ -7,16 +7,18 @@ use serde::{Deserialize, Serialize};
 
 /// How fresh a read must be.
 ///
-/// Linearizability and the read index: Ongaro's dissertation §6.4.
+/// See Ongaro's Raft dissertation, §6.4, for linearizable reads and the read index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReadLevel {
-    /// Reads the serving node's local state, even without a leader. The response headers give its maximum age.
+    /// Reads the serving node's local state, even without a leader. The response headers give its
+    /// maximum age.
     Stale,
     /// Reads the leader's state under a valid lease. The result is at most one lease old.
     #[default]
     Default,
-    /// Linearizable: waits for a quorum round that started after the request arrived, then for the log to be applied.
+    /// Linearizable: waits for a quorum round that started after the request arrived, then for the
+    /// log to be applied.
     Consistent,
 }
 

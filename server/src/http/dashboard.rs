@@ -1,8 +1,9 @@
 //! The dashboard's files under `/ui/`, embedded in the program.
 //!
-//! Files with a hash in their name are cached forever; others are revalidated. A missing file is a 404, but a path
-//! without an extension is a dashboard route and gets `index.html`. Nothing is compressed at run time. The content
-//! security policy allows only the embedded scripts, and connections only to this node and the other members.
+//! Files with a hash in their name are cached forever; others are revalidated. A missing file is a
+//! 404, but a path without an extension is a dashboard route and gets `index.html`. Nothing is
+//! compressed at run time. The content security policy allows only the embedded scripts, and
+//! connections only to this node and the other members.
 
 use std::future::{Ready, ready};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -28,7 +29,7 @@ use super::edge::Edge;
 use super::error::Failure;
 use super::headers::names_tag;
 
-/// Build of the embedded dashboard: a digest of its files.
+/// Identifies the embedded dashboard build: a digest of its files.
 pub(crate) const UI_BUILD: &str = EMBEDDED.build;
 
 const PREFIX: &str = "/ui/";
@@ -37,7 +38,8 @@ const FOREVER: &str = "public, max-age=31536000, immutable";
 const REVALIDATE: &str = "no-cache";
 const BROTLI: &str = "br";
 const GZIP: &str = "gzip";
-/// Size limit for member addresses in the policy. The page cannot connect to members beyond it.
+/// Size limit for the member addresses in the content security policy (CSP). The dashboard cannot
+/// connect to members whose addresses do not fit.
 const MEMBER_BYTES: usize = 4 << 10;
 const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
 
@@ -68,7 +70,7 @@ struct Asset {
 
 #[expect(
     clippy::needless_pass_by_value,
-    reason = "axum hands a handler its own values"
+    reason = "axum passes extractors by value"
 )]
 pub(crate) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> Ready<Response> {
     let members = edge
@@ -95,8 +97,8 @@ fn sources<'a>(scheme: &str, addresses: impl Iterator<Item = &'a str>) -> String
     sources
 }
 
-/// Returns whether `host:port` is valid in a policy. The grammar has no IPv6 addresses, and member addresses are
-/// untrusted input.
+/// Returns whether `host:port` is a valid CSP source. Member addresses are untrusted input, and the
+/// CSP grammar does not allow IPv6 addresses.
 fn is_source(address: &str) -> bool {
     let Some((host, port)) = address.rsplit_once(':') else {
         return false;
@@ -110,8 +112,8 @@ fn is_source(address: &str) -> bool {
 }
 
 impl Embedded {
-    /// Serves a path below `/ui`. The router strips the body for HEAD. `members` are the other origins that the page
-    /// may connect to.
+    /// Serves a path below `/ui`. The router strips the body for HEAD. `members` are the other
+    /// origins that the page may connect to.
     fn answer(&self, path: &str, headers: &HeaderMap, members: &str) -> Response {
         let mut response = if let Some(name) = path.strip_prefix(PREFIX) {
             self.file_or_page(name, headers, members)
@@ -146,7 +148,7 @@ impl Embedded {
         self.files.get(index)
     }
 
-    /// Adds the headers that every response below `/ui` carries.
+    /// Adds the security headers that every response below `/ui` carries.
     fn guard(&self, headers: &mut HeaderMap, members: &str) {
         let policy = format!(
             "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'{}; style-src 'self'; \
@@ -204,8 +206,8 @@ impl Asset {
         response
     }
 
-    /// Returns the version for the entity tag. A page's version covers its policy, so a membership change invalidates
-    /// the cached page.
+    /// Returns the version for the entity tag. For HTML it includes a hash of the member addresses,
+    /// so a membership change invalidates the cached page and its CSP.
     fn version(&self, members: &str) -> String {
         if members.is_empty() || !self.name.ends_with(".html") {
             return self.tag.to_owned();
@@ -265,8 +267,8 @@ fn accepts(headers: &HeaderMap, encoding: &str) -> bool {
     any
 }
 
-/// Returns whether a name contains a content hash: `name-0123456789abcdef.css`, optionally with `_bg` after the hash.
-/// Fonts count too, because their names contain a version.
+/// Returns whether a name contains a content hash: `name-0123456789abcdef.css`, optionally with
+/// `_bg` after the hash. Fonts count too, because their names contain a version.
 fn is_hashed(name: &str) -> bool {
     if name.ends_with(".woff2") {
         return true;
@@ -286,7 +288,7 @@ fn is_hashed(name: &str) -> bool {
     digest.len() == 16 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Browsers refuse to compile a stream of any type but `application/wasm`.
+/// Returns a file's media type. Browsers stream-compile Wasm only if it is `application/wasm`.
 fn content_type(name: &str) -> &'static str {
     match name.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
@@ -475,7 +477,7 @@ mod tests {
         let one = sources("http", ["n1:1"].into_iter());
         assert_eq!(page(&one, tag).status(), StatusCode::OK);
         let file = BUILT.answer(WASM, &HeaderMap::new(), &two);
-        assert_eq!(header(&file, ETAG), "\"aa\"", "its name has its digest");
+        assert_eq!(header(&file, ETAG), "\"aa\"", "same tag for any members");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! State shared by all handlers, including the node's life cycle.
+//! `Edge`: the state shared by all HTTP handlers, and their only access to the node.
 //!
-//! HTTP is served as soon as the listener is bound. Before [`Edge::attach`], requests that need the node fail with
-//! `starting`. After [`Edge::drain`], new writes fail with `draining`.
+//! HTTP is served as soon as the listener is bound. Before [`Edge::attach`], requests that need the
+//! node fail with `starting`. After [`Edge::drain`], new writes fail with `draining`.
 
 mod guarded;
 
@@ -51,7 +51,7 @@ struct EdgeInner {
     /// The advertised HTTP address, `host:port`.
     http_address: String,
     node: ArcSwapOption<Node>,
-    /// Wakes streams that wait for the node.
+    /// Wakes the streams that wait for the node to be attached.
     attached: Notify,
     starting: ArcSwap<String>,
     /// Cancelled to end the streams when the node is detached.
@@ -128,7 +128,7 @@ impl Edge {
         self.shared.waiting.store(reason.map(Arc::new));
     }
 
-    /// Lets requests move this node to another cluster.
+    /// Sets the channel that receives requests to move this node to another cluster.
     pub fn set_mover(&self, mover: mpsc::Sender<Move>) {
         self.shared.mover.store(Some(Arc::new(mover)));
     }
@@ -187,7 +187,8 @@ impl Edge {
         self.shared.attached.notify_waiters();
     }
 
-    /// Makes the node not ready and refuses new writes; reads and running requests continue, streams end.
+    /// Begins the shutdown: `/readyz` fails, new writes are refused and streams end. Reads and
+    /// running requests continue.
     pub fn drain(&self) {
         self.shared.draining.cancel();
     }
@@ -219,7 +220,7 @@ impl Edge {
             .ok_or_else(|| ServiceError::Starting(self.shared.starting.load().to_string()))
     }
 
-    /// Waits until there is a node. Cancel safe.
+    /// Waits until a node is attached. Cancel safe.
     async fn attached(&self) -> Arc<Node> {
         loop {
             let next = self.shared.attached.notified();
@@ -240,7 +241,8 @@ impl Edge {
         Ok(self.unchecked_node()?.status())
     }
 
-    /// Returns how far the multi-master keys are replicated, for response headers.
+    /// Returns the two numbers of `Conclave-Peers`: the members whose multi-master changes this
+    /// node is up to date with, and all other members.
     pub(crate) fn multi_peers(&self) -> (usize, usize) {
         let status = self
             .shared
@@ -283,7 +285,8 @@ impl Edge {
         &self.shared.pins
     }
 
-    /// Releases idle listing pins. The server calls this every few seconds. Blocks.
+    /// Releases the state views kept for abandoned paged listings. The listener calls this
+    /// periodically. Blocks.
     pub(crate) fn sweep(&self) {
         self.shared.pins.sweep(clock::now());
     }

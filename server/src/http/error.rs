@@ -1,6 +1,7 @@
 //! Error responses: `ErrorCode` → status, headers and `problem+json`.
 //!
-//! Only this module decides what a client sees of an error. The cause of a 500 is logged once and never sent.
+//! Only this module decides what a client sees of an error. The cause of a 500 is logged once and
+//! never sent.
 
 use std::borrow::Cow;
 
@@ -43,7 +44,7 @@ struct ErrorFields {
     redirect: Option<MemberAddress>,
 }
 
-/// The target of a 307 redirect; `http::service` completes it with the request's path and query.
+/// The leader's HTTP address for a 307 redirect. `http::service` adds the scheme, path and query.
 #[derive(Debug, Clone)]
 pub(crate) struct LeaderLocation(pub(crate) String);
 
@@ -89,7 +90,7 @@ impl Failure {
         self
     }
 
-    /// Adds the newer fencing token.
+    /// Adds the lock's current fencing token.
     pub(crate) fn with_token(mut self, token: Option<u64>) -> Self {
         self.more().token = token;
         self
@@ -101,7 +102,7 @@ impl Failure {
         self
     }
 
-    /// Adds the metadata of the state in which the request was refused.
+    /// Adds the revision, leader and other metadata as of the refusal.
     pub(crate) fn with_meta(mut self, meta: AnswerMeta) -> Self {
         let more = self.more();
         more.request_id.clone_from(&meta.request_id);

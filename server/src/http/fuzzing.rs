@@ -1,5 +1,5 @@
-//! Checks arbitrary client input: nothing may panic, and every error must be `problem+json`. Used by [`crate::fuzzing`]
-//! and the random-input tests.
+//! Checks arbitrary client input: nothing may panic, and every error must be `problem+json`. Used
+//! by [`crate::fuzzing`] and the random-input tests.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use super::request::{conditions, extract, form, json};
 use super::{Edge, HttpOptions, RequestService, service};
 use crate::node::listing::Cursor;
 
-/// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the body.
+/// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the
+/// body.
 struct FuzzRequest {
     method: Method,
     uri: Uri,

@@ -41,14 +41,14 @@ const ETAG: HeaderName = http::header::ETAG;
 /// Upper bound on the number of headers in one shared buffer.
 const SLOTS: usize = 16;
 
-/// Sets the headers that every response about state carries.
+/// Sets the headers common to all reads and writes of the replicated state.
 pub(crate) fn put(headers: &mut HeaderMap, meta: &AnswerMeta) {
     let mut writer = HeaderWriter::new();
     write_meta(&mut writer, headers, meta);
     writer.finish(headers);
 }
 
-/// Sets the headers of a response that shows or has written one record.
+/// As `put`, and adds one key's `ETag`, create revision and version.
 pub(crate) fn put_with_stamps(headers: &mut HeaderMap, meta: &AnswerMeta, stamps: Stamps) {
     let mut writer = HeaderWriter::new();
     write_meta(&mut writer, headers, meta);
@@ -62,8 +62,8 @@ pub(crate) fn put_with_stamps(headers: &mut HeaderMap, meta: &AnswerMeta, stamps
     writer.finish(headers);
 }
 
-/// Sets the headers for a multi-master key with `values` distinct values. This node is up to date with `covered` of the
-/// other `members`.
+/// Sets the headers for a multi-master key with `values` distinct values. This node is up to date
+/// with `covered` of the other `members`.
 pub(crate) fn put_multi(
     headers: &mut HeaderMap,
     (context, values): (&str, usize),
@@ -79,7 +79,7 @@ pub(crate) fn put_multi(
     writer.finish(headers);
 }
 
-/// Sets the request id header, for a write that failed without state headers.
+/// Sets only the request id header, for a failed write that may have no other metadata.
 pub(crate) fn put_request_id(headers: &mut HeaderMap, id: &RequestId) {
     if let Ok(value) = HeaderValue::from_str(id.as_str()) {
         headers.insert(REQUEST_ID, value);
@@ -94,13 +94,14 @@ pub(crate) fn level_of(headers: &HeaderMap) -> Option<ReadLevel> {
         .find(|level| level.as_str().as_bytes() == header_value)
 }
 
-/// Returns the strong validator of a record.
+/// Returns the strong entity tag for a key's revision.
 pub(crate) fn etag(revision: u64) -> HeaderValue {
     let text = format!("\"{revision}\"");
     HeaderValue::from_maybe_shared(Bytes::from(text)).unwrap_or(HeaderValue::from_static("\"0\""))
 }
 
-/// Returns whether a header contains an entity tag or `*`. Weak tags match too, since a tag identifies one revision.
+/// Returns whether the header `name` contains `tag` or `*`. Weak tags match too, because a tag
+/// identifies exactly one version of the content.
 pub(crate) fn names_tag(headers: &HeaderMap, name: &HeaderName, tag: &str) -> bool {
     let values = headers.get_all(name).iter();
     values
@@ -130,7 +131,7 @@ fn write_meta(writer: &mut HeaderWriter, headers: &mut HeaderMap, meta: &AnswerM
         writer.text(LEADER, leader);
     }
     if let Some(age) = meta.last_contact {
-        // Rounded up: it is an upper bound.
+        // Round up, because the header is an upper bound on the age of the data.
         let ms = age.as_micros().div_ceil(1_000);
         writer.number(LAST_CONTACT, u64::try_from(ms).unwrap_or(u64::MAX));
     }
@@ -220,7 +221,7 @@ impl HeaderWriter {
     fn finish(self, headers: &mut HeaderMap) {
         let buffer = self.buffer.freeze();
         for (name, range) in self.slots.into_iter().flatten() {
-            // A name with control characters cannot be a header; it is then left out.
+            // Skip invalid header values, such as a node name with control characters.
             if let Ok(value) = HeaderValue::from_maybe_shared(buffer.slice(range)) {
                 headers.insert(name, value);
             }
@@ -228,7 +229,7 @@ impl HeaderWriter {
     }
 }
 
-/// Returns the name of every header that a response about state can carry.
+/// Returns the name of every metadata header that the response to a read or write can carry.
 #[cfg(test)]
 pub(crate) fn every_name() -> Vec<HeaderName> {
     let mut headers = HeaderMap::new();

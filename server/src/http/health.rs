@@ -16,12 +16,13 @@ use super::request::params::Params;
 use super::wire;
 use crate::metrics::CONTENT_TYPE;
 
-/// 200 as long as the process can answer at all. Never needs a quorum or a node.
+/// Returns 200 whenever the process can respond, even during startup or without a quorum.
 pub(crate) async fn livez(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     answer(&edge, &uri, &[HealthCheck::passed("process")])
 }
 
-/// 200 when this node can serve every request now, or with `?level=stale` every stale read.
+/// Returns 200 when this node can serve all requests. With `?level=stale`, being able to serve
+/// `stale` reads is enough.
 pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let is_stale = read_level(&mut Params::parse(uri.query())?)? == ReadLevel::Stale;
     let mut checks = Vec::with_capacity(4);

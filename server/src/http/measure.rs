@@ -26,7 +26,7 @@ impl RequestTimer {
         }
     }
 
-    /// Counts the request under the status and the level that its response has.
+    /// Records the request's duration, labelled with the response's status and read level.
     pub(crate) fn end<B>(self, metrics: &Metrics, response: &Response<B>) {
         let labels = RequestLabels {
             route: self.route,

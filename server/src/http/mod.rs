@@ -1,7 +1,8 @@
 //! The HTTP port. Depends on axum, but not on Raft, storage or the peer protocol.
 //!
-//! A request passes `connection` (TLS, limits, timers), `service` (panics, tokens, browser checks, redirects, log) and the table in
-//! `routes`. Its handler, in `api` or `compat`, makes one call on the node.
+//! A request passes `connection` (TLS, limits, timers), `service` (panics, tokens, browser checks,
+//! redirects, log) and the table in `routes`. Its handler, in `api` or `compat`, makes one call on
+//! the node.
 
 mod access;
 mod api;

@@ -37,18 +37,20 @@ impl From<Error> for Failure {
     }
 }
 
-/// Ends the parsing of a request.
+/// Refuses leftover query parameters, with a hint about features that only `/api/keys` supports.
 pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
     let unknown = |failure: Failure| Failure::invalid(format!("{}: {ELSEWHERE}", failure.detail()));
     params.finish().map_err(unknown)
 }
 
-/// Returns this node's local copy of all keys. The caller may read only the keys that start with `prefix`.
+/// Checks the permission to read `prefix`, and returns this node's copy of all multi-master keys.
+/// The result is not filtered, so the handler must read only keys that start with `prefix`.
 pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
     Ok(edge.multi(Need::Read(prefix)).await?.state().await?)
 }
 
-/// Parses the value names in a write's `Conclave-Context`; `None` without that header.
+/// Parses `Conclave-Context` into the ids of the values that a write replaces; `None` without that
+/// header. Refuses headers that multi-master keys do not support.
 pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<ChangeId>>, Failure> {
     for name in [IF_MATCH, IF_NONE_MATCH, TTL, LOCK, IDEMPOTENCY_KEY] {
         if headers.contains_key(&name) {
@@ -66,7 +68,7 @@ pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Chang
     multi::parse(key, text.trim()).map(Some).ok_or_else(wrong)
 }
 
-/// Writes a key, or deletes it.
+/// Writes a key, or deletes it if `content` is `None`.
 pub(crate) async fn write(
     edge: &Edge,
     key: &Key,
@@ -103,12 +105,12 @@ pub(crate) fn put_headers<B>(
     response
 }
 
-/// Returns the context that names all values of a key.
+/// Returns the `Conclave-Context` with which a write replaces all of `values`.
 pub(crate) fn context_of(key: &str, values: &[Sibling]) -> String {
     multi::context(key, values.iter().map(|value| value.name))
 }
 
-/// Adds the headers for a missing key to an error response.
+/// Converts an error into a response. A `key_not_found` error also gets the multi-master headers.
 pub(crate) fn absent(edge: &Edge, failure: Failure) -> axum::response::Response {
     let is_absent = failure.code() == ErrorCode::KeyNotFound;
     let response = axum::response::IntoResponse::into_response(failure);
@@ -118,7 +120,7 @@ pub(crate) fn absent(edge: &Edge, failure: Failure) -> axum::response::Response 
     }
 }
 
-/// Responds with the raw bytes of `shown`.
+/// Responds with the raw bytes of `shown`, which is one of the key's `values`.
 pub(crate) fn raw(
     edge: &Edge,
     key: &str,

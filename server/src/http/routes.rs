@@ -1,7 +1,7 @@
 //! The route table: one row per method and path.
 //!
-//! Everything that depends on the routes is derived from it: the router, `Allow`, reserved path segments, metrics
-//! classes, CORS, permissions, the list at `/` and `/openapi.json`.
+//! Everything that depends on the routes is derived from it: the router, `Allow`, reserved path
+//! segments, metrics classes, CORS, permissions, the list at `/` and `/openapi.json`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -37,7 +37,8 @@ pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         compatibility_routes(),
         yzma_routes(),
     ];
-    // Browsers, crawlers and clients of other stores request these paths. They are never keys.
+    // Browsers, crawlers and clients of other stores request these paths, so the consens API must
+    // not treat them as keys.
     let also_reserved = [
         ("favicon.ico", Dashboard),
         ("robots.txt", Dashboard),
@@ -196,7 +197,7 @@ fn multi_master_routes() -> Vec<RouteRow> {
 fn cluster_routes() -> Vec<RouteRow> {
     vec![
         get("/api/status", api::cluster::status)
-            .about(Cluster, Needs::Status, "Show this node")
+            .about(Cluster, Needs::Status, "Show this node's status")
             .cors()
             .returns(200, json::<cluster::NodeStatus>()),
         get("/api/cluster", api::cluster::cluster)
@@ -207,7 +208,7 @@ fn cluster_routes() -> Vec<RouteRow> {
             .about(
                 Cluster,
                 Needs::Status,
-                "Show this node's addresses, also while it starts",
+                "Show this node's addresses, even during startup",
             )
             .returns(200, json::<cluster::NodeInfo>()),
         post("/api/cluster/members", api::cluster::add_member)

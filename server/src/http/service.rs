@@ -1,4 +1,5 @@
-//! Middleware for every request: panic handler, tokens, browser checks, CORS, redirect location and debug log.
+//! Middleware for every request: panic handler, tokens, browser checks, CORS, redirect location and
+//! debug log.
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -39,7 +40,7 @@ pub struct HttpService {
 /// The request service, wrapped in the panic handler.
 pub type RequestService = CatchPanic<HttpService, fn(Box<dyn Any + Send>) -> Response>;
 
-/// Returns the service that answers all HTTP requests of an open node.
+/// Returns the HTTP service of an open node (one without TLS and tokens).
 #[must_use]
 pub fn service(edge: Edge) -> RequestService {
     service_for(edge, None)
@@ -89,8 +90,9 @@ fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -
     Box::pin(answer.inspect_ok(|response| entry.finish(response)))
 }
 
-/// Answers a request. A `refusal` takes the handler's place, and gets the same CORS headers. `takes_tokens` lets the
-/// dashboards of other members send their token over this connection.
+/// Runs the browser checks and the handler. If `refusal` is set, responds with that error instead,
+/// still with CORS headers. `takes_tokens` lets other members' dashboards send a token over this
+/// connection.
 fn answer(
     edge: &Edge,
     request: Request<Body>,
@@ -174,7 +176,7 @@ fn log(method: &Method, uri: &Uri, response: &Response, start: Instant) {
 
 #[expect(
     clippy::needless_pass_by_value,
-    reason = "what catch-panic calls has this shape"
+    reason = "`CatchPanicLayer` requires this signature"
 )]
 fn on_panic(panic: Box<dyn Any + Send>) -> Response {
     let text = panic

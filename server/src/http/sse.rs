@@ -1,7 +1,7 @@
 //! Server-Sent Events (WHATWG HTML §9.2): frames, and the response that streams them.
 //!
-//! Every event has data, because browsers drop events without it. Only the last message of a revision has an id, so a
-//! resuming client gets whole revisions.
+//! Every event has data, because browsers drop events without it. Only the last message of a
+//! revision has an id, so a resuming client gets whole revisions.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -32,8 +32,8 @@ const ACCEL: HeaderName = HeaderName::from_static("x-accel-buffering");
 /// Size of one chunk passed to the connection, which buffers 16 chunks for a stalled client.
 const PIECE_BYTES: usize = 4 << 10;
 
-/// Revisions of at least this size are rendered in chunks, separately for each watcher. A prefix delete can be
-/// arbitrarily large.
+/// Revisions of at least this size are rendered in chunks, separately for each watcher. A prefix
+/// delete can be arbitrarily large.
 const LARGE_BYTES: usize = 4 << 20;
 
 /// Tells a client how long to wait before it reconnects, milliseconds.
@@ -58,8 +58,8 @@ pub(crate) fn event<T: Serialize + ?Sized>(
     out.extend_from_slice(b"\n\n");
 }
 
-/// Appends an id without data. This updates the client's resume point but fires no event (HTML, "Server-sent events",
-/// section 9.2.6).
+/// Appends an id without data. This updates the client's resume point but fires no event (HTML,
+/// "Server-sent events", section 9.2.6).
 pub(crate) fn write_resume_point(out: &mut BytesMut, id: u64) {
     write_id(out, id);
     out.extend_from_slice(b"\n");
@@ -97,7 +97,7 @@ pub(crate) fn lagged(out: &mut BytesMut, resume: u64, oldest: u64) {
 
 /// How an API renders watch events.
 pub(crate) trait EventFormat: Send + Sync + 'static {
-    /// The key under which entries cache this rendering of their changes.
+    /// The cache key of this format. Watchers with the same format share rendered changes.
     fn form(&self) -> Rendering;
 
     /// Appends one change.
@@ -107,7 +107,7 @@ pub(crate) trait EventFormat: Send + Sync + 'static {
     fn write_event(&self, out: &mut BytesMut, event: &WatchEvent);
 }
 
-/// Waits for the node, starts a watch and streams its events.
+/// Waits for the node to start, opens a watch and streams its events.
 ///
 /// # Errors
 ///
@@ -142,7 +142,8 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
                 piece = writer.next() => piece?,
                 () = edge.draining() => return None,
             };
-            // Changes are applied before they are published, so no change after a revocation passes this check.
+            // Check the token before each chunk. A revocation is applied before later changes reach
+            // watchers, so a revoked token never receives those changes.
             let is_allowed =
                 edge.authorize(Need::Status).is_ok() || mutants::is(Mutant::StreamOutlivesToken);
             is_allowed.then_some((piece, (edge, writer)))
@@ -154,12 +155,13 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
 struct SseWriter<S> {
     watch: Watch,
     shape: S,
-    /// The chunks being sent, shared with watchers of the same changes. `next` indexes them.
+    /// The chunks being sent, shared with watchers of the same changes. `next` is the index of the
+    /// first unsent chunk.
     pieces: Arc<[Bytes]>,
     next: usize,
     /// The large revision being sent.
     large: Option<LargeRevision>,
-    /// Other output, sent before any changes.
+    /// Pending output other than changes, such as heartbeats. It is sent first.
     out: BytesMut,
 }
 
@@ -190,7 +192,7 @@ impl<S: EventFormat> SseWriter<S> {
 
     fn begin(&mut self, selection: Arc<Selection>) {
         let is_large = |entry: &Arc<RingEntry>| entry.bytes() >= LARGE_BYTES;
-        // A large revision is always alone in its selection.
+        // Checking the first entry is enough: a large revision is never batched with others.
         if selection.entries().first().is_some_and(is_large) {
             let written = 0;
             self.large = Some(LargeRevision { selection, written });
@@ -221,8 +223,9 @@ impl<S: EventFormat> SseWriter<S> {
         Some(piece)
     }
 
-    /// Returns the next chunk of a large revision and the number of changes written so far, or 0 when done. Only the
-    /// last message has the id, so a client that disconnects midway gets the whole revision again.
+    /// Returns the next chunk of a large revision and the number of changes written so far, or 0
+    /// when done. Only the last message has the id, so a client that disconnects midway gets the
+    /// whole revision again.
     fn part(&self, large: &LargeRevision) -> (Bytes, usize) {
         let filter = large.selection.filter();
         let Some(entry) = large.selection.entries().first() else {
@@ -250,7 +253,8 @@ impl<S: EventFormat> SseWriter<S> {
     }
 }
 
-/// Packs whole revisions into chunks of at most [`PIECE_BYTES`]. A larger revision gets its own chunk.
+/// Packs whole revisions into chunks of at most [`PIECE_BYTES`]. A larger revision gets its own
+/// chunk.
 fn pieces(selection: &Selection, shape: &impl EventFormat) -> Vec<Bytes> {
     let mut pieces = Vec::new();
     let mut out = BytesMut::new();
@@ -274,8 +278,8 @@ fn pieces(selection: &Selection, shape: &impl EventFormat) -> Vec<Bytes> {
     pieces
 }
 
-/// Renders the changes of one revision that match a filter. If all match, the result is cached for other watchers. The
-/// last message carries the id.
+/// Renders the changes of one revision that match a filter. If all match, the result is cached for
+/// other watchers. The last message carries the id.
 fn render(entry: &RingEntry, filter: &Filter, shape: &impl EventFormat) -> Bytes {
     let write = |set: &ChangeSet, wanted: &dyn Fn(&Change) -> bool| {
         let mut out = BytesMut::new();
@@ -309,8 +313,8 @@ pub(crate) fn response(pieces: impl Stream<Item = Bytes> + Send + 'static) -> Re
     response
 }
 
-/// Returns where a client resumes: `Last-Event-ID`, which a browser sends when it reconnects, or the
-/// parameter `since`, in this order.
+/// Returns the revision after which a stream resumes. `Last-Event-ID`, which a browser sends when
+/// it reconnects, overrides the parameter `since`.
 pub(crate) fn resume_point(
     headers: &HeaderMap,
     since: Option<u64>,

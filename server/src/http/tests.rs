@@ -91,10 +91,7 @@ async fn a_starting_node_is_alive_not_ready_and_says_why() {
         raft: "h:2".to_owned(),
     });
     let here = get("/api/cluster/here").await;
-    assert_eq!(
-        here.status, 200,
-        "others learn who is there before it is up"
-    );
+    assert_eq!(here.status, 200, "a starting node must report its identity");
     let here: serde_json::Value = serde_json::from_slice(&here.body).unwrap();
     assert_eq!(
         (&here["raft"], &here["cluster_id"]),
@@ -197,7 +194,7 @@ async fn the_projects_commands_reach_the_node() {
 
 #[tokio::test]
 async fn reserved_segments_are_never_keys() {
-    // Below `/ui/` every page is the dashboard's.
+    // Skip `ui`, because the dashboard serves every path below it.
     for segment in super::routes::ROUTER
         .reserved
         .iter()
@@ -215,7 +212,7 @@ async fn reserved_segments_are_never_keys() {
                 }
                 let answer = ask(method, &target, &[], "v").await;
                 if method == "GET" && target.starts_with("/keys/") {
-                    // YzmaDB's errors have a form of their own.
+                    // The YzmaDB API has its own error format, without a code.
                     assert_eq!(answer.status, 503, "{target}");
                     continue;
                 }
@@ -433,7 +430,7 @@ async fn read_until(stream: &mut TcpStream, wanted: &str) -> String {
         }
     };
     let done = tokio::time::timeout(Duration::from_secs(10), reading).await;
-    assert!(done.is_ok(), "no `{wanted}` and no end");
+    assert!(done.is_ok(), "timed out waiting for `{wanted}`");
     text
 }
 

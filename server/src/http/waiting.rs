@@ -1,9 +1,9 @@
 //! Event streams that open before the node can serve them.
 //!
-//! A browser's `EventSource` never reconnects after a status other than 200 (HTML, "Server-sent events", processing
-//! model). So a request for `text/event-stream` gets a 200 even while the node is starting or has no leader. The stream
-//! carries comments until the real stream is ready. A later error closes it; the client then reconnects and gets the
-//! error status.
+//! A browser's `EventSource` never reconnects after a status other than 200 (HTML, "Server-sent
+//! events", processing model). So a request for `text/event-stream` gets a 200 even while the node
+//! is starting or has no leader. The stream carries comments until the real stream is ready. A
+//! later error closes it; the client then reconnects and gets the error status.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -22,15 +22,15 @@ use super::sse;
 use crate::clock;
 
 const EVENT_STREAM: &str = "text/event-stream";
-/// Longest wait for the status of a stream while a leader is known.
+/// While a leader is known, how long to wait for a possible error status before responding 200.
 const STATUS_WITHIN: Duration = Duration::from_secs(1);
 
-/// What a request for a stream gets while there is no node or no leader.
+/// How to respond to a stream request while the node is starting or has no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WaitPolicy {
-    /// An error status, after a short wait.
+    /// Wait briefly, then respond with an error status.
     Short,
-    /// An open stream.
+    /// Respond 200 at once, and send comments until the stream is ready.
     Long,
 }
 
@@ -43,8 +43,9 @@ impl WaitPolicy {
         }
     }
 
-    /// Responds with the result of `open`, or with a placeholder stream that continues with that result. With
-    /// [`Long`](Self::Long), `open` itself must wait indefinitely for a node and a leader.
+    /// Responds with the result of `open`, or with a placeholder stream that continues with that
+    /// result. With [`Long`](Self::Long), `open` itself must wait indefinitely for a node and a
+    /// leader.
     pub(crate) async fn answer(
         self,
         edge: Edge,
@@ -69,8 +70,8 @@ impl WaitPolicy {
     }
 }
 
-/// Returns whether `Accept` names event streams, alone or among other types. A range such as `*/*` names
-/// no type, and a type of quality 0 is not wanted (RFC 9110 §12.4.2, §12.5.1).
+/// Returns whether `Accept` explicitly lists `text/event-stream`. Wildcards such as `*/*` and
+/// entries with `q=0` do not count (RFC 9110 §12.4.2, §12.5.1).
 pub(crate) fn names_event_stream(headers: &HeaderMap) -> bool {
     let lines = headers.get_all(ACCEPT).iter();
     let mut types = lines
@@ -101,8 +102,8 @@ enum WaitStage {
     Over,
 }
 
-/// Sends comments until `open` completes, then its result. Stops waiting when the node stops or after
-/// [`HttpOptions::stream_wait`](super::HttpOptions::stream_wait).
+/// Sends comments until `open` completes, then its result. Stops waiting when the node stops or
+/// after [`HttpOptions::stream_wait`](super::HttpOptions::stream_wait).
 fn wait(edge: Edge, open: OpenFuture) -> impl Stream<Item = Bytes> + Send {
     let until = Instant::from_std(clock::now()) + edge.options().stream_wait;
     let parts = stream::unfold(
@@ -200,7 +201,7 @@ mod tests {
         }
     }
 
-    /// Returns the next piece that the client gets, as text; `None` at the end.
+    /// Returns the next chunk of the body as text; `None` at the end.
     async fn piece(body: &mut Body) -> Option<String> {
         let frame = body.frame().await?.unwrap();
         let bytes = frame.into_data().unwrap();

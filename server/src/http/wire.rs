@@ -33,7 +33,8 @@ pub(crate) enum ListDetail {
     KeysOnly,
 }
 
-/// Renders a record as of log time `now_ms`.
+/// Returns a record's JSON form without copying its strings. The remaining TTL is computed at
+/// `now_ms`, a time on the replicated log's clock.
 pub(crate) fn envelope_ref<'a>(
     key: &'a str,
     record: &'a Record,
@@ -60,7 +61,7 @@ pub(crate) fn envelope_ref<'a>(
     }
 }
 
-/// Returns a record's wire representation as of log time `now_ms`.
+/// As `envelope_ref`, but owns its strings and always includes the value.
 pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
     let shown = envelope_ref(key, record, ListDetail::Values, now_ms);
     Envelope {
@@ -101,8 +102,8 @@ pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
     response
 }
 
-/// Answers a read whose condition does not hold: 304 for `If-None-Match`, 412 for `If-Match` (RFC 9110 §13.2.2). `None`
-/// if the conditions hold.
+/// Answers a read whose condition does not hold: 304 for `If-None-Match`, 412 for `If-Match` (RFC
+/// 9110 §13.2.2). `None` if the conditions hold.
 pub(crate) fn unmet(
     request_headers: &HeaderMap,
     key: &str,
@@ -135,7 +136,7 @@ pub(crate) fn json_with_meta<T: Serialize + ?Sized>(
     Ok(response)
 }
 
-/// As [`json_with_meta`], with the headers of one record.
+/// As [`json_with_meta`], and adds one key's `ETag`, create revision and version.
 pub(crate) fn json_with_stamps<T: Serialize + ?Sized>(
     status: StatusCode,
     value: &T,
@@ -184,8 +185,8 @@ pub(crate) fn key_not_found(key: &str, meta: AnswerMeta) -> Failure {
     Failure::new(ErrorCode::KeyNotFound, format!("there is no key `{key}`")).with_meta(meta)
 }
 
-/// Returns an applied outcome unchanged, and converts a rejection into its error response. `subject` is the key or
-/// prefix of the write.
+/// Returns an applied outcome unchanged, and converts a rejection into its error response.
+/// `subject` is the key, prefix or lock name for the error message.
 pub(crate) fn applied(subject: &str, answer: Answer<Outcome>) -> Result<Answer<Outcome>, Failure> {
     let Answer { value, meta } = answer;
     match value {
@@ -215,7 +216,7 @@ pub(crate) fn unexpected(outcome: &Outcome) -> Failure {
         Outcome::Ticked { .. } => "ticked",
     };
     Failure::internal(&format_args!(
-        "outcome `{kind}` does not belong to the request"
+        "outcome `{kind}` does not match the request's operation"
     ))
 }
 
@@ -280,9 +281,9 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
                 .with_token(token)
                 .with_meta(meta)
         }
-        // The service has already turned this rejection into an error.
+        // Not expected here: `node::writes` converts this rejection into `NotCaughtUp`.
         Rejection::Forgotten { requested } => Failure::internal(&format_args!(
-            "a request from before log index {requested} was applied"
+            "unhandled rejection: request outcomes up to log index {requested} were evicted"
         )),
     }
 }
@@ -299,7 +300,7 @@ pub(crate) fn lock_held(
         None => format!("the lock `{name}` was held when this request was first applied"),
     };
     if let Some(session) = session {
-        // Without the session a second request would wait behind the first one.
+        // A retry without the session would queue behind the client's own first request.
         detail.push_str(&format!(
             "; you are at queue position {position}; to keep it, repeat the request with \
              \"session\": \"{session}\""
@@ -347,7 +348,7 @@ fn content_type(stored: &Arc<str>) -> HeaderValue {
     }
 }
 
-/// Content types that no browser executes in the origin that served them.
+/// Returns true for content types in which no browser runs scripts.
 fn is_inert(content_type: &str) -> bool {
     let essence = content_type.split(';').next().unwrap_or_default().trim();
     [PLAIN, BINARY, "application/json"]

@@ -10,7 +10,7 @@ use crate::state::Key;
 
 /// A node whose state may be older than this asks the leader about revocations.
 const MAX_STALE: Duration = Duration::from_secs(2);
-/// How long a request that needs no leader waits for the leader to confirm its token.
+/// Timeout for asking the leader about a revocation, in requests that also work without a leader.
 const LEADER_ANSWER: Duration = Duration::from_secs(1);
 
 impl Node {
@@ -23,8 +23,8 @@ impl Node {
             .read(|view| view.state.get(key).is_some())
     }
 
-    /// As [`Self::is_revoked_locally`], but a node that is behind asks the leader. Otherwise a new or lagging member
-    /// would forward the requests of revoked tokens.
+    /// As [`Self::is_revoked_locally`], but a node that is behind asks the leader. Otherwise a new
+    /// or lagging member would forward the requests of revoked tokens.
     ///
     /// # Errors
     ///
@@ -41,8 +41,8 @@ impl Node {
         Ok(Box::pin(self.get(&options, &key)).await?.value.is_some())
     }
 
-    /// As [`Self::is_revoked`], for requests that must work without a leader. A member that cannot reach a leader
-    /// relies on its own state.
+    /// As [`Self::is_revoked`], for requests that must work without a leader. A member that cannot
+    /// reach a leader relies on its own state.
     ///
     /// # Errors
     ///

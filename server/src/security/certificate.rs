@@ -1,6 +1,7 @@
-//! A node's own certificate, signed by the secret.
+//! A node's TLS certificate, signed by the CA in the cluster secret.
 //!
-//! It is kept in the data directory, because a browser's exception applies to one certificate only.
+//! The certificate is stored in the data directory and reused after a restart. A new certificate
+//! would invalidate the security exceptions that users have added in their browsers.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,7 +20,8 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use super::files::{self, KeyAndCertificate};
 use super::{Secret, tls};
 
-/// The name in every node's certificate. Nodes verify this name, so their addresses can change freely.
+/// The name in every node's certificate. Nodes verify this name, so their addresses can change
+/// freely.
 pub(super) const INTERNAL_NAME: &str = "conclave.internal";
 pub(super) const FILE: &str = "certificate";
 
@@ -37,7 +39,8 @@ pub fn certificate_names<'a>(hosts: impl IntoIterator<Item = &'a str>) -> BTreeS
         .collect()
 }
 
-/// Returns the parameters that all certificates share. They are valid whatever a machine's clock shows.
+/// Returns the parameters that all certificates share. The validity runs from 1970 to 4096, so a
+/// wrong clock cannot break TLS.
 pub(super) fn never_expiring(common_name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params
@@ -95,7 +98,8 @@ pub(super) fn verified(
     )
 }
 
-/// Returns the stored certificate. Issues a new one if it is missing or damaged, or if the secret or names changed.
+/// Returns the stored certificate. Issues a new one if it is missing or damaged, or if the secret
+/// or names changed.
 pub(super) fn load_or_issue(
     secret: &Secret,
     names: &BTreeSet<String>,
@@ -134,7 +138,8 @@ pub(super) fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
     }
 }
 
-/// Returns true when a data directory has a certificate, and that certificate is not valid for `host`.
+/// Returns true when a data directory has a certificate, and that certificate is not valid for
+/// `host`.
 #[must_use]
 pub fn missing_from_certificate(directory: &Path, host: &str) -> bool {
     let pair =

@@ -19,12 +19,13 @@ use super::{Secret, TokenText};
 pub struct Credentials {
     pub token: TokenText,
     config: Arc<ClientConfig>,
-    /// Where the CA comes from, for the error message about a node with another secret.
+    /// Describes where the CA came from, for the error shown when a node has a different secret.
     source: String,
 }
 
 impl Credentials {
-    /// Returns credentials that allow everything. `holder` names the node or file that has the secret.
+    /// Returns credentials that allow everything. `holder` names the node or file that has the
+    /// secret, for error messages.
     #[must_use]
     pub fn root(secret: &Secret, holder: &str) -> Self {
         let roots = tls::trusting([secret.certificate().clone()]);

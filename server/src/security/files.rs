@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-/// Large enough for a system's bundle of CA certificates.
+/// Size limit for these files, large enough for a system's bundle of CA certificates.
 const FILE_BYTES: u64 = 1 << 20;
 
 pub(super) fn invalid(reason: &str) -> io::Error {
@@ -33,7 +33,7 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
         .collect())
 }
 
-/// Creates a file that only its owner can read, durably. Fails if the file exists.
+/// Creates and syncs a file that only its owner can read. Fails if the file exists.
 pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::options()
         .write(true)
@@ -60,7 +60,8 @@ fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(absolute.parent().unwrap_or(&absolute))?.sync_all()
 }
 
-/// Group access does not count: Kubernetes grants access to a mounted Secret through the group.
+/// Returns true if every user can read the file. Group access is tolerated, because Kubernetes uses
+/// it for mounted Secrets.
 pub(super) fn is_world_readable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o004 != 0)
 }
@@ -73,7 +74,7 @@ pub(super) struct KeyAndCertificate {
 }
 
 impl KeyAndCertificate {
-    /// The parser's own errors are dropped, because they can quote the file.
+    /// Parses PEM text. The parser's error messages are replaced, because they could quote the key.
     pub(super) fn from_pem(text: &str) -> io::Result<Self> {
         Ok(Self {
             certificate: CertificateDer::from_pem_slice(text.as_bytes())

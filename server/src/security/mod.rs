@@ -1,8 +1,8 @@
 //! The cluster secret and everything derived from it: node certificates, TLS and access tokens.
 //!
-//! The secret is a certificate authority. Each node signs its own certificate with it, and tokens are signed with a key
-//! derived from it, so nothing about security is replicated except the revoked token names. This module does not depend
-//! on HTTP, Raft or the state.
+//! The secret is a certificate authority. Each node signs its own certificate with it, and tokens
+//! are signed with a key derived from it, so nothing about security is replicated except the
+//! revoked token names. This module does not depend on HTTP, Raft or the state.
 
 mod certificate;
 mod credentials;

@@ -1,6 +1,7 @@
 //! The cluster secret: a PEM file with a CA certificate and its private key.
 //!
-//! The certificate is stored and never made again, because Firefox refuses two different certificates for one CA.
+//! The CA certificate is stored instead of being regenerated from the key, because Firefox refuses
+//! two different certificates for one CA.
 
 use std::path::Path;
 use std::{fmt, fs, io};
@@ -17,7 +18,7 @@ use super::token::TokenKey;
 /// The name of the secret's file in a data directory.
 pub const SECRET_FILE: &str = "secret";
 
-/// Whoever has the secret can run a node of the cluster and create tokens.
+/// The cluster's certificate authority. Whoever has it can run a node and create tokens.
 pub struct Secret {
     id: String,
     pair: KeyAndCertificate,
@@ -65,19 +66,22 @@ impl Secret {
             id,
             pair,
         };
-        // Signing and verifying one certificate proves that the key and the CA certificate belong together.
+        // Signing and verifying one certificate proves that the key and the CA certificate belong
+        // together.
         certificate::issue(&secret, &certificate::certificate_names([])).map_err(|_error| {
             invalid("the file is damaged, or was not made by conclave secret create")
         })?;
         Ok(secret)
     }
 
-    /// Returns the secret that a node must use: the one in `file`, else the one in its data directory. Problems that
-    /// do not prevent the start are added to `warnings`. Nothing is written.
+    /// Returns the secret that a node must use: the one in `file`, else the one in its data
+    /// directory. Problems that do not prevent the start are added to `warnings`. Nothing is
+    /// written.
     ///
     /// # Errors
     ///
-    /// A secret is configured or stored, but none is usable. The node must not start as an open node then.
+    /// A secret is configured or was used before, but none can be read. The node must then refuse
+    /// to start, instead of running unsecured.
     pub fn find(
         file: Option<&Path>,
         directory: Option<&Path>,
@@ -114,13 +118,14 @@ impl Secret {
                 Err(error) => problems.push(format!("cannot read the secret `{shown}`: {error}")),
             }
         }
-        // Only a secured node has a certificate, so its secret was lost.
+        // Only secured nodes have a certificate, so a certificate without a secret means that the
+        // secret was lost.
         if let Some(path) = directory
             .map(|directory| directory.join(certificate::FILE))
             .filter(|path| stored.is_none() && path.exists())
         {
             problems.push(format!(
-                "this node was secured, but its secret is missing: start with -secret FILE, or delete `{}` to open the node",
+                "this node was secured, but its secret is missing: start with -secret FILE, or delete `{}` to run it without TLS and tokens",
                 path.display()
             ));
         }
@@ -139,7 +144,8 @@ impl Secret {
         files::create_private(path, self.pair.to_pem().as_bytes())
     }
 
-    /// Stores the secret in a data directory. A different secret that was there is kept as `secret.old`.
+    /// Stores the secret in a data directory. A different secret that was there is kept as
+    /// `secret.old`.
     ///
     /// # Errors
     ///
@@ -149,7 +155,8 @@ impl Secret {
         if Self::read(&path).is_ok_and(|stored| stored.pair == self.pair) {
             return Ok(());
         }
-        // The old secret is copied, not renamed: after a crash, a directory without a secret would start open.
+        // Copy the old secret instead of renaming it. A crash after a rename would leave no secret
+        // in the directory, and the node could restart unsecured.
         match fs::read(&path) {
             Ok(old) => {
                 let kept = path.with_extension("old");
@@ -197,7 +204,8 @@ fn id_of(key: &KeyPair) -> String {
         .collect()
 }
 
-/// Describes the CA certificate. Existing secrets sign with these parameters too, so the name must never change.
+/// Returns the parameters of the CA certificate. The format of the common name must never change:
+/// it becomes the issuer of node certificates, and must match existing CA certificates.
 fn authority(id: &str) -> CertificateParams {
     let mut params = certificate::never_expiring(&format!("conclave {id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

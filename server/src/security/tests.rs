@@ -16,7 +16,8 @@ fn claims(allow: Vec<Permission>) -> TokenClaims {
     }
 }
 
-/// Tokens never expire, so their format must not change. The expected text was computed with Python's `hmac`.
+/// A token can be valid forever, so the format must not change. The expected text was computed with
+/// Python's `hmac`.
 #[test]
 fn the_token_format_is_stable() {
     let token = TokenKey::derive(b"key")

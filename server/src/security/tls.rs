@@ -1,4 +1,5 @@
-//! TLS on both ports of a secured node: mutual TLS 1.3 between nodes, and TLS 1.2 or 1.3 for clients.
+//! TLS on both ports of a secured node: mutual TLS 1.3 between nodes, and TLS 1.2 or 1.3 for
+//! clients.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -27,16 +28,18 @@ use super::{Credentials, Secret, TokenKey};
 /// The ALPN protocol names of the two ports.
 pub(super) const HTTP: &[u8] = b"http/1.1";
 const PEER: &[u8] = b"conclave";
-/// Maximum number of different warnings of one kind. Anybody who reaches a port can cause them.
+/// Maximum number of distinct warnings logged per kind. Without a limit, anybody who can reach a
+/// port could flood the log.
 const WARNINGS: usize = 16;
 
-/// Why a secured node refuses a node without a secret.
-pub const NEEDS_SECRET: &str = "its cluster has a secret: copy the file secret of a member's data directory, and start with -secret";
+/// The error shown to a node without a secret when it contacts a secured node.
+pub const NEEDS_SECRET: &str = "its cluster has a secret: copy the file `secret` from a member's data directory, and start with -secret";
 
-/// A plain (`Left`) or encrypted (`Right`) stream. TLS buffers its output, so every write needs a flush.
+/// A plain (`Left`) or encrypted (`Right`) stream. TLS buffers its output, so every write needs a
+/// flush.
 pub type MaybeTls<S> = Either<S, Box<TlsStream<S>>>;
 
-/// Returns the socket below a stream.
+/// Returns the underlying TCP socket.
 #[must_use]
 pub fn socket_of(stream: &MaybeTls<TcpStream>) -> &TcpStream {
     match stream {
@@ -100,7 +103,7 @@ impl NodeSecurity {
         let mut https = server(rustls::ALL_VERSIONS)?
             .with_no_client_auth()
             .with_cert_resolver(own.clone());
-        // `curl --http1.0` offers only the second name.
+        // `curl --http1.0` offers only `http/1.0` in ALPN.
         https.alpn_protocols = vec![HTTP.to_vec(), b"http/1.0".to_vec()];
 
         let members =
@@ -110,7 +113,8 @@ impl NodeSecurity {
             .with_client_cert_verifier(members.build().map_err(io::Error::other)?)
             .with_cert_resolver(own.clone());
         peer_server.alpn_protocols = vec![PEER.to_vec()];
-        // All nodes have the same TLS name, so a session ticket would often be offered to the wrong node.
+        // Disable session resumption. All nodes have the same TLS name, so a ticket would often be
+        // offered to the wrong node.
         peer_server.send_tls13_tickets = 0;
 
         let mut peer_client = client(roots).with_client_cert_resolver(own);
@@ -208,7 +212,7 @@ impl NodeSecurity {
     }
 }
 
-/// The warnings that are already in the log.
+/// Remembers warnings, so that each is logged only once.
 #[derive(Default)]
 struct LoggedOnce(Mutex<BTreeSet<String>>);
 
@@ -273,7 +277,8 @@ pub(super) async fn connect(
     Err(io::Error::other(SecretMismatch(text)))
 }
 
-/// Returns true when a handshake failed because the other node has another secret or none. A retry cannot help.
+/// Returns true when a handshake failed because the other node has another secret or none. A retry
+/// cannot help.
 #[must_use]
 pub fn is_secret_mismatch(error: &io::Error) -> bool {
     error
@@ -281,7 +286,8 @@ pub fn is_secret_mismatch(error: &io::Error) -> bool {
         .is_some_and(|cause| cause.is::<SecretMismatch>())
 }
 
-/// Returns true when a handshake failed because it reached the Raft port instead of the HTTP port, or the reverse.
+/// Returns true when a handshake failed because it reached the Raft port instead of the HTTP port,
+/// or the reverse.
 #[must_use]
 pub fn is_other_protocol(error: &io::Error) -> bool {
     tls_error(error)

@@ -1,4 +1,5 @@
-//! Signs and verifies access tokens. Tokens are not stored, so any node can verify one without a leader.
+//! Signs and verifies access tokens. Tokens are not stored, so any node can verify one without a
+//! leader.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use subtle::ConstantTimeEq as _;
 const TOKEN_BYTES: usize = 4 << 10;
 const NAME_BYTES: usize = 32;
 const PERMISSIONS: usize = 32;
-/// The name under which nodes and tools use the secret. It cannot be revoked, so an operator is never locked out.
+/// The token name used by nodes and tools that have the secret. It cannot be revoked, so an
+/// operator is never locked out.
 const ROOT: &str = "root";
 
 /// Checks a token name that a user chose.
@@ -27,11 +29,12 @@ pub fn token_name(name: &str) -> Result<String, &'static str> {
     }
     match (1..=NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed) {
         true => Ok(name.to_owned()),
-        false => Err("a token name has 1 to 32 of the characters a-z 0-9 . - _"),
+        false => Err("a token name must be 1 to 32 characters from a-z 0-9 . - _"),
     }
 }
 
-/// Returns the key whose existence revokes all tokens of a name.
+/// Returns the key that marks a token name as revoked. While it exists, all tokens with that name
+/// are refused.
 #[must_use]
 pub fn revocation_key(name: &str) -> String {
     format!("{ADMIN_KEYS}revoked/{name}")
@@ -113,7 +116,7 @@ impl TokenKey {
             .expect("the root token is within the limits")
     }
 
-    /// Checks the signature before anything is parsed.
+    /// Verifies and decodes a token. The signature is checked before the claims are parsed.
     pub(super) fn verify(&self, text: &str) -> Result<VerifiedToken, &'static str> {
         const MALFORMED: &str =
             "the token is invalid: it is incomplete, or was not made by conclave token create";
@@ -156,7 +159,7 @@ impl TokenCache {
         key: &TokenKey,
         text: &str,
     ) -> Result<Arc<VerifiedToken>, &'static str> {
-        // The comparison takes constant time, because clients behind a proxy share connections.
+        // Compare in constant time: behind a proxy, the cached token may belong to another client.
         if let Some((last, token)) = &self.0
             && bool::from(last.0.as_bytes().ct_eq(text.as_bytes()))
         {

@@ -1,6 +1,7 @@
 //! The contents of an access token, and what its permissions allow.
 //!
-//! A token is `conclave_` BASE64URL([`TokenClaims`] as JSON) `.` BASE64URL(signature), without padding.
+//! A token is `conclave_` BASE64URL([`TokenClaims`] as JSON) `.` BASE64URL(signature), without
+//! padding.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +13,7 @@ pub const TOKEN_PREFIX: &str = "conclave_";
 /// Only `admin` may change keys with this prefix.
 pub const ADMIN_KEYS: &str = "conclave/";
 
-/// One entry of a token. An empty prefix matches every name.
+/// One permission granted by a token. An empty prefix matches every key or lock name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Permission<S = String> {
     /// Read metrics and the status of the cluster. Every token has this permission.
@@ -83,7 +84,8 @@ impl<'de> Deserialize<'de> for Permission {
     }
 }
 
-/// The signed part of a token. An unknown field makes a token invalid, because it could be a restriction.
+/// The signed part of a token. An unknown field makes a token invalid, because it could be a
+/// restriction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenClaims {
@@ -95,7 +97,8 @@ pub struct TokenClaims {
 }
 
 impl TokenClaims {
-    /// Returns true when one of the token's entries includes `needed`. The rule for [`ADMIN_KEYS`] is not applied here.
+    /// Returns true when one of the token's permissions covers `needed`. The caller must separately
+    /// require `admin` for writes below [`ADMIN_KEYS`].
     #[must_use]
     pub fn allows(&self, needed: Permission<&str>) -> bool {
         needed == Permission::Status || self.allow.iter().any(|entry| entry.includes(needed))

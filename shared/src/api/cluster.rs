@@ -52,19 +52,20 @@ pub struct MemberAddress {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FollowerProgress {
     pub node: String,
-    /// Raft id; 0 from a node of an earlier version.
+    /// Raft id; 0 if the reporting node runs an older version without this field.
     #[serde(default)]
     pub id: u64,
     /// Last log index known to be on the follower's disk.
     pub match_index: u64,
     /// Time since the follower's last response; null if it has never responded to this leader.
     pub last_ack_ms: Option<u64>,
-    /// Time without a response from the follower, counted from its last response or from this leader's election.
+    /// Time without a response from the follower, counted from its last response or from this
+    /// leader's election.
     #[serde(default)]
     pub silent_ms: u64,
-    /// True if the follower lags by 1,000 entries or 1 MiB, and by more than was written in the last second. Also true
-    /// if it lags and has received no entries for 10 s. A voter that is behind is not healthy, and a learner that is
-    /// behind is not promoted.
+    /// True if the follower lags by 1,000 entries or 1 MiB, and by more than was written in the
+    /// last second. Also true if it lags and has received no entries for 10 s. A voter that is
+    /// behind is not healthy, and a learner that is behind is not promoted.
     #[serde(default)]
     pub behind: bool,
 }
@@ -130,19 +131,19 @@ pub struct NodeStatus {
     pub commit_index: u64,
     pub applied_index: u64,
     pub snapshot_index: u64,
-    /// Last log index that is no longer in the log; the snapshot covers it.
+    /// Index of the last entry that was compacted out of the log; the snapshot covers it.
     pub purged_index: u64,
     /// Revision of the applied state.
     pub revision: u64,
-    /// First revision of the kept history; null while no history is kept.
+    /// Oldest revision in the retained history. This version never reports null.
     pub oldest_revision: Option<u64>,
-    /// First revision of the kept request outcomes; null while none are kept.
+    /// Log index of the oldest write outcome retained for detecting retries; null if there is none.
     pub oldest_outcome: Option<u64>,
     pub state_hash: StateHash,
-    /// On a leader: time since the start of the last round that a quorum acknowledged.
+    /// On a leader: time since it sent the latest heartbeat round that a quorum acknowledged.
     pub quorum_ack_age_ms: Option<u64>,
-    /// On a leader: how long commits have been stalled although a majority responds to heartbeats. Null unless stalled
-    /// for at least 3 s. The network may be dropping large messages.
+    /// On a leader: how long commits have been stalled although a majority responds to heartbeats.
+    /// Null unless stalled for at least 3 s. The network may be dropping large messages.
     #[serde(default)]
     pub commit_stalled_ms: Option<u64>,
     /// On a follower: time since the last contact with the leader.
@@ -150,8 +151,8 @@ pub struct NodeStatus {
     /// Replication progress of each follower. Empty unless this node is the leader.
     pub followers: Vec<FollowerProgress>,
     pub members: Vec<MemberAddress>,
-    /// True during joint consensus: a membership change is in progress and needs majorities of both the old and the new
-    /// voters (Raft, section 6).
+    /// True during joint consensus: a membership change is in progress and needs majorities of both
+    /// the old and the new voters (Raft, section 6).
     #[serde(default)]
     pub joint: bool,
     /// Nodes of other clusters that tried to connect to this node, newest first.
@@ -160,11 +161,11 @@ pub struct NodeStatus {
     pub watchers: u64,
     pub locks: u64,
     pub keys: u64,
-    /// Bytes of all keys and values.
+    /// Total size of all keys and values, in bytes.
     pub bytes: u64,
     pub uptime_ms: u64,
     pub version: String,
-    /// Build of the dashboard that this node serves; `none` without one.
+    /// Build id of the dashboard that this node serves; `none` if it has no dashboard.
     pub ui_build: String,
     /// True if the node was started with `-read-only` and refuses writes from its clients.
     #[serde(default)]
@@ -175,13 +176,14 @@ pub struct NodeStatus {
     /// The disk of the data directory; null if the node writes nothing to disk.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
-    /// Whether the node requires TLS and tokens. Null for older versions, which are always open.
+    /// Whether the node requires TLS and tokens. Null for older versions, which support neither.
     #[serde(default)]
     pub security: Option<super::access::SecurityMode>,
-    /// The public ID of the node's secret; null on an open node.
+    /// The public ID of the node's secret; null if the node has no secret.
     #[serde(default)]
     pub secret_id: Option<String>,
-    /// True for an open node that other machines can reach, unless it was started with `-insecure`.
+    /// True if the node has no secret, is reachable from other machines, and was started without
+    /// `-insecure`.
     #[serde(default)]
     pub exposed: bool,
     /// This node's wall clock, milliseconds since 1970.
@@ -189,7 +191,8 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// Returns true for a leader that a majority acknowledged within 20 round trips (one lease plus a late heartbeat).
+    /// Returns true for a leader that a majority acknowledged within 20 round trips (one lease plus
+    /// a late heartbeat).
     #[must_use]
     pub fn has_quorum(&self) -> bool {
         let limit_ms = self.round_trip_ms.max(50).saturating_mul(20);
@@ -227,7 +230,8 @@ pub struct QuorumStatus {
 #[serde(rename_all = "lowercase")]
 pub enum MemberState {
     Ok,
-    /// Reachable, but far behind in the log or not receiving entries: see [`FollowerProgress::behind`].
+    /// Reachable, but far behind in the log or not receiving entries: see
+    /// [`FollowerProgress::behind`].
     Behind,
     /// Did not respond to this status request.
     Unreachable,
@@ -246,7 +250,7 @@ pub struct MemberStatus {
     pub reachable: bool,
     pub state: MemberState,
     pub status: Option<NodeStatus>,
-    /// Why there is no status.
+    /// Why `status` is null.
     pub error: Option<String>,
     /// Time since this node's last contact with the member; null if there was none.
     pub last_heard_ms: Option<u64>,

@@ -25,7 +25,7 @@ pub struct RaftdbJoin {
     pub http: String,
 }
 
-/// Every response of this API. `Status` is `ok` or `error`.
+/// The envelope of every response of the `YzmaDB` API. `Status` is `ok` or `error`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "PascalCase")]

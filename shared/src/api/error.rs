@@ -26,7 +26,7 @@ pub enum ErrorScope {
     Token,
     /// Every route that takes a body.
     Body,
-    /// Reads at a read level.
+    /// Reads that accept `?level=`.
     Read,
     /// Writes through the Raft log.
     Write,
@@ -70,7 +70,7 @@ macro_rules! error_codes {
                 match self { $(Self::$variant => $status,)+ }
             }
 
-            /// Returns true when the same request may succeed later without a change.
+            /// Returns true when retrying the identical request may succeed.
             #[must_use]
             pub const fn is_retryable(self) -> bool {
                 match self { $(Self::$variant => $retry,)+ }
@@ -232,7 +232,7 @@ pub struct Problem {
     /// The limit that was exceeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u64>,
-    /// The number that exceeded the limit, where it is known.
+    /// The actual size or count that exceeded `limit`, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
     /// When to try again, milliseconds from now.
@@ -241,19 +241,22 @@ pub struct Problem {
     /// The current record, if a precondition failed and the key exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<super::keys::Envelope>,
-    /// The current fencing token, if the request's session or token is out of date and the lock is held.
+    /// The current fencing token, if the request's session or token is out of date and the lock is
+    /// held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
     /// The lock's holder and the caller's queue position.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<super::lock::LockProblem>,
-    /// Oldest revision from which all changes are kept. Present if the requested revision is not available.
+    /// Oldest revision from which all changes are kept. Present if the requested revision is not
+    /// available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest: Option<u64>,
 }
 
 impl Problem {
-    /// Returns a problem without optional fields. `title` is the reason phrase of the code's status.
+    /// Returns a problem without optional fields. `title` is the reason phrase of the code's
+    /// status.
     #[must_use]
     pub fn new(code: ErrorCode, title: &str, detail: String) -> Self {
         Self {

@@ -1,6 +1,7 @@
 //! Data of the events of `GET /api/events`.
 //!
-//! The event name determines the data type. Times are the leader's wall clock, in milliseconds since 1970.
+//! The event name determines the data type. Times are the leader's wall clock, in milliseconds
+//! since 1970.
 
 use serde::{Deserialize, Serialize};
 
@@ -118,7 +119,8 @@ pub struct Lagged {
     pub oldest: u64,
 }
 
-/// `put`, `delete` and `expire`, unless the stream has `values=false`.
+/// `put`, `delete` and `expire` with the new and previous records. Streams with `values=false` omit
+/// the records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyChangeWithValues<S = String> {
@@ -130,7 +132,8 @@ pub struct KeyChangeWithValues<S = String> {
     pub previous: Option<Envelope<S>>,
 }
 
-/// `reset`: the resume point is no longer kept. The current state follows, then `synced`.
+/// `reset`: the changes after the resume point are no longer kept. The stream sends the whole
+/// current state instead, then `synced`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StreamReset {

@@ -13,7 +13,7 @@ pub struct Envelope<S = String> {
     /// The value in standard base64 (RFC 4648 §4), when it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// Size of the value. Present instead of the value where values were not requested.
+    /// Size of the value in bytes. Present only when values were not requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_bytes: Option<u64>,
     pub content_type: S,

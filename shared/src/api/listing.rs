@@ -6,7 +6,8 @@ use super::keys::Envelope;
 
 /// `GET /api/keys`: one page, pinned at one revision.
 ///
-/// Keys and folders are paged together in byte order, but returned in separate arrays. `limit` counts both.
+/// Keys and folders are paged together in byte order, but returned in separate arrays. `limit`
+/// counts both.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyPage<S = String> {

@@ -79,7 +79,8 @@ pub struct LockWaiter {
     pub waiting_ms: u64,
 }
 
-/// The state of a lock (`GET /api/locks/{name}`). A free lock has null fields and does not appear in listings.
+/// The state of a lock (`GET /api/locks/{name}`). A free lock has null fields and does not appear
+/// in listings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockInfo {
@@ -101,7 +102,7 @@ pub struct LockList {
     /// State revision at the time of the read.
     pub revision: u64,
     pub locks: Vec<LockInfo>,
-    /// Where the next page starts; null at the end.
+    /// The `start` parameter for the next page; null on the last page.
     pub next: Option<String>,
 }
 
@@ -109,9 +110,10 @@ pub struct LockList {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockProblem {
-    /// Null in the response to a repeated request.
+    /// The current holder; null if the request was a retry with the same request id.
     pub holder: Option<LockHolder>,
-    /// The caller's queue position, starting at 1. If the caller is not queued, the position it would get.
+    /// The caller's queue position, starting at 1. If the caller is not queued, the position it
+    /// would get.
     pub position: u64,
     /// The queued session, if the caller asked to wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,8 +1,8 @@
 //! A node's recent metrics (`GET /api/metrics/series`), for charts.
 //!
-//! Each node samples its own metrics once per second and keeps 15 minutes in memory. A second without a sample (the
-//! process was paused or not yet running) is null in every series. A metric that does not apply is null too. Nothing is
-//! interpolated.
+//! Each node samples its own metrics once per second and keeps 15 minutes in memory. A second
+//! without a sample (the process was paused or not yet running) is null in every series. A metric
+//! that does not apply is null too. Nothing is interpolated.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +28,10 @@ macro_rules! series {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $aggregation:ident;)*) => {
         /// The name of a series.
         ///
-        /// Percentiles cover one second, and are null if nothing happened in it. They are interpolated from the change
-        /// of a latency histogram between two samples (36 bounds from 0.1 ms to 10 s, so the error is at most 50%).
-        /// Rates and percentiles are also null in the first sample after a gap, because its interval is unknown.
+        /// A percentile covers one second, and is null if nothing was measured in that second. It
+        /// is interpolated from a latency histogram with 36 bucket bounds from 0.1 ms to 10 s, so
+        /// the error is at most 50%. Rates and percentiles are also null in the first sample after
+        /// a gap, because that sample's interval is unknown.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum SeriesName {
             $($(#[$doc])* $name,)*
@@ -60,7 +61,8 @@ macro_rules! series {
 }
 
 series! {
-    /// Successful (status below 400) key, transaction and lock writes from this node's clients, forwarded or not.
+    /// Successful (status below 400) key, transaction and lock writes from this node's clients,
+    /// forwarded or not.
     WritesPerS = "writes_per_s", Mean;
     /// `stale` reads by this node's clients.
     ReadsStalePerS = "reads_stale_per_s", Mean;
@@ -92,7 +94,7 @@ series! {
     Term = "term", Last;
     /// Committed log index.
     CommitIndex = "commit_index", Last;
-    /// On a leader: time since the start of the last round that a quorum acknowledged.
+    /// On a leader: time since it sent the latest heartbeat round that a quorum acknowledged.
     QuorumAgeMs = "quorum_age_ms", Last;
     /// Clients that watch for changes on this node.
     Watchers = "watchers", Last;
@@ -100,9 +102,9 @@ series! {
     Locks = "locks", Last;
     /// Number of keys.
     Keys = "keys", Last;
-    /// Bytes of all keys and values.
+    /// Total size of all keys and values, in bytes.
     Bytes = "bytes", Last;
-    /// Memory of the process.
+    /// Resident memory of the process, in bytes.
     ResidentBytes = "resident_bytes", Last;
 }
 
@@ -136,9 +138,9 @@ pub type Points = Vec<Option<f64>>;
 
 /// Response to `GET /api/metrics/series?range=15m&step=1s`.
 ///
-/// `range` is 1 s to 15 min. `step` is 1 s to 60 s and must not exceed `range`. Both are whole seconds (`90s`, `15m`).
-/// Steps are aligned to the node's start time, so existing points do not shift as new ones arrive. The newest step may
-/// be incomplete.
+/// `range` is 1 s to 15 min. `step` is 1 s to 60 s and must not exceed `range`. Both are whole
+/// seconds (`90s`, `15m`). Steps are aligned to the node's start time, so existing points do not
+/// shift as new ones arrive. The newest step may be incomplete.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MetricsSeries {
@@ -150,8 +152,8 @@ pub struct MetricsSeries {
     pub times: Vec<u64>,
     /// Every series by name ([`SeriesName`]), each as long as `times`.
     pub series: BTreeMap<String, Points>,
-    /// Number of log entries that each follower is behind, by node name; null while this node was not the leader.
-    /// Covers at most 8 followers at a time.
+    /// Number of log entries that each follower is behind, by node name; null while this node was
+    /// not the leader. Covers at most 8 followers at a time.
     #[serde(default)]
     pub follower_lag: BTreeMap<String, Points>,
     /// Marks within the range, oldest first; at most 256 are kept.

@@ -1,7 +1,8 @@
-//! Every request and response body of the HTTP API. The server serialises these types, the dashboard reads them, and
-//! the `OpenAPI` document is generated from them, doc comments included.
+//! Every request and response body of the HTTP API. The server serialises these types, the
+//! dashboard reads them, and the `OpenAPI` document is generated from them, doc comments included.
 //!
-//! A type parameter `S` is the type of the texts: `String` for readers, `&str` where the server avoids copies.
+//! The type parameter `S` is the string type: `String` for deserialising, `&str` where the server
+//! serialises without copying.
 
 pub mod access;
 pub mod cluster;

@@ -24,7 +24,8 @@ pub struct MultiValue<S = String> {
     pub written_ms: u64,
 }
 
-/// Response to a write. `context` covers only the written value.
+/// Response to a write. A later write with this `context` replaces only the value just written, and
+/// keeps concurrent values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MultiWritten<S = String> {
@@ -53,14 +54,14 @@ pub struct MultiStatus {
     pub conflicts: u64,
     /// 16 hexadecimal digits. Nodes with the same values have the same hash.
     pub hash: String,
-    /// Changes that this node has not received yet, according to the other members' last reports.
+    /// Number of changes that other members have reported and this node has not received yet.
     pub missing: u64,
-    /// Changes that no other member has.
+    /// Number of changes that only this node has.
     pub unsent: u64,
     pub members: Vec<MultiPeer>,
 }
 
-/// Another member, and the time since its last report.
+/// Another member, and the time since it last reported its replication progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MultiPeer {

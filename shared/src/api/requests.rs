@@ -15,7 +15,7 @@ pub enum RequestStatus {
     Unknown,
 }
 
-/// The original response to a request, without records.
+/// A summary of the original response to a request, without any values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FirstOutcome {

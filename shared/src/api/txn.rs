@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::keys::Envelope;
 
-/// Runs `then` if all conditions hold, otherwise `else`. The transaction is atomic and has one revision.
+/// Runs `then` if all conditions hold, otherwise `else`. The transaction is atomic and has one
+/// revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -15,7 +16,8 @@ pub struct Transaction {
     /// Operations to run if all conditions hold. `then` and `else` together may have at most 128.
     #[serde(default)]
     pub then: Vec<Operation>,
-    /// Operations to run if a condition fails. Without `else`, a failed condition is an error and changes nothing.
+    /// Operations to run if a condition fails. Without `else`, a failed condition is an error and
+    /// changes nothing.
     #[serde(rename = "else", default, skip_serializing_if = "Option::is_none")]
     pub or_else: Option<Vec<Operation>>,
 }
@@ -46,8 +48,8 @@ pub struct Condition {
     pub token: Option<u64>,
 }
 
-/// One operation. It sees the effects of earlier operations. A key written by `put` must not be changed by another
-/// operation in the same list.
+/// One operation. It sees the effects of earlier operations. A key written by `put` must not be
+/// changed by another operation in the same list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
@@ -91,7 +93,8 @@ pub struct TransactionResult {
     pub succeeded: bool,
     /// Revision of the change, or the current revision if nothing changed.
     pub revision: u64,
-    /// One result per operation that ran. Empty in the response to a repeated request.
+    /// One result per operation that ran. Empty if the request was a retry with the same request
+    /// id.
     pub results: Vec<OperationResult>,
     /// True for a dry run: nothing changed, and the results show what would have happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]

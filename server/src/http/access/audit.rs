@@ -1,6 +1,7 @@
-//! The log target `audit`: requests that need `admin`, backups, broken locks and refused requests.
+//! Writes the log target `audit`: requests that need `admin`, backups, forced lock releases and
+//! refused requests.
 //!
-//! Queries are never logged, because they can contain values.
+//! Query strings are never logged, because they can contain the values of keys.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,9 +18,10 @@ use crate::clock;
 use crate::http::edge::Edge;
 use crate::text::escape_controls;
 
-/// Minimum time between two lines for the same token name, address and error code.
+/// Minimum time between two log lines for the same token name, address and error code.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
-/// Maximum number of different refusals logged within [`REPEAT_AFTER`]. The metric counts all refusals.
+/// Maximum number of different refusals logged within [`REPEAT_AFTER`]. The metric counts all
+/// refusals.
 const REFUSALS: usize = 1_024;
 
 /// Marks a response that denies access.
@@ -42,7 +44,8 @@ impl RefusalLog {
     }
 }
 
-/// A request in progress. An audited action is logged even if the client disconnects before the response.
+/// Writes a request's audit line when dropped, so that the action is logged even if the client
+/// disconnects before the response.
 pub(crate) struct AuditEntry {
     edge: Edge,
     method: Method,

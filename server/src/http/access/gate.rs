@@ -55,12 +55,13 @@ impl SecuredClient {
         }
     }
 
-    /// Returns true when the network cannot read this connection.
+    /// Returns true when the connection is safe from eavesdropping: it uses TLS or loopback.
     pub(crate) const fn is_private(&self) -> bool {
         self.is_tls || self.address.is_loopback()
     }
 
-    /// Returns the caller, and the reason if the request may use only the routes that need no token.
+    /// Identifies the caller by its token. Also returns an error if the token is missing or not
+    /// accepted; the request may then use only routes that need no token.
     pub(crate) fn identify(&self, edge: &Edge, request: &Request) -> (Caller, Option<Failure>) {
         let mut cache = self.token.lock();
         let verified = match self.is_private() {
@@ -92,7 +93,7 @@ impl SecuredClient {
         )
     }
 
-    /// Redirects a page that another machine requested over plain HTTP.
+    /// Returns a redirect to HTTPS if another machine requests the dashboard over plain HTTP.
     pub(crate) fn redirect_to_https(&self, edge: &Edge, request: &Request) -> Option<Response> {
         let uri = request.uri();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
@@ -118,7 +119,8 @@ impl SecuredClient {
 }
 
 impl Caller {
-    /// Checks a permission. The token is checked again, because a request can wait long for its body or for the node.
+    /// Checks a permission. Expiry and revocation are checked again, because the request may have
+    /// waited a long time for its body or for the node to start.
     pub(crate) fn authorize(&self, edge: &Edge, need: Need<'_>) -> Result<(), Failure> {
         let token = self.token.as_ref().ok_or_else(no_token)?;
         check_still_valid(edge, token)?;

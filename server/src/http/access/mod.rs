@@ -1,7 +1,7 @@
 //! Access control on a secured node.
 //!
-//! `gate` identifies the caller before any body is read. A handler then gets the node from `edge` only by stating a
-//! [`Need`], so no route can skip the permission check.
+//! `gate` identifies the caller before any body is read. A handler then gets the node from `edge`
+//! only by stating a [`Need`], so no route can skip the permission check.
 
 mod audit;
 mod gate;

@@ -1,4 +1,5 @@
-//! The permissions that a request needs. Results are never filtered: a request is allowed as a whole or refused.
+//! The permissions that a request needs. Results are never filtered: a request is allowed as a
+//! whole or refused.
 
 use conclave_shared::ErrorCode;
 use conclave_shared::api::access::{ADMIN_KEYS, Permission, TokenClaims};
@@ -9,7 +10,8 @@ use crate::mutants::{self, Mutant};
 use crate::node::WriteRequest;
 use crate::state::{Op, Release, TxnCommand, TxnCondition, TxnOp};
 
-/// What a handler is about to do. A name is a whole key or lock name, or the prefix of a listing.
+/// The action that a handler needs permission for. Each string is a key, a lock name, or the prefix
+/// of a listing.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Need<'a> {
     Status,
@@ -21,13 +23,14 @@ pub(crate) enum Need<'a> {
     Lock(&'a str),
     /// Withdraw a request id.
     Withdraw,
-    /// Whatever the write's operation and lock guard need.
+    /// A write, which needs permission for its operation and for the lock in `Conclave-Lock`.
     Request(&'a WriteRequest),
     Admin,
 }
 
 impl Need<'_> {
-    /// Returns a description for the audit log if the action is audited.
+    /// Checks that the token allows the action. Returns the text for the audit log if the action is
+    /// audited.
     ///
     /// # Errors
     ///
@@ -112,7 +115,8 @@ impl<'a> PermissionCheck<'a> {
         }
     }
 
-    /// Checks both branches, because only the state machine finds out which one runs.
+    /// Checks both `then` and `else`, because the branch is not chosen until the transaction is
+    /// applied.
     fn transaction(&mut self, transaction: &'a TxnCommand) -> PermissionResult<'a> {
         transaction
             .conditions

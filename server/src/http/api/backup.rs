@@ -1,4 +1,4 @@
-//! Downloads each key space as a file, for `conclave backup`.
+//! Downloads for `conclave backup`: one file for the Raft state, one for the multi-master keys.
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -18,8 +18,8 @@ use crate::multi::state_file;
 use crate::node::backup::Backup;
 use crate::node::{Answer, ReadOptions};
 
-/// `GET /api/cluster/snapshot?level=`: builds and streams a snapshot as fresh as a read at that level. The default
-/// level is `consistent`.
+/// `GET /api/cluster/snapshot?level=`: builds and streams a snapshot as fresh as a read at that
+/// level. The default level is `consistent`.
 pub(crate) async fn download(
     State(edge): State<Edge>,
     request: Request,

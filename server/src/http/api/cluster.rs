@@ -20,7 +20,7 @@ use crate::node::{ChangeRequest, JoinRequest, MemberRef};
 /// Prefix of the routes that have a member's name in the path.
 const MEMBERS: &str = "/api/cluster/members/";
 
-/// `GET /api/status`: this node's own view.
+/// `GET /api/status`: this node's status, without contacting other nodes.
 pub(crate) async fn status(State(edge): State<Edge>) -> Result<Response, Failure> {
     wire::json(StatusCode::OK, &edge.node(Need::Status)?.status())
 }
@@ -30,8 +30,8 @@ pub(crate) async fn cluster(State(edge): State<Edge>) -> Result<Response, Failur
     wire::json(StatusCode::OK, &edge.node(Need::Status)?.cluster().await)
 }
 
-/// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup. Peers that have only
-/// its HTTP address get its Raft address here.
+/// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup.
+/// Peers that have only its HTTP address get its Raft address here.
 pub(crate) async fn here(State(edge): State<Edge>) -> Result<Response, Failure> {
     let status = edge.status().ok();
     let whoami = edge.whoami();

@@ -133,7 +133,7 @@ fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
     Ok(prefixes.into_iter().map(Into::into).collect())
 }
 
-/// How the native API shows changes.
+/// The event format of the native API.
 #[derive(Debug, Clone, Copy)]
 struct NativeFormat {
     show: ListDetail,

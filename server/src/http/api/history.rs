@@ -68,9 +68,10 @@ pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<HistoryPoint>, Fa
     }
 }
 
-/// Parses a time (RFC 3339). Query decoding has turned an unescaped `+` into a space.
+/// Parses an RFC 3339 time into Unix milliseconds. Accepts a space for the offset's `+`, because
+/// query decoding turns an unescaped `+` into a space.
 fn wall_time(text: &str) -> Result<u64, Failure> {
-    // `date --rfc-3339` also puts a space between date and time.
+    // Replace only the last space: `date --rfc-3339` also puts one between date and time.
     let parsed: Result<Timestamp, _> = text.parse().or_else(|_invalid| {
         let (time, offset) = text.rsplit_once(' ').unwrap_or_default();
         format!("{time}+{offset}").parse()

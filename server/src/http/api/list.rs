@@ -1,7 +1,8 @@
 //! Listings: pages pinned at one revision, a whole prefix as NDJSON, and a key's children.
 //!
-//! Keys and folders are paged together in byte order, but returned in separate arrays. All pages are read from the
-//! first page's view, so concurrent writes cause no gaps or duplicates.
+//! Keys and folders are paged together in byte order, but returned in separate arrays. The node
+//! keeps ("pins") the immutable state view of the first page and reads later pages from it.
+//! Concurrent writes therefore cause no gaps or duplicates.
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -31,7 +32,7 @@ use crate::state::listing::{self, ListEntry, Listing, Page};
 
 /// Maximum size of the keys and values in one page, in bytes.
 const PAGE_BYTES: usize = 8 << 20;
-/// Lines are written in chunks of about this size; one chunk is in memory at a time.
+/// NDJSON listings are sent in chunks of about this size; one chunk is in memory at a time.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// `GET /api/keys`.
@@ -51,7 +52,7 @@ pub(crate) async fn list(
             .await?;
         return Ok(stream_lines(answer, query));
     }
-    // Taken before the read, so that the age reported for later pages is an upper bound.
+    // Take the time before the read, so that later pages never understate the age of their data.
     let requested_at = clock::now();
     let answer = view(edge, &query, &options).await?;
     let (view, page_query) = (answer.value.clone(), query.clone());
@@ -275,7 +276,8 @@ async fn view(
     if let Some(pinned) = edge.pins().find(cursor.revision, clock::now()) {
         return Ok(pinned);
     }
-    // Another node's cursor can be continued here as long as nothing has changed since.
+    // The view is not pinned here, for example because another node issued the cursor. The listing
+    // can still continue if this node's state is at the cursor's revision.
     let current = node.view(&ReadOptions::level(ReadLevel::Stale)).await?;
     if current.value.state.revision() == cursor.revision {
         return Ok(current);
@@ -359,8 +361,8 @@ fn accepts_lines(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Streams the prefix from one frozen view. A chunk is rendered once the client has read the previous one, so a slow
-/// client costs the view and one chunk.
+/// Streams the keys with the prefix as NDJSON, from one immutable view. Chunks are rendered on
+/// demand, so a slow client keeps only the view and one chunk in memory.
 fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     let Answer { value: view, meta } = answer;
     let start = Some(query.start.clone());

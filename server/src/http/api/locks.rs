@@ -36,7 +36,8 @@ const RENEW: &str = "/renew";
 /// Interval of pings on a connection that holds a lock.
 const PING: Duration = Duration::from_secs(5);
 
-/// Returns the lock name of a request: in the path, `/` as `%2F`, or as `?name=`, but not both.
+/// Returns the lock name from the path (with `/` escaped as `%2F`) or from `?name=`. Giving both is
+/// an error.
 fn name(uri: &Uri, suffix: &str, params: &mut Params<'_>) -> Result<Option<LockName>, Failure> {
     let rest = uri.path().strip_prefix(LOCKS).unwrap_or_default();
     let rest = rest.strip_suffix(suffix).unwrap_or(rest);
@@ -60,7 +61,8 @@ fn session(text: &str) -> Result<SessionId, Failure> {
     number("session", text).map(SessionId)
 }
 
-/// `GET /api/locks`, `GET|HEAD /api/locks/{name}`, and Tansu's lock.
+/// `GET /api/locks` and `GET|HEAD /api/locks/{name}`: lists locks or shows one. As in Tansu, a GET
+/// can also acquire the lock; see `is_claim`.
 pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let (parts, _) = request.into_parts();
     let mut params = Params::parse(parts.uri.query())?;
@@ -92,8 +94,9 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     wire::json_with_meta(StatusCode::OK, &shown, &answer.meta)
 }
 
-/// Returns whether a GET acquires the lock instead of reading it. A browser's `fetch`, image or prefetch must not
-/// acquire a lock (Fetch Metadata). An `EventSource` asks for a stream explicitly.
+/// Returns whether a GET acquires the lock instead of reading it. That is the case if it asks for
+/// an event stream, or if a non-browser client accepts any type, as curl does. A browser's plain
+/// `fetch`, image load or prefetch must never acquire a lock.
 fn is_claim(headers: &HeaderMap) -> bool {
     if waiting::names_event_stream(headers) {
         return true;
@@ -318,7 +321,7 @@ pub(crate) async fn release(
     wire::json_with_meta(StatusCode::OK, &released, &meta)
 }
 
-/// Claims a lock for as long as the connection is open.
+/// Acquires or queues for a lock, and keeps the session alive while the connection is open.
 async fn hold(
     edge: &Edge,
     name: LockName,
@@ -344,7 +347,7 @@ async fn hold(
     patience.answer(edge.clone(), open).await
 }
 
-/// Waits for the node, requests the lock and streams the session's events.
+/// Waits for the node to start, requests the lock and streams the session's events.
 async fn open(
     edge: Edge,
     patience: WaitPolicy,

@@ -116,7 +116,7 @@ impl MultiListing {
         Ok((body, None))
     }
 
-    /// Returns the URL of the page after a key.
+    /// Returns the `Link` header value for the page that starts after the key `after`.
     fn link(&self, after: &str) -> String {
         let escaped = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
         let (prefix, after, limit) = (escaped(&self.prefix), escaped(after), self.limit);
@@ -175,7 +175,8 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         true => StatusCode::OK,
         false => StatusCode::CREATED,
     };
-    // The context covers only this value, because the client has not seen the others.
+    // The context covers only the value just written. The client has not seen the key's concurrent
+    // values, so its next write must not replace them.
     let context = context(&key, [written.name]);
     let put = MultiWritten {
         key: &*key,

@@ -15,7 +15,7 @@ use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
 const REQUESTS: &str = "/api/requests/";
 
-/// `GET /api/requests/{id}`, at `consistent`.
+/// `GET /api/requests/{id}`: looks up a write's outcome with a `consistent` read.
 pub(crate) async fn look_up(
     State(edge): State<Edge>,
     request: Request,
@@ -33,7 +33,8 @@ pub(crate) async fn look_up(
     wire::json_with_meta(StatusCode::OK, &body, &answer.meta)
 }
 
-/// `DELETE /api/requests/{id}`: afterwards the request either has been applied or never will be.
+/// `DELETE /api/requests/{id}`: withdraws a write. Afterwards the write either has been applied or
+/// never will be.
 pub(crate) async fn settle(
     State(edge): State<Edge>,
     request: Request,
@@ -77,7 +78,8 @@ fn render(request: &SettledRequest) -> RequestOutcome {
             (200, Some(revision), None)
         }
         StoredOutcome::LockGranted { token, .. } => (200, Some(token), None),
-        // Queueing counts as applied. The response was 423 unless the lock was granted during the wait.
+        // Queueing counts as applied. The response was 423 unless the lock was granted during the
+        // wait.
         StoredOutcome::LockQueued { session, .. } => (200, Some(session.0), None),
         StoredOutcome::ConditionFailed { .. } | StoredOutcome::LockLost { .. } => (409, None, None),
         StoredOutcome::TokenSuperseded { .. } => (412, None, None),

@@ -21,8 +21,8 @@ use crate::http::wire::{BINARY, PLAIN};
 use crate::node::{Answer, AnswerMeta};
 use crate::state::{KeyCondition, Op, Outcome, Put, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
-/// Results with up to this many bytes of values are serialised on the connection thread. More would delay its other
-/// connections.
+/// Results with up to this many bytes of values are serialised on the connection thread. Larger
+/// results would delay that thread's other connections.
 const SHORT: usize = 256 << 10;
 
 /// `POST /api/txn`.
@@ -187,7 +187,8 @@ fn bytes(text: Option<&str>, base64: Option<&str>) -> Result<Option<Bytes>, Fail
 
 fn operations(input: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
     let ops: Vec<TxnOp> = input.iter().map(operation).collect::<Result<_, _>>()?;
-    // Each prefix is scanned before anything is deleted, so overlapping prefixes would scan keys repeatedly.
+    // Refuse overlapping prefixes. Every prefix is scanned before anything is deleted, so the keys
+    // in the overlap would be scanned repeatedly.
     let prefixes = ops.iter().filter_map(|op| match op {
         TxnOp::DeletePrefix { prefix } => Some(prefix.as_str()),
         _ => None,
@@ -203,7 +204,7 @@ fn operations(input: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
             "`{inner}` is deleted by two `delete_prefix` operations in the same list"
         )));
     }
-    // Each key has at most one change in a revision.
+    // A key may change only once per revision, so no other operation may change the key of a put.
     for (at, op) in ops.iter().enumerate() {
         let TxnOp::Put { put, .. } = op else { continue };
         let clash = |other: &TxnOp| match other {

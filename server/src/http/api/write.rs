@@ -167,7 +167,7 @@ async fn delete_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<
 
 async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<Response, Failure> {
     let options = ReadOptions::level(ReadLevel::Consistent);
-    // A dry run needs the permissions of the deletion, so that it predicts a refusal too.
+    // A dry run needs the same permissions as the real delete, so it also reveals a missing one.
     let deletion = frame.request(Op::DeletePrefix {
         prefix: prefix.to_string(),
     });

@@ -1,7 +1,8 @@
 //! CORS: lets another member's dashboard read from this node.
 //!
-//! The dashboard queries each member directly, so it can show members that its own node cannot reach. Only reads of a
-//! few routes are allowed, and only from members' origins. `cross_site` checks cross-origin writes.
+//! The dashboard queries each member directly, so it can show members that its own node cannot
+//! reach. Only reads of a few routes are allowed, and only from members' origins. `cross_site`
+//! checks cross-origin writes.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -50,7 +51,8 @@ impl MemberOrigin {
         origin::is_ours(edge, headers, origin.to_str().ok()?).then(|| Self(origin.clone()))
     }
 
-    /// Responds to a preflight request. Without `takes_tokens`, the browser sends no request that has a token.
+    /// Responds to a preflight request. `takes_tokens` allows the `Authorization` header; otherwise
+    /// the browser blocks every request that carries a token.
     pub(crate) fn preflight(self, takes_tokens: bool) -> Response {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NO_CONTENT;
@@ -118,7 +120,7 @@ mod tests {
                     "{path}"
                 );
             }
-            assert!(reader("GET", path, &[]).is_none(), "no page asks");
+            assert!(reader("GET", path, &[]).is_none(), "no Origin header");
         }
         for path in [
             "/api/locks/a",

@@ -22,14 +22,15 @@ pub(crate) fn check(edge: &Edge, method: &Method, headers: &HeaderMap) -> Result
     check_claim(edge, headers)
 }
 
-/// Refuses a claim from another site, whatever its method is: a lock can be taken by GET.
+/// Refuses a request from another site, whatever its method. Also used for the GET requests that
+/// acquire a lock or build a backup.
 pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failure> {
     // A browser never adds a token by itself, so the page that sent one is authorised.
     if edge.token().is_some() {
         return Ok(());
     }
     match headers.get("sec-fetch-site").map(HeaderValue::as_bytes) {
-        // Pages cannot set this header, and it stays true behind a proxy that changes `Host`.
+        // Pages cannot forge this header, and it stays correct behind a proxy that changes `Host`.
         Some(b"same-origin") => return Ok(()),
         Some(b"cross-site") => {
             return Err(Failure::new(
@@ -85,7 +86,7 @@ mod tests {
         ));
         assert!(
             verdict(Method::GET, &[host, ("sec-fetch-site", "cross-site")]),
-            "reads are free"
+            "cross-site reads are allowed"
         );
         let foreign = [
             "http://evil.example",

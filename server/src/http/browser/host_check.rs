@@ -1,7 +1,7 @@
 //! Protects a node on `localhost` from DNS rebinding.
 //!
-//! A site can point its own name at 127.0.0.1. Its pages are then same-origin with the node, and only the `Host` header
-//! reveals their real origin.
+//! A site can point its own name at 127.0.0.1. Its pages are then same-origin with the node, and
+//! only the `Host` header reveals their real origin.
 
 use std::net::IpAddr;
 
@@ -14,14 +14,15 @@ use crate::http::error::Failure;
 /// The names under which browsers may reach a node that listens on loopback addresses only.
 #[derive(Debug, Clone)]
 pub struct HostCheck {
-    /// The listener's port. A `Host` with another port has come through a proxy, and is not checked.
+    /// The listener's port. A `Host` with another port has come through a proxy, and is not
+    /// checked.
     pub port: u16,
     /// Entries of `-hosts`, in lower case.
     pub names: Vec<String>,
 }
 
 impl HostCheck {
-    /// Refuses a browser's request under an unknown name.
+    /// Refuses a browser request whose `Host` header has a name that is not allowed.
     pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
         if !origin::is_from_a_browser(headers) {
             return Ok(());

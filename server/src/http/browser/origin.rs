@@ -8,8 +8,8 @@ use crate::http::edge::Edge;
 /// Loopback host names. A browser treats each as a separate origin.
 const OWN_MACHINE: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
-/// Browsers send Fetch Metadata only to `localhost` and over TLS. So this also checks other headers that browsers send
-/// and tools such as curl do not.
+/// Detects a browser by headers that tools such as curl do not send. The `Sec-Fetch-*` headers are
+/// not enough, because browsers send them only to `localhost` or over TLS.
 pub(crate) fn is_from_a_browser(headers: &HeaderMap) -> bool {
     let is_telling = |name: &HeaderName| {
         let name = name.as_str();
@@ -19,7 +19,7 @@ pub(crate) fn is_from_a_browser(headers: &HeaderMap) -> bool {
     headers.keys().any(is_telling) || agent.is_some_and(|name| name.starts_with(b"Mozilla/"))
 }
 
-/// Returns the `Host` header, or an empty text.
+/// Returns the `Host` header, or an empty string.
 pub(super) fn host(headers: &HeaderMap) -> &str {
     headers
         .get(HOST)
@@ -54,7 +54,7 @@ fn default_port(origin: &str) -> &'static str {
     }
 }
 
-/// Where a page is served.
+/// The host and port of an origin or of a node's address.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Authority<'a> {
     pub(super) host: &'a str,
@@ -62,7 +62,7 @@ pub(super) struct Authority<'a> {
 }
 
 impl<'a> Authority<'a> {
-    /// Browsers omit the default port.
+    /// Parses an `Origin` header, in which browsers omit the scheme's default port.
     fn of_origin(origin: &'a str) -> Option<Self> {
         let address = origin
             .strip_prefix("http://")
@@ -78,7 +78,8 @@ impl<'a> Authority<'a> {
         (!host.is_empty()).then_some(Self { host, port })
     }
 
-    /// A node binds every address of `localhost`, so all loopback names with the same port are the same node.
+    /// Compares host and port. All loopback names count as one host, because a node binds every
+    /// address of `localhost`.
     fn is_same(self, other: Authority<'_>) -> bool {
         let is_own = |host: &str| OWN_MACHINE.iter().any(|own| own.eq_ignore_ascii_case(host));
         self.port == other.port

@@ -1,9 +1,15 @@
-//! The API of consens: any path is a key.
+//! The compatibility API of consens: any path is a key.
 //!
-//! Origin: `PUT /{key}` with a raw body answers 201 and `created`, `GET /{key}` answers the body.
+//! In consens, `PUT /{key}` stores the raw body and returns 201 with the text `created`.
+//! `GET /{key}` returns the stored body.
 //!
-//! Deviations: a path whose first segment belongs to another route is not a key; use `/api/keys/{key}` for such keys.
-//! Without a majority the status is 503, not 410. There is no `?key=`, because every path has a key.
+//! Differences from consens:
+//!
+//! - A path whose first segment belongs to another route is not a key. Use `/api/keys/{key}` for
+//!   such keys.
+//! - Without a majority the status is 503, not 410.
+//!
+//! Unlike the native API, this API has no `?key=`, because the path is always the key.
 
 use axum::extract::{Request, State};
 use axum::response::Response;

@@ -1,6 +1,7 @@
 //! The compatibility APIs of raftdb and keyval, consens, Tansu and `YzmaDB`.
 //!
-//! A handler here only translates. It holds no rule about leadership, read levels, time or storage (invariant 8).
+//! These handlers only translate requests and responses. They must contain no logic about
+//! leadership, read levels, time or storage (invariant 8 in `docs/architecture.md`).
 
 pub(super) mod consens;
 pub(super) mod raftdb;

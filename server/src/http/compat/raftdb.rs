@@ -1,10 +1,15 @@
-//! The API of raftdb and of keyval, which descend from the same example.
+//! The compatibility API of raftdb and keyval, two projects derived from the same example code.
 //!
-//! Origin: `POST /key` with a JSON object, `GET|DELETE /key/{k}`, `POST /join`.
+//! Their routes are `POST /key` with a JSON object, `GET|DELETE /key/{k}` and `POST /join`.
 //!
-//! Deviations, all in line with what their users expect: the object is one transaction at one revision; an absent key
-//! is 404 (with their body `{"k":""}`) and not 200; DELETE is one log entry; an unknown level is 400; any node takes
-//! writes, so `-L` has nothing to follow unless `?redirect=true` asks for it; a refused join is an error.
+//! Differences from both projects:
+//!
+//! - All keys of the JSON object are written in one transaction, at one revision.
+//! - A missing key returns 404 instead of 200, with the original body `{"k":""}`.
+//! - A DELETE is a single log entry.
+//! - An unknown read level returns 400.
+//! - Every node accepts writes, and redirects to the leader only with `?redirect=true`.
+//! - A refused join returns an error.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -113,7 +118,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     wire::json_with_stamps(StatusCode::OK, &body, &answer.meta, record.stamps())
 }
 
-/// `DELETE /key/{k}`: one log entry.
+/// `DELETE /key/{k}`.
 pub(crate) async fn delete(
     State(edge): State<Edge>,
     request: Request,
@@ -149,7 +154,8 @@ fn pair<'a>(key: &'a Key, value: &'a str) -> std::collections::BTreeMap<&'a str,
     [(&**key, value)].into()
 }
 
-/// Returns raftdb's and keyval's body for a missing key. The 404 distinguishes it from an empty value.
+/// Returns raftdb's and keyval's body for a missing key. The 404 distinguishes it from an empty
+/// value.
 fn absent(key: &Key, meta: &AnswerMeta) -> Result<Response, Failure> {
     let mut response = wire::json(StatusCode::NOT_FOUND, &pair(key, ""))?;
     headers::put(response.headers_mut(), meta);

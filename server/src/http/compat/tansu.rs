@@ -1,11 +1,15 @@
 //! The parts of Tansu's API that the native API does not cover.
 //!
-//! Origin: `/api/keys/{k}` with `-d value=…` (native), `/api/keys/{k}?stream=true[&children=true]` and `/api/info`
-//! (here), `/api/locks/{l}` (native).
+//! This module serves `/api/keys/{k}?stream=true[&children=true]` and `/api/info`. The native API
+//! serves Tansu's other routes: `/api/keys/{k}` with `-d value=…`, and `/api/locks/{l}`.
 //!
-//! Deviations: a key that expires is `deleted`, with `"expired":true`; a stream resumes by `Last-Event-ID`; the id is
-//! the node's name; `connections` lists the other members; no `applications`, which were the parts of an Erlang
-//! release; DELETE of a key is never recursive by itself.
+//! Differences from Tansu:
+//!
+//! - An expired key causes a `deleted` event with `"expired":true`.
+//! - A stream can be resumed with `Last-Event-ID`.
+//! - In `/api/info`, `id` is the node name and `connections` lists the other members.
+//! - `/api/info` omits `applications`, which listed the parts of Tansu's Erlang release.
+//! - Deleting a key is recursive only with `?recursive=true`.
 
 use std::borrow::Cow;
 
@@ -66,7 +70,8 @@ fn render(status: &NodeStatus) -> TansuInfo<'_> {
     }
 }
 
-/// `GET /api/keys/{k}?stream=true[&children=true]`: the changes of a key and, optionally, its direct children.
+/// `GET /api/keys/{k}?stream=true[&children=true]`: the changes of a key and, optionally, its
+/// direct children.
 pub(crate) async fn stream(
     edge: &Edge,
     headers: &HeaderMap,
@@ -117,7 +122,7 @@ impl sse::EventFormat for Tansu {
                 sse::event(out, "deleted", id, &data);
             }
             Change::Lock(_) | Change::Members { .. } => {
-                debug_assert!(false, "{} was not asked for", set.revision);
+                debug_assert!(false, "non-key change at revision {}", set.revision);
             }
         }
     }

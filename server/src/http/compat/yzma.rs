@@ -1,11 +1,12 @@
 //! The compatibility API of `YzmaDB`: multi-master keys, joining and leaving.
 //!
-//! Origin: `GET|POST|DELETE /keys/{key}`, `POST /cluster/join`, `POST /cluster/leave`.
+//! Its routes are `GET|POST|DELETE /keys/{key}`, `POST /cluster/join` and `POST /cluster/leave`.
 //!
-//! Deviation: a value is stored as received.
+//! Differences from `YzmaDB`:
 //!
-//! Deviation: a node can join another cluster only if no data is lost. It must be its cluster's only member and have no
-//! keys or locks; otherwise the response is 409.
+//! - A value is stored as received.
+//! - A node can join another cluster only if no data is lost. It must be its cluster's only member
+//!   and have no keys or locks; otherwise the response is 409.
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
@@ -28,10 +29,10 @@ use crate::state::shared;
 /// Maximum number of peers in one request.
 const PEERS: usize = 64;
 
-/// Prefix of the routes of keys.
+/// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/keys/";
 
-/// `GET /keys/{key}`: the first of the key's values.
+/// `GET /keys/{key}`: returns the key's value, or the first one if it has concurrent values.
 pub(crate) async fn read(State(edge): State<Edge>, uri: Uri) -> Response {
     answered(&edge, try_read(&edge, &uri).await)
 }

@@ -1,7 +1,8 @@
 //! A cheap header read timeout.
 //!
-//! hyper creates a timer for every request, and almost none of them fire. Here all requests of a connection share one
-//! timer, which is reset when it fires too early. That costs one reset per timeout period instead of one per request.
+//! hyper creates a timer for every request, and almost none of them fire. Here all requests of a
+//! connection share one timer, which is reset when it fires too early. That costs one reset per
+//! timeout period instead of one per request.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +15,8 @@ use tokio::time::Sleep;
 
 use crate::clock;
 
-/// hyper's timer for one connection. It wakes only one task, so the whole connection must run in that task.
+/// hyper's timer for one connection. It wakes only one task, so the whole connection must run in
+/// that task.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HeadTimer {
     sleep: Arc<Mutex<Option<Pin<Box<Sleep>>>>>,
@@ -22,7 +24,8 @@ pub(super) struct HeadTimer {
 }
 
 impl HeadTimer {
-    /// Sets the deadline of the first request's headers, so that a TLS handshake counts into their time limit.
+    /// Sets the deadline for the first request's headers, so that the TLS handshake counts towards
+    /// the header timeout.
     pub(super) fn with_first_deadline(deadline: Instant) -> Self {
         Self {
             sleep: Arc::default(),

@@ -1,7 +1,7 @@
 //! The listener: accepts connections, limits them, and shuts them down gracefully.
 //!
-//! `axum::serve` sets no timer, so a client that sends half a header would hold its connection forever; hence this
-//! loop. HTTP/1.1 only.
+//! This accept loop replaces `axum::serve`, which has no header timeout: a client that sends half a
+//! header would hold its connection forever. Only HTTP/1 is served.
 
 use std::io;
 use std::sync::Arc;
@@ -18,17 +18,17 @@ use super::requests::HttpConnection;
 use super::threads::Threads;
 use crate::http::edge::Edge;
 
-/// Pause after an accept error that concerns the process and not one connection.
+/// Pause after an accept error that affects the whole process, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum interval between warnings of the same kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
-/// How often idle listing pins are released.
+/// How often the state views kept for abandoned paged listings are released.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// Serves HTTP on `threads` until `stop`, then lets running requests finish and returns.
 ///
-/// Returns at the latest [`HttpOptions::stop_grace`] after `stop`. Dropping the future stops accepting, but leaves open
-/// connections running until they close.
+/// Returns at the latest [`HttpOptions::stop_grace`] after `stop`. Dropping the future stops
+/// accepting, but leaves open connections running until they close.
 pub async fn serve(
     listener: TcpListener,
     edge: Edge,
@@ -77,7 +77,7 @@ struct HttpServer {
 }
 
 impl HttpServer {
-    /// Waits for a free slot and a connection. Cancellation loses neither.
+    /// Waits for a free connection slot, then accepts a connection. Cancel safe.
     async fn accept(
         &self,
         listener: &TcpListener,
@@ -105,7 +105,8 @@ impl HttpServer {
     }
 
     fn start(&self, stream: TcpStream, slot: OwnedSemaphorePermit) {
-        // Without TCP_NODELAY, a small response could wait for the client's delayed acknowledgement.
+        // Without TCP_NODELAY, a small response could wait for the client's delayed
+        // acknowledgement.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }

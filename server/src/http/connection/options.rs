@@ -21,17 +21,19 @@ pub struct HttpOptions {
     pub write_idle_timeout: Duration,
     /// Longest time that a request for a stream waits for a node that is starting.
     pub starting_wait: Duration,
-    /// Longest time that an open event stream waits for a node or a leader, before it ends.
+    /// An event stream is closed after waiting this long for the node to start or for a leader.
     pub stream_wait: Duration,
-    /// Interval of keep-alive comments on a waiting stream. Proxies close connections that idle for 30 to 60 s.
+    /// Interval of keep-alive comments on a waiting stream. Proxies close connections that idle for
+    /// 30 to 60 s.
     pub stream_comment: Duration,
     /// Time that running requests get to finish when the node stops.
     pub stop_grace: Duration,
     /// Whether client writes are refused.
     pub read_only: bool,
-    /// `None` for an open node.
+    /// TLS settings and the token key; `None` for an open node (one without a secret).
     pub security: Option<Arc<NodeSecurity>>,
-    /// `None` for a node that is secured, or that other machines can reach.
+    /// Protection against DNS rebinding; `None` if the node is secured or reachable from other
+    /// machines.
     pub host_check: Option<HostCheck>,
 }
 

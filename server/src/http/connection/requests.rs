@@ -1,4 +1,4 @@
-//! Serves the requests of one connection. A secured node takes HTTPS and plain HTTP on the same port.
+//! Serves the requests of one connection. A secured node accepts HTTPS and plain HTTP on one port.
 
 use std::convert::Infallible;
 use std::io;
@@ -105,7 +105,8 @@ impl HttpConnection {
         let service = service_for(self.edge.clone(), client.clone());
         let handler = hyper::service::service_fn(|mut request: Request<Incoming>| {
             let begun = RequestTimer::new(&request);
-            // A lock that is held by its connection tunes that connection's keep-alive.
+            // Lets the lock handler turn on dead-client detection for a connection that holds a
+            // lock.
             if begun.route == Route::Locks {
                 request.extensions_mut().insert(socket_options.clone());
             }
@@ -115,11 +116,12 @@ impl HttpConnection {
             .timer(timer)
             .header_read_timeout(options.header_timeout)
             .max_header_size(options.max_header_bytes)
-            // No `pipeline_flush`: it stops hyper 1.12 from sending a 431, because hyper mistakes unread header bytes
-            // for a pipelined request.
+            // No `pipeline_flush`: it stops hyper 1.12 from sending a 431, because hyper mistakes
+            // unread header bytes for a pipelined request.
             .serve_connection(TokioIo::new(stream), handler);
         let mut connection = std::pin::pin!(connection);
-        // Closing the connection ends whatever it carries: a stream, a held lock, a download or a waiting request.
+        // Closing the connection ends whatever it carries: a stream, a held lock, a download or a
+        // waiting request.
         let must_close = async {
             let token_ended = async {
                 match &client {
@@ -153,7 +155,7 @@ async fn answer(
     begun: RequestTimer,
 ) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
 {
-    // Most requests have no body: then nothing is allocated for it.
+    // Most requests have no body, and `Body::empty` avoids an allocation for them.
     let request = request.map(|body| {
         if body.is_end_stream() {
             Body::empty()

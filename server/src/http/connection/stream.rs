@@ -1,10 +1,11 @@
 //! Wraps a client socket with a write timeout and a lingering close.
 //!
-//! hyper times out request headers and `body` times out request bodies. This module times out clients that stop
-//! reading, which would otherwise hold a response in memory forever.
+//! hyper times out request headers and `body` times out request bodies. This module times out
+//! clients that stop reading, which would otherwise hold a response in memory forever.
 //!
-//! Closing a socket with unread input resets it, and the client may lose the error response (413, 408, 431). So any
-//! pending input is read and discarded for a short time before closing (RFC 9112 §9.6).
+//! Closing a socket with unread input resets it, and the client may lose the error response (413,
+//! 408, 431). So any pending input is read and discarded for a short time before closing (RFC 9112
+//! §9.6).
 
 use std::future::Future as _;
 use std::io;
@@ -45,7 +46,8 @@ impl Socket for TcpStream {
 pub(crate) struct ConnectionFlags(Arc<AtomicBool>);
 
 impl ConnectionFlags {
-    /// Closes the connection when sent data stays unacknowledged for 10 s (`TCP_USER_TIMEOUT`, RFC 5482).
+    /// Closes the connection when sent data stays unacknowledged for 10 s (`TCP_USER_TIMEOUT`, RFC
+    /// 5482).
     pub(crate) fn detect_dead_client(&self) {
         self.0.store(true, Ordering::Release);
     }

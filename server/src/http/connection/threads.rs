@@ -1,8 +1,8 @@
 //! The threads that serve clients. A connection stays on one thread.
 //!
-//! A work-stealing runtime wakes an extra thread whenever a task is woken from outside, as consensus does for every
-//! write. Single-threaded runtimes avoid that. Slow work must use `spawn_blocking`, or it delays the thread's other
-//! connections.
+//! A work-stealing runtime wakes an extra thread whenever a task is woken from outside, as
+//! consensus does for every write. Single-threaded runtimes avoid that. Slow work must use
+//! `spawn_blocking`, or it delays the thread's other connections.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The only ways from a handler to the data. Each checks the caller's permission first.
+//! The only methods through which handlers reach the node and the multi-master store. Each checks
+//! the caller's permission first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use crate::state::Outcome;
 const RETRY: Duration = Duration::from_millis(100);
 
 impl Edge {
-    /// Returns the edge for one request to a secured node.
+    /// Returns a clone that carries the caller of one request to a secured node.
     pub(crate) fn with_caller(&self, caller: Caller) -> Self {
         Self {
             shared: self.shared.clone(),
@@ -44,7 +45,8 @@ impl Edge {
         }
     }
 
-    /// Returns the label for history and events: `NAME` or `NAME/label` with a token, else the client's own label.
+    /// Returns the client label for history and events. With a token, the label is `TOKEN_NAME` or
+    /// `TOKEN_NAME/own`. Without a token, it is `own`, the label that the client sent.
     pub(crate) fn client_label(&self, own: Option<Arc<str>>) -> Option<Arc<str>> {
         let Some(token) = self.token() else {
             return own;
@@ -63,7 +65,8 @@ impl Edge {
         }
     }
 
-    /// Returns false while the node is starting, because revocations are part of its state.
+    /// Returns whether this node has applied a revocation of the token. Always false during
+    /// startup, because the replicated state that holds revocations is not available yet.
     pub(crate) fn is_revoked_locally(&self, token: &VerifiedToken) -> bool {
         match (&token.revocation_key, &*self.shared.node.load()) {
             (Some(key), Some(node)) => node.is_revoked_locally(key),
@@ -86,7 +89,8 @@ impl Edge {
 
     /// Returns the node for a request that works without a leader.
     pub(crate) fn node(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
-        // Loaded first, so that the check sees this node's revocations.
+        // Load the node before authorising. Otherwise a node attached between the two steps would
+        // be returned without a revocation check.
         let node = self.unchecked_node();
         self.authorize(need)?;
         Ok(node?)
@@ -134,7 +138,8 @@ impl Edge {
         self.node(need)
     }
 
-    /// Returns the node if the caller is allowed and this node takes changes.
+    /// Returns the node if the caller has permission and the node is neither read-only nor
+    /// stopping.
     fn writable_node(&self, need: Need<'_>) -> Result<Arc<Node>, Failure> {
         let node = self.unchecked_node();
         self.authorize(need)?;
@@ -152,7 +157,8 @@ impl Edge {
         Ok(node)
     }
 
-    /// As [`Self::node_for_write`], but waits as long as a token cannot be confirmed for lack of a leader.
+    /// As [`Self::node_for_write`], but keeps retrying while the token's revocation check fails
+    /// because there is no leader.
     pub(crate) async fn node_for_patient_write(
         &self,
         need: Need<'_>,
@@ -167,7 +173,7 @@ impl Edge {
         }
     }
 
-    /// Checks a write's permissions, adds the token's name, and applies the write.
+    /// Checks a write's permissions, adds the token name to its client label, and applies it.
     pub(crate) async fn write(
         &self,
         mut request: WriteRequest,
@@ -178,7 +184,8 @@ impl Edge {
         Ok(node.write_if(request, revisions).await?)
     }
 
-    /// Returns the multi-master keys. They open before the node starts, but a token needs the node's revocations.
+    /// Returns the multi-master store. The store opens before the node has started, but a revocable
+    /// token can access keys only afterwards, because the node holds the revocations.
     pub(crate) async fn multi(&self, need: Need<'_>) -> Result<&Multi, Failure> {
         self.authorize(need)?;
         if let Some(token) = self.token()
@@ -193,7 +200,7 @@ impl Edge {
         Ok(self.shared.multi.get().ok_or_else(starting)?)
     }
 
-    /// Returns the multi-master keys for a change of `key`.
+    /// Returns the multi-master store for a write or delete of `key`.
     pub(crate) async fn multi_for_write(&self, key: &str) -> Result<&Multi, Failure> {
         if self.writable_node(Need::Write(key))?.is_removed() {
             return Err(ServiceError::Removed.into());

@@ -50,7 +50,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
     json::parse_object(&read(edge, headers, body).await?)
 }
 
-/// As [`read_json`], where an empty body stands for the default.
+/// As [`read_json`], but an empty body yields `T::default()`.
 pub(crate) async fn read_optional_json<T: DeserializeOwned + Default>(
     edge: &Edge,
     headers: &HeaderMap,
@@ -64,7 +64,8 @@ pub(crate) async fn read_optional_json<T: DeserializeOwned + Default>(
 
 /// Reads a whole body of at most [`limits::BODY_BYTES`].
 ///
-/// A body announced to be larger is refused unread, and so is the connection's next request.
+/// If `Content-Length` exceeds the limit, the body is refused without being read. The connection
+/// then cannot be reused.
 ///
 /// # Errors
 ///
@@ -78,8 +79,8 @@ async fn receive(mut body: Body, idle: Duration) -> Result<Bytes, Failure> {
         return Ok(Bytes::new());
     };
     if body.is_end_stream() && first.len() <= most {
-        // Copy, because the chunk is a slice of the connection's read buffer. A stored value would keep the whole
-        // buffer alive.
+        // Copy, because the chunk is a slice of the connection's read buffer. A stored value would
+        // keep the whole buffer alive.
         return Ok(Bytes::copy_from_slice(&first));
     }
     let expected = usize::try_from(body.size_hint().lower())

@@ -1,4 +1,5 @@
-//! The conditions of a request: `If-Match` and `If-None-Match` (RFC 9110 §13.1), and etcd's and Consul's parameters.
+//! The conditions of a request: `If-Match` and `If-None-Match` (RFC 9110 §13.1), and etcd's and
+//! Consul's parameters.
 
 use bytes::Bytes;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
@@ -86,7 +87,8 @@ impl ConditionBuilder {
         }
     }
 
-    /// Adds the revisions of both headers. Returns a list unless they reduce to one revision.
+    /// Adds the revisions of `If-Match` (`one_of`) and `If-None-Match` (`none_of`). Returns them as
+    /// a list if a single expected revision cannot express them.
     fn lists(
         &mut self,
         one_of: Option<Vec<u64>>,
@@ -148,7 +150,7 @@ impl Tags {
     }
 }
 
-/// Returns true when a header of a read names this revision, or `*`.
+/// Returns true when the conditional header `name` contains the revision `current` or `*`.
 pub(crate) fn names_revision(headers: &HeaderMap, name: &HeaderName, current: u64) -> bool {
     tags(headers, name).any(|tag| tag == "*" || revision(tag) == Some(current))
 }
@@ -161,7 +163,8 @@ fn tags<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &
     lines.flat_map(|line| line.split(',')).map(str::trim)
 }
 
-/// Returns the revision in an entity tag. A weak tag counts too: nginx weakens the tags of compressed responses.
+/// Returns the revision in an entity tag. A weak tag counts too: nginx weakens the tags of
+/// compressed responses.
 fn revision(tag: &str) -> Option<u64> {
     fn without_suffix(tag: &str) -> &str {
         SUFFIXES

@@ -12,7 +12,8 @@ use crate::http::error::Failure;
 
 /// Maximum number of nested content encodings.
 const LAYERS: usize = 4;
-/// First byte of a brotli extension that HTTP does not allow. Its window can take a gigabyte.
+/// First byte of large-window brotli, which HTTP does not allow. Decoding it can take 1 GiB of
+/// memory.
 const BROTLI_LARGE_WINDOW: u8 = 0x11;
 
 /// A supported value of `Content-Encoding`.
@@ -72,7 +73,7 @@ fn words(headers: &HeaderMap, name: &HeaderName) -> Vec<String> {
         .collect()
 }
 
-/// Some clients put the character set into `Content-Encoding`.
+/// Recognises a character set, which some clients send as `Content-Encoding` by mistake.
 fn is_character_set(word: &str) -> bool {
     encoding_rs::Encoding::for_label(word.as_bytes()).is_some()
         || ["utf", "latin", "iso", "cp", "charset="]
@@ -105,7 +106,7 @@ pub(super) fn decode(layers: &[Compression], mut body: Bytes) -> Result<Bytes, F
 }
 
 impl Compression {
-    /// Decodes up to one byte more than the limit.
+    /// Decompresses at most one byte more than the body limit, so the caller can detect an excess.
     fn decode(self, mut input: &[u8]) -> io::Result<Vec<u8>> {
         let decoder: Box<dyn Read + '_> = match self {
             Self::Gzip => Box::new(MultiGzDecoder::new(&mut input)),
@@ -120,7 +121,8 @@ impl Compression {
         let mut decoded = Vec::new();
         let mut limited = decoder.take(limits::BODY_BYTES as u64 + 1);
         limited.read_to_end(&mut decoded)?;
-        // The brotli decoder reports data after its stream only on a further read.
+        // Read again: the brotli decoder reports trailing data only on the read after its stream
+        // ends.
         limited.read_to_end(&mut decoded)?;
         drop(limited);
         if !input.is_empty() && decoded.len() <= limits::BODY_BYTES {
@@ -130,7 +132,7 @@ impl Compression {
     }
 }
 
-/// RFC 1950 §2.2.
+/// Checks the compression method and the checksum of a zlib header (RFC 1950 §2.2).
 fn has_zlib_header(bytes: &[u8]) -> bool {
     matches!(bytes, [method, flags, ..] if method & 0x0f == 8 && u16::from_be_bytes([*method, *flags]).is_multiple_of(31))
 }

@@ -1,6 +1,7 @@
 //! Parses keys, read options and write options from a request.
 //!
-//! Everything is validated before the node is called. Contradictory input is refused, never resolved by precedence.
+//! Everything is validated before the node is called. Contradictory input is refused, never
+//! resolved by precedence.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -135,7 +136,7 @@ pub(crate) fn lifetime(text: &str) -> Result<u64, Failure> {
     checked_ttl(crate::clock::millis(ttl))
 }
 
-/// Checks a key's TTL, milliseconds.
+/// Checks that a key's TTL is within the allowed range.
 pub(crate) fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
     match limits::KEY_TTL_MS.contains(&ttl_ms) {
         true => Ok(ttl_ms),
@@ -145,7 +146,7 @@ pub(crate) fn checked_ttl(ttl_ms: u64) -> Result<u64, Failure> {
     }
 }
 
-/// Refuses a TTL where there is nothing that could expire.
+/// Refuses the `ttl` header, for routes that would otherwise ignore it.
 pub(crate) fn no_ttl(headers: &HeaderMap) -> Result<(), Failure> {
     match headers.contains_key(&headers::TTL) {
         true => Err(Failure::invalid("this request takes no `ttl`")),
@@ -153,7 +154,7 @@ pub(crate) fn no_ttl(headers: &HeaderMap) -> Result<(), Failure> {
     }
 }
 
-/// Parses `<name>;token=<n>`, where the name is percent-encoded.
+/// Parses `Conclave-Lock: <name>;token=<n>`, where the name is percent-encoded.
 fn guard(text: &str) -> Result<Guard, Failure> {
     let parts = text.rsplit_once(";token=");
     let Some((name, token)) = parts else {
@@ -183,7 +184,7 @@ pub(crate) fn to_lock_name(text: &str) -> Result<LockName, Failure> {
     LockName::try_from(text).map_err(|error| Failure::invalid(error.to_string()))
 }
 
-/// Checks the id of a request. The quotes of a structured header field are not part of it.
+/// Parses a request id. Surrounding quotes, as in a structured header field, are removed.
 pub(crate) fn request_id(text: &str) -> Result<RequestId, Failure> {
     let bare = text
         .strip_prefix('"')

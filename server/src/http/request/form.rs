@@ -1,7 +1,8 @@
 //! Finds the value in a request body: the body itself, or the field `value` of a form.
 //!
-//! `curl -d` labels every body as a form, so a form without a field `value` is stored unchanged. Beside `value`, a form
-//! may carry the same conditions as the query. Any other field is refused, because dropping it would lose data.
+//! `curl -d` labels every body as a form, so a form without a field `value` is stored unchanged.
+//! Beside `value`, a form may carry the same conditions as the query. Any other field is refused,
+//! because dropping it would lose data.
 
 use bytes::Bytes;
 use conclave_shared::limits;
@@ -16,7 +17,7 @@ use crate::http::error::Failure;
 use crate::http::wire::{BINARY, PLAIN};
 use crate::state::{self, ContentType};
 
-/// Form fields that mean the same as the query parameters of their name.
+/// Form fields that are treated as the query parameter of the same name.
 const FIELDS: [&str; 5] = ["cas", "prevExist", "prevIndex", "prevValue", "ttl"];
 
 const URL_ENCODED: &str = "application/x-www-form-urlencoded";
@@ -52,7 +53,8 @@ pub(crate) fn submitted(
     checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
 }
 
-/// As [`submitted`], for the APIs that store `value=text` as it is.
+/// As [`submitted`], but does not parse URL-encoded forms: the body `value=text` is stored
+/// literally.
 pub(crate) fn raw(
     headers: &HeaderMap,
     body: Bytes,

@@ -1,5 +1,5 @@
-//! JSON bodies as editors and shells send them: with a byte order mark, in UTF-16, or inside the single quotes that
-//! Windows' `cmd` passes on.
+//! Parses JSON bodies. Tolerates what editors and shells produce: a byte order mark, UTF-16, and
+//! the surrounding single quotes that Windows' `cmd` does not remove.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ const SHOWN_BYTES: usize = 32;
 ///
 /// # Errors
 ///
-/// 400, with the start of the body and advice where the cause is a common one.
+/// 400 for an invalid body. If the JSON is malformed, the error quotes its start and gives advice.
 pub(crate) fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     let text = decode(body)?;
     // serde would accept an array for a struct whose fields are all optional.
@@ -23,12 +23,12 @@ pub(crate) fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failur
         return Err(malformed(body, "expected an object"));
     }
     serde_json::from_str(&text).map_err(|error| match error.is_data() {
-        true => Failure::invalid(format!("the JSON body does not fit this route: {error}")),
+        true => Failure::invalid(format!("the JSON body is invalid for this route: {error}")),
         false => malformed(body, &error.to_string()),
     })
 }
 
-/// Returns a body that may be any JSON value, as UTF-8.
+/// Checks that a body is valid JSON of any type, and returns it as UTF-8.
 ///
 /// # Errors
 ///

@@ -1,7 +1,8 @@
-//! Query parameters and form fields: strict where a silent guess could lose data.
+//! Parses query parameters and form fields strictly, because guessing their meaning could lose
+//! data.
 //!
-//! Reading a parameter removes it. Duplicates and invalid escapes are errors. On writes, leftover parameters are errors
-//! too.
+//! Reading a parameter removes it. Duplicates and invalid escapes are errors. On writes, leftover
+//! parameters are errors too.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What a row of the route table holds, and what is built from the table: the router and the `OpenAPI` document.
+//! The row type of the route table, and the router and `OpenAPI` document built from the table.
 
 pub(super) mod openapi;
 pub(super) mod parameters;

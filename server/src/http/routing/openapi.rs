@@ -61,7 +61,7 @@ struct DocumentBuilder {
 }
 
 impl DocumentBuilder {
-    /// `location` says where the parameter of the row's path is sent: `path` or `query`.
+    /// Describes one route. `location` is where its key or name is sent: `path` or `query`.
     fn operation(&mut self, row: &RouteRow, location: &str) -> Value {
         let optional = row
             .parameters
@@ -145,7 +145,7 @@ impl DocumentBuilder {
     }
 }
 
-/// Lists the ways to call a route. The empty requirement stands for open nodes.
+/// Returns a route's security requirements. The empty alternative covers nodes that need no token.
 fn security(needs: Needs) -> Value {
     let permissions: &[&str] = match needs {
         Needs::Nothing => return json!([]),

@@ -1,4 +1,4 @@
-//! Descriptions of query parameters and headers, in the groups that rows of the route table name.
+//! Descriptions of query parameters and headers for `/openapi.json`, grouped for the route table.
 
 use ParameterType::{Duration, Level, Number, OneOf, PageSize, Switch, Text, Texts};
 
@@ -55,13 +55,13 @@ pub(super) const ENCODING: Parameter = header(
 );
 
 pub(crate) const READ: &[Parameter] = &[
-    query("level", Level, "How fresh the answer must be."),
+    query("level", Level, "How fresh the data must be."),
     query("stale", Switch, "Short for `level=stale`."),
     query("consistent", Switch, "Short for `level=consistent`."),
     query(
         "max_stale",
         Duration,
-        "With `level=stale`: ask the leader when this node's state is older.",
+        "With `level=stale`: ask the leader if this node's data is older than this duration.",
     ),
     query(
         "min_revision",
@@ -80,7 +80,7 @@ pub(crate) const WRITE: &[Parameter] = &[
     header(
         "Idempotency-Key",
         Text,
-        "Request id of 1 to 64 visible ASCII characters. A repetition gets the first outcome.",
+        "Request id of 1 to 64 visible ASCII characters. A retry gets the original outcome.",
     ),
     header(
         "Conclave-Client",
@@ -171,7 +171,7 @@ pub(crate) const KEY_READ: &[Parameter] = &[
 pub(crate) const KEY_PUT: &[Parameter] = &[query(
     "restore",
     Number,
-    "Write the version of this revision back, instead of the body.",
+    "Restore the value that the key had at this revision. The body is ignored.",
 )];
 
 pub(crate) const KEY_DELETE: &[Parameter] = &[query(
@@ -196,7 +196,7 @@ pub(crate) const KEY_LIST: &[Parameter] = &[
     query(
         "delimiter",
         Text,
-        "Group keys into folders up to this text, usually `/`.",
+        "Group keys into folders at this separator, usually `/`.",
     ),
     query("cursor", Text, "The `next` of the previous page."),
     query("keys", Switch, "Leave the values out."),
@@ -204,7 +204,7 @@ pub(crate) const KEY_LIST: &[Parameter] = &[
 ];
 
 pub(crate) const RESUME: &[Parameter] = &[
-    query("since", Number, "Resume a stream from this revision."),
+    query("since", Number, "Resume a stream after this revision."),
     header(
         "Last-Event-ID",
         Number,
@@ -268,7 +268,7 @@ pub(crate) const LOCK_RELEASE: &[Parameter] = &[
 pub(crate) const CONTEXT: &[Parameter] = &[header(
     "Conclave-Context",
     Text,
-    "Replace only the values that this context from an earlier answer names. `none`: replace no value.",
+    "Context of an earlier response: replace only its values. `none`: keep all existing values.",
 )];
 
 pub(crate) const MULTI_LIST: &[Parameter] = &[
@@ -304,7 +304,7 @@ pub(crate) const SERIES: &[Parameter] = &[
     query(
         "range",
         Duration,
-        "How far back: whole seconds, at most 15m.",
+        "Time span to return: whole seconds, at most 15m.",
     ),
     query(
         "step",
@@ -356,7 +356,7 @@ pub(super) const FRESHNESS: &[Parameter] = &[
     header(
         "Conclave-Replayed",
         Switch,
-        "The write was a repetition, and this is the first outcome.",
+        "The write was a retry, and this is the original outcome.",
     ),
     header("ETag", Text, "Revision of the key, in quotes."),
 ];
@@ -366,7 +366,7 @@ pub(super) const MULTI_VALUES: &[Parameter] = &[
     header(
         "Conclave-Context",
         Text,
-        "Names the values of this answer. Send it with a write to replace them.",
+        "Identifies the values in this response. Send it with a write to replace them.",
     ),
     header(
         "Conclave-Values",

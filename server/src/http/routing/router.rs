@@ -1,7 +1,8 @@
-//! Finds a request's row in the route table, and answers `HEAD`, `OPTIONS`, 404 and 405 from the table.
+//! Finds a request's row in the route table, and answers `HEAD`, `OPTIONS`, 404 and 405 from the
+//! table.
 //!
-//! It uses axum's path matcher directly. axum's `Router` cannot be queried for a path, and boxes the handler again for
-//! each request.
+//! It uses axum's path matcher directly. axum's `Router` cannot be queried for a path, and boxes
+//! the handler again for each request.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -23,23 +24,24 @@ use crate::http::error::Failure;
 use crate::http::request::params::decode_path;
 use crate::metrics::Route;
 
-/// Matches every path whose first segment is not reserved.
+/// The route of the consens API. It matches every path whose first segment is not reserved.
 const FALLBACK: &str = "/{*key}";
 
 /// The route table with its indexes.
 pub(crate) struct Router {
     rows: Vec<RouteRow>,
-    /// The row numbers of each path.
+    /// Maps each path to its indexes in `rows`.
     paths: matchit::Router<Vec<usize>>,
     fallback: Vec<usize>,
-    /// First segments that are never keys.
+    /// First path segments that the consens API never treats as keys.
     pub(crate) reserved: Vec<&'static str>,
-    /// Metrics classes by [`section`].
+    /// The `route` metric label for each path [`section`].
     classes: Vec<(&'static str, Route)>,
 }
 
 impl Router {
-    /// Indexes the table. `also_reserved` are first segments without a route.
+    /// Indexes the table. `also_reserved` lists first path segments to reserve although they have
+    /// no route.
     ///
     /// # Panics
     ///
@@ -82,7 +84,7 @@ impl Router {
         &self.rows
     }
 
-    /// Returns the metrics class of a path, whether or not it has a route.
+    /// Returns the `route` metric label of a path, even if no route matches the path.
     pub(crate) fn class_of(&self, path: &str) -> Route {
         let section = section(path);
         match self.classes.iter().find(|(known, _)| *known == section) {
@@ -114,7 +116,8 @@ impl Router {
                 .is_ok_and(|found| found.value.iter().all(is_public))
     }
 
-    /// Turns `//api/status` and `/api/status/` into `/api/status`. Keys and names keep all their slashes.
+    /// Turns `//api/status` and `/api/status/` into `/api/status`. Keys and names keep all their
+    /// slashes.
     pub(crate) fn remove_extra_slashes(&self, uri: &mut Uri) {
         let original = uri.path();
         if !original.starts_with("//") && !original.ends_with('/') {
@@ -219,7 +222,8 @@ fn first_segment(path: &str) -> &str {
     path.split_once('/').map_or(path, |(first, _)| first)
 }
 
-/// Returns the part of a path that decides its metrics class: the first segment, or the first two below `/api`.
+/// Returns the part of a path that decides its `route` metric label: the first segment, or the
+/// first two below `/api`.
 fn section(path: &str) -> &str {
     const API: &str = "api/";
     let path = path.trim_start_matches('/');
@@ -312,7 +316,8 @@ mod tests {
         }
     }
 
-    /// A further reserved segment would hide keys that users have stored below it.
+    /// Reserving another segment would hide keys that users stored under it through the consens
+    /// API.
     #[test]
     fn the_reserved_segments_are_the_released_ones() {
         let released = "api cluster favicon.ico healthz join key keys livez metrics openapi.json readyz robots.txt ui v1";

@@ -79,7 +79,7 @@ pub(crate) struct RouteRow {
     pub(super) class: Route,
     pub(super) needs: Needs,
     pub(super) allows_cors: bool,
-    /// The path without its parameter, where the query can carry the parameter instead.
+    /// A second path that takes the key or name in the query, as in `/api/keys?key=a`.
     pub(super) query_path: Option<&'static str>,
     pub(super) parameters: Vec<&'static Parameter>,
     pub(super) body: Option<Media>,
@@ -120,7 +120,7 @@ impl RouteRow {
         }
     }
 
-    /// Sets the metrics class, the permission and the one-line description.
+    /// Sets the `route` metric label, the permission and the one-line description.
     pub(crate) fn about(mut self, class: Route, needs: Needs, summary: &'static str) -> Self {
         (self.class, self.needs, self.summary) = (class, needs, summary);
         self.scopes
@@ -128,13 +128,15 @@ impl RouteRow {
         self
     }
 
-    /// Lets dashboards that other members serve read this route. Never for a route that changes something.
+    /// Allows cross-origin reads from other members' dashboards. Must not be set on a route that
+    /// changes state.
     pub(crate) const fn cors(mut self) -> Self {
         self.allows_cors = true;
         self
     }
 
-    /// Also serves the path without its last segment, with that parameter in the query: `/api/keys?key=a`.
+    /// Also serves the path without its last segment, with that parameter in the query:
+    /// `/api/keys?key=a`.
     pub(crate) fn or_by_query(mut self) -> Self {
         self.query_path = self.path.rsplit_once('/').map(|(parent, _)| parent);
         self
@@ -165,7 +167,7 @@ impl RouteRow {
         self
     }
 
-    /// Returns the path as documentation writes it.
+    /// Returns the path in `OpenAPI` syntax: `{*key}` becomes `{key}`.
     pub(crate) fn template(&self) -> String {
         self.path.replace("{*", "{")
     }
