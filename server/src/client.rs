@@ -35,7 +35,7 @@ pub(crate) enum HttpFailure {
     Connect(String),
     #[error("it does not speak HTTP")]
     NoHttp,
-    /// The address is a Raft port, and has answered as one.
+    /// The reply identified the address as a Raft port.
     #[error("{0}")]
     RaftPort(String),
     /// The two sides have different secrets, or only one has a secret.
@@ -43,9 +43,11 @@ pub(crate) enum HttpFailure {
     Secret(String),
 }
 
-/// Sends a node's request: `POST` with a body, else `GET`. The caller sets the time limit.
+/// Sends a request from this node to another: `POST` if there is a body, else `GET`. The caller
+/// sets the time limit.
 ///
-/// The request has no `User-Agent`, so an open Raft port closes the connection and the result is [`HttpFailure::NoHttp`].
+/// The request has no `User-Agent`, so the Raft port of a node without a secret closes the
+/// connection instead of responding. The result is then [`HttpFailure::NoHttp`].
 pub(crate) async fn send(
     target: &HostPort,
     path: &str,
@@ -161,7 +163,8 @@ async fn exchange(
     stream: MaybeTls<TcpStream>,
     request: Request<Full<Bytes>>,
 ) -> Result<NodeResponse, HttpFailure> {
-    // A finished TLS handshake has already selected HTTP, so a later error is a broken connection.
+    // With TLS, ALPN has already shown that the port speaks HTTP, so an error means a broken
+    // connection.
     let is_tls = matches!(stream, MaybeTls::Right(_));
     let failure = |error: hyper::Error| match is_tls {
         true => HttpFailure::Connect(error.to_string()),

@@ -1,4 +1,5 @@
-//! The only place that reads a clock. Replicated decisions take their time from the log instead (invariant 1).
+//! The only module that reads a clock. The state machine takes its time from the log instead
+//! (invariant 1 in `docs/architecture.md`).
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

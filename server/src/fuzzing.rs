@@ -1,7 +1,8 @@
 //! Fuzz targets for untrusted bytes from disk, peers and clients.
 //!
-//! A target fails if it panics, or if accepted input does not survive a round trip. The programs are in `tests/fuzz`,
-//! and `cargo xtask fuzz` runs them. Compiled only for tests and with the `fuzzing` feature.
+//! A target fails if it panics, or if accepted input does not survive a round trip. The programs
+//! are in `tests/fuzz`, and `cargo xtask fuzz` runs them. Compiled only for tests and with the
+//! `fuzzing` feature.
 
 pub use crate::http::fuzzing::http;
 pub use crate::network::fuzzing::peer_frame;
@@ -108,10 +109,11 @@ mod tests {
         }
     }
 
-    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. The `http` corpus is plain text.
+    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. The `http` corpus is
+    /// plain text.
     #[test]
     fn the_seeds_are_what_this_version_writes() {
-        #[expect(clippy::disallowed_methods, reason = "asked for by a person")]
+        #[expect(clippy::disallowed_methods, reason = "a switch for developers")]
         let writes = std::env::var("CONCLAVE_WRITE_SEEDS").is_ok();
         let made = [
             ("log_entry", storage::fuzzing::tests::log_seeds()),
@@ -130,7 +132,7 @@ mod tests {
                     fs::write(&path, bytes).unwrap();
                 }
                 let is_same = fs::read(&path).is_ok_and(|found| found == *bytes);
-                assert!(is_same, "{} is not what is written now", path.display());
+                assert!(is_same, "{} is out of date", path.display());
             }
             let found = fs::read_dir(&folder).unwrap().count();
             assert_eq!(found, seeds.len(), "files in {}", folder.display());

@@ -3,8 +3,8 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Resolves a host name. `localhost` works even without a resolver and without `/etc/hosts`, as in an empty container
-/// (RFC 6761, section 6.3).
+/// Resolves a host name. `localhost` works even without a resolver and without `/etc/hosts`, as in
+/// an empty container (RFC 6761, section 6.3).
 ///
 /// # Errors
 ///

@@ -1,10 +1,11 @@
 //! Deliberate defects that the tests must detect: `cargo xtask mutants`.
 //!
-//! Each is an `if mutants::is(…)` where a guarantee is enforced. Without the `mutants` feature it compiles to
-//! nothing; with it, `CONCLAVE_MUTANT=M5` selects one defect for the process. The simulation and unit tests select one
-//! per run. Never enable the feature in production.
+//! Each is an `if mutants::is(…)` where a guarantee is enforced. Without the `mutants` feature it
+//! compiles to nothing; with it, `CONCLAVE_MUTANT=M5` selects one defect for the process. The
+//! simulation and unit tests select one per run. Never enable the feature in production.
 
-/// A defect. The numbers match `tests/xtask/src/mutants/table.rs`, which lists the test that detects each.
+/// A defect. The numbers match `tests/xtask/src/mutants/table.rs`, which lists the test that
+/// detects each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Mutant {
@@ -22,12 +23,13 @@ pub enum Mutant {
     RetryWithoutId = 6,
     /// M7: deadlines come from the clock of the node that applies.
     LocalClock = 7,
-    /// M8: the changes of one command are made in an order that differs between processes, as a walk
-    /// through a `HashMap` would.
+    /// M8: the changes of one command are made in an order that differs between processes, as a
+    /// walk through a `HashMap` would.
     HashOrder = 8,
     /// M9: a snapshot is written in place, without a sync and a rename.
     SnapshotInPlace = 9,
-    /// M10: fencing tokens are counted per lock, from 1. A free lock is deleted, which resets its counter.
+    /// M10: fencing tokens are counted per lock, from 1. A free lock is deleted, which resets its
+    /// counter.
     TokenPerLock = 10,
     /// M11: any client can release the holder's lock.
     ReleaseByAnybody = 11,
@@ -37,20 +39,25 @@ pub enum Mutant {
     SilentLag = 13,
     /// M14: watchers receive a put when it is proposed.
     EventBeforeCommit = 14,
-    /// M15: a snapshot's log index is read after its state. There is no other pair of state and applied index on disk.
+    /// M15: a snapshot records the latest applied index, which may be newer than the state in the
+    /// snapshot. Only snapshots store state and applied index together on disk.
     AppliedApart = 15,
-    /// M16: an empty directory gets the id that a member of its name had.
+    /// M16: a node that joins with an empty directory reuses the id of the earlier member of that
+    /// name.
     IdReused = 16,
     /// M17: a multi-master write is answered before the sync.
     MultiAckBeforeSync = 17,
-    /// M18: a value that was overwritten before it arrived becomes visible on arrival. The tests of `multi` detect M18
-    /// to M21.
+    /// M18: a multi-master value becomes visible although the write that replaces it arrived first.
+    /// The tests of `multi` detect M18 to M21.
     NoEarly = 18,
-    /// M19: a copy of another node's keys omits the record of values overwritten before they arrived.
+    /// M19: a copy of another node's keys omits the record of values overwritten before they
+    /// arrived.
     CopyWithoutEarly = 19,
-    /// M20: a node continues a run of changes that it has read from its disk.
+    /// M20: after a restart, a node numbers its multi-master changes under a run id from its disk
+    /// instead of a new random one.
     RunFromDisk = 20,
-    /// M21: a merge forgets the runs that have no live value left.
+    /// M21: merging multi-master states drops the record of a run (one process's changes) once all
+    /// its values are overwritten or deleted.
     EndedRunForgotten = 21,
     /// M22: a permission applies to every key and lock, whatever its prefix.
     NoPrefixCheck = 22,
@@ -85,7 +92,7 @@ thread_local! {
     static CHOSEN: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-/// Chooses the defect of the runs on this thread from now on; `None`: none.
+/// Selects the defect for this thread; `None` turns defects off.
 #[cfg(any(test, feature = "simulation"))]
 pub fn choose(mutant: Option<Mutant>) {
     CHOSEN.set(mutant);
@@ -97,7 +104,7 @@ pub fn disorder<T: std::hash::Hash>(items: &mut [T]) {
     items.sort_by_cached_key(|item| chosen::hash(item));
 }
 
-/// Does nothing.
+/// Keeps the order: this build has no `mutants` feature.
 #[cfg(not(feature = "mutants"))]
 pub const fn disorder<T: std::hash::Hash>(_items: &mut [T]) {}
 
@@ -108,7 +115,7 @@ mod chosen {
 
     /// Returns the number of the defect, 0 for none.
     #[cfg(not(any(test, feature = "simulation")))]
-    #[expect(clippy::disallowed_methods, reason = "no setting of a node")]
+    #[expect(clippy::disallowed_methods, reason = "a test switch, not a setting")]
     pub(super) fn number() -> u8 {
         static NUMBER: OnceLock<u8> = OnceLock::new();
         *NUMBER.get_or_init(|| {

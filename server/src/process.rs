@@ -18,16 +18,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::signals;
 
-/// Exit statuses for a wrong command line, an output that cannot be written and a wrong configuration file, as BSD's
-/// `sysexits.h` defines them.
+/// Exit statuses for a wrong command line, an output that cannot be written and a wrong
+/// configuration file, as BSD's `sysexits.h` defines them.
 const USAGE: u8 = 64;
 const OUTPUT: u8 = 74;
 const CONFIG: u8 = 78;
-/// Cores per thread for consensus, replication and applying. A write passes through many tasks, so fewer threads mean
-/// fewer cross-thread wake-ups.
+/// The runtime for consensus, replication and applying gets one thread per this many cores. A write
+/// passes through many tasks, so fewer threads mean fewer cross-thread wake-ups.
 const CORES_PER_THREAD: usize = 4;
 
-/// Target limit of open files: one per 4 MiB of log, and one per client.
+/// The open-file limit to request. A node needs one descriptor per 4 MiB of log, and one per
+/// client.
 const FILES: u64 = 65_536;
 
 /// Timeout for writing a line to standard error.

@@ -1,8 +1,9 @@
 //! The async runtime below `raft`, `storage` and `node`, chosen when the crate is compiled.
 //!
-//! Normally tokio. The `simulation` feature selects openraft's deterministic runtime, which runs the same state
-//! machine, read path and forwarding on a virtual clock, reproducibly from a random seed. Tokio's channels, locks and
-//! notifications work on both. Those modules must get tasks, timers and threads only from here.
+//! Normally tokio. The `simulation` feature selects openraft's deterministic runtime, which runs
+//! the same state machine, read path and forwarding on a virtual clock, reproducibly from a random
+//! seed. Tokio's channels, locks and notifications work on both. Those modules must get tasks,
+//! timers and threads only from here.
 
 use std::time::Duration;
 
@@ -35,12 +36,12 @@ pub fn spawn(future: impl Future<Output = ()> + Send + 'static) -> Task {
     Task(handle)
 }
 
-/// Starts a task that ends by itself.
+/// Starts a task that runs to completion and cannot be aborted.
 pub fn detach(future: impl Future<Output = ()> + Send + 'static) {
     drop(Runtime::spawn(future));
 }
 
-/// Waits.
+/// Sleeps for `duration`; in a simulation, on the virtual clock.
 pub async fn sleep(duration: Duration) {
     Runtime::sleep(duration).await;
 }
@@ -62,11 +63,11 @@ pub async fn yield_now() {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Elapsed;
 
-/// Waits for a future, at most for `limit`. Cancel safe where the future is.
+/// Waits up to `limit` for a future. Cancel safe if the future is.
 ///
 /// # Errors
 ///
-/// `Elapsed`; the future is dropped then.
+/// The time limit expired. The future is dropped.
 pub async fn timeout<T>(
     limit: Duration,
     future: impl Future<Output = T> + Send,

@@ -7,10 +7,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// Cancels `stop` at the first signal that ends a node.
+/// Cancels `stop` on SIGTERM, SIGINT or SIGQUIT.
 ///
-/// SIGHUP stops only a node that is tied to a terminal. A service ignores it, because logrotate and `systemctl reload`
-/// send it to all nodes at once.
+/// SIGHUP stops only a node that is tied to a terminal. A service ignores it, because logrotate and
+/// `systemctl reload` send it to all nodes at once.
 ///
 /// # Errors
 ///

@@ -1,7 +1,7 @@
 //! Logging: readable lines by default, JSON on request, on standard error.
 //!
-//! A separate thread writes the lines. When their reader has stopped or their disk is full, lines are lost and counted;
-//! the node never waits for them.
+//! A separate thread writes the lines, so logging never blocks the node. If standard error stalls
+//! or its disk is full, lines are dropped and counted.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::OnceLock;
@@ -12,8 +12,8 @@ use tracing_subscriber::EnvFilter;
 
 use crate::config::LogFormat;
 
-/// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a clean stop; the node
-/// reports fatal errors itself.
+/// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a
+/// clean stop; the node reports fatal errors itself.
 const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,raft_log=warn,chunked_wal=warn,\
                      hyper=warn,sled=off";
 /// Lines buffered for a slow reader before further ones are dropped.
@@ -67,7 +67,7 @@ pub(crate) fn lost_lines() -> u64 {
     crowded as u64 + REFUSED.load(Ordering::Relaxed)
 }
 
-/// Standard error, which may be closed or full.
+/// A writer to standard error that counts failed writes instead of returning errors.
 struct StandardError;
 
 impl Write for StandardError {

@@ -18,7 +18,6 @@ impl Xorshift {
         Self::new(seed)
     }
 
-    /// Starts from a seed.
     pub(crate) const fn new(seed: u64) -> Self {
         Self(seed | 1)
     }

@@ -1,4 +1,4 @@
-//! Text from outside: decoded as editors and shells save it, and made safe to show in a message.
+//! Decodes user-supplied text, and escapes it for use in messages.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,5 @@
-//! Durations and sizes as people write them. Flags, variables, files, queries and headers all use these parsers.
+//! Durations and sizes as people write them. Flags, variables, files, queries and headers all use
+//! these parsers.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
     if units().next().is_none() || units().any(is_calendar) {
         return None;
     }
-    // `humantime` panics when the parts add up to exactly 2^64 seconds. These bounds keep sums far below that.
+    // `humantime` panics when the parts add up to exactly 2^64 seconds. These bounds keep sums far
+    // below that.
     let is_long = text.len() > 64
         || text
             .split(char::is_alphabetic)
@@ -40,7 +42,7 @@ pub(crate) fn duration_or_seconds(text: &str) -> Option<Duration> {
 
 /// Parses a number of bytes: `64M` is 64,000,000, `64Mi` and `64MiB` are 67,108,864.
 pub(crate) fn size(text: &str) -> Option<u64> {
-    // `ByteSize` saturates where it overflows.
+    // `ByteSize` returns `u64::MAX` on overflow, so that value is refused.
     let with_unit = || {
         text.parse::<ByteSize>()
             .ok()

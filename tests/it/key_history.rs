@@ -238,7 +238,7 @@ async fn a_damaged_history_is_set_aside_and_the_node_serves() {
     let log = node.stderr();
     let lines: Vec<_> = log
         .lines()
-        .filter(|line| line.contains("set aside"))
+        .filter(|line| line.contains("history cannot be used and was moved to"))
         .collect();
     assert_eq!(lines.len(), 1, "{log}");
     let value = node.get("/api/keys/k?consistent").await.text();

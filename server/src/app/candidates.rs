@@ -19,7 +19,7 @@ const ANSWER: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent requests.
 const AT_ONCE: usize = 16;
 
-/// Where the candidates come from.
+/// The source of the nodes to poll: the `-cluster` list, or mDNS.
 pub(super) enum Candidates<'a> {
     List {
         others: Vec<HostPort>,
@@ -44,7 +44,8 @@ struct CandidateAddress {
 }
 
 impl Candidates<'_> {
-    /// Polls every node once, including the node that this directory is pledged to.
+    /// Polls every candidate once, and also the node that this node is pledged to (see
+    /// `formation`).
     pub(super) async fn ask(
         &mut self,
         question: &FormRequest,
@@ -166,7 +167,7 @@ fn several_clusters(replies: &[Reply]) -> Option<String> {
     (names.len() > 1).then_some(text)
 }
 
-/// Describes how an empty node's group differs from this node's.
+/// Describes how another node's bootstrap flags differ from this node's; `None` if they match.
 fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<String> {
     let name = &reply.member.name;
     match (question.group.as_ref()?, theirs) {

@@ -1,4 +1,5 @@
-//! Detects a copied data directory whose original is still running, which would give two nodes the same id.
+//! Detects a copied data directory whose original is still running, which would give two nodes the
+//! same id.
 
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ struct StatusIdentity {
     cluster_id: String,
 }
 
-/// Waits while a node with this identity runs at the directory's previous address. If the node has merely moved, that
-/// address no longer responds.
+/// Waits while a node with this identity runs at the HTTP address recorded in the data directory.
+/// If this node has only changed its address, the old address is unreachable and the wait ends.
 ///
 /// # Errors
 ///
@@ -67,7 +68,8 @@ pub(super) async fn wait_for_original(
     Ok(())
 }
 
-/// Returns whether the node at `address` has this identity. It cannot be this process, which serves no status yet.
+/// Returns whether the node at `address` has this identity. It cannot be this process, which serves
+/// no status yet.
 async fn is_same(parts: &NodeParts<'_>, address: &HostPort, identity: &Identity) -> bool {
     let asked = client::send(address, "/api/status", None, parts.config.security.as_ref());
     let Ok(Ok((_, body))) = tokio::time::timeout(ANSWER, asked).await else {

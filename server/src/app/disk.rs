@@ -14,7 +14,7 @@ const POLL: Duration = Duration::from_millis(100);
 const POLL_NEAR: Duration = Duration::from_millis(10);
 const MIB: u64 = 1 << 20;
 
-/// Returns the disk that a node writes to.
+/// Returns the free-space tracker for the data directory's disk.
 ///
 /// # Errors
 ///
@@ -27,7 +27,8 @@ pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
         .with_context(|| format!("cannot read the free space of `{}`", directory.display()))
 }
 
-/// Polls until dropped. When space is short, preallocates for the log before other writers use the space up.
+/// Polls the free space until dropped. When space is short, preallocates space for the Raft log
+/// before other writers use it up.
 pub(super) async fn watch(disk: DiskSpace, log: LogStore) {
     let mut logged = DiskState::Ok;
     loop {

@@ -1,5 +1,5 @@
-//! Locates members whose addresses have changed. If a majority has moved, no leader can be elected to record the new
-//! addresses, so the node tries those in its flags.
+//! Locates members whose addresses have changed. If a majority has new addresses, no leader can be
+//! elected to record them, so the node tries the addresses in `-join` and `-cluster`.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ pub(super) struct NodeLocation {
     pub(super) cluster_id: Option<String>,
 }
 
-/// While there is no leader, identifies the nodes listed in `-join` and `-cluster`. Members of this cluster are then
-/// dialled at their current address, which also gives them this node's address.
+/// While there is no leader, identifies the nodes listed in `-join` and `-cluster`. Members of this
+/// cluster are then dialled at their current address, which also gives them this node's address.
 pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addresses) {
     let named = members_named(&config);
     if named.is_empty() {

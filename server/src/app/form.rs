@@ -1,4 +1,5 @@
-//! Starts a node from its data directory: it resumes, joins, bootstraps with other nodes, or forms a cluster alone.
+//! Starts a node from its data directory: it resumes, joins, bootstraps with other nodes, or forms
+//! a cluster alone.
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::raft::{ClusterId, Member};
 use crate::runtime;
 use crate::storage::{DataDirectory, DirectoryError, Formation, Identity, Storage};
 
-/// How long an added node may take to see itself in the membership.
+/// How long to wait, after a failed join request, for a membership that contains this node anyway.
 const SHOWN: Duration = Duration::from_secs(5);
 
 /// How long the tasks of a stopped node may take to close its log.
@@ -85,10 +86,10 @@ pub(super) async fn find(
             }
             .into());
         }
-        // Until the node has a new id, a restart restores these files.
+        // If the process restarts before the node has a new id, these files are moved back.
         let left = directory
             .set_aside()
-            .context("cannot set aside the files of an unfinished join")?;
+            .context("cannot move the files of an unfinished join to a `left-N` folder")?;
         tracing::warn!(
             "cluster {} never added this node: moved its files to `{}`, joining again",
             removed.cluster,
@@ -97,8 +98,8 @@ pub(super) async fn find(
         known = removed.directory;
     }
     let storage = open(directory, metrics).await?;
-    // A join interrupted before the first entry: the id has never voted or acknowledged anything, so it is safe to
-    // discard. The next join assigns a new one.
+    // If a join was interrupted before the first log entry, the node has never voted or
+    // acknowledged anything. Its id is then safe to discard, and the next join assigns a new one.
     let unused =
         |identity: &Identity| identity.formation == Formation::Joined && storage.log.is_unused();
     if identity.is_none() && !storage.log.is_unused() {
@@ -131,8 +132,8 @@ pub(super) async fn find(
     })
 }
 
-/// Opens the storage, retrying while the log is in use. This process holds the directory lock, so only tasks of a node
-/// that has just stopped can have the log open.
+/// Opens the storage, retrying while the log is in use. This process holds the directory lock, so
+/// only tasks of a node that has just stopped can have the log open.
 async fn open(directory: &DataDirectory, metrics: &Metrics) -> io::Result<Storage> {
     let until = clock::now() + LET_GO;
     loop {
@@ -145,8 +146,8 @@ async fn open(directory: &DataDirectory, metrics: &Metrics) -> io::Result<Storag
     }
 }
 
-/// Returns true if a removed node was only ever invited: it never saw itself in a committed membership, and no
-/// membership in its log makes it a voter. No quorum depends on its data.
+/// Returns true if a removed node was only ever invited: it never saw itself in a committed
+/// membership, and no membership in its log makes it a voter. No quorum depends on its data.
 async fn was_never_added(
     directory: &DataDirectory,
     removed: &Identity,
@@ -178,7 +179,8 @@ pub(super) async fn form(parts: &NodeParts<'_>, found: StartupData) -> anyhow::R
         Some(directory) => directory.seeking()?,
         None => None,
     };
-    // Keep the directory id: nodes pledged to it can only be released by a reply with that id.
+    // Keep the directory id. Other nodes may be pledged to it (see `formation`), and only a reply
+    // with the same id frees them to form or join another cluster.
     let kept = kept.or_else(|| Some(SeekerState::again(found.directory?, &member(config))));
     if let Some(pledged) = kept
         .as_ref()
@@ -260,7 +262,8 @@ pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
     }
 }
 
-/// Restarts the previous node after a failed move. A removed node is restarted too, because it was running before.
+/// Restarts the node with its previous identity after a failed move or rejoin. Unlike a normal
+/// start, this also starts a removed node, because that node was running before.
 ///
 /// # Errors
 ///
@@ -289,7 +292,8 @@ pub(super) async fn again(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> 
     form(parts, found).await
 }
 
-/// Persists an identity before it is used (invariant 10). The previous identity can no longer be restored.
+/// Persists an identity before it is used (invariant 10 in `docs/architecture.md`). Afterwards the
+/// previous identity can no longer be restored.
 pub(super) fn keep(directory: Option<&DataDirectory>, identity: &Identity) -> anyhow::Result<()> {
     let Some(directory) = directory else {
         return Ok(());
@@ -351,7 +355,7 @@ pub(super) async fn join(
     };
     let (invited, has_answered) = match first {
         Ok((Some(invited), has_answered)) => (invited, has_answered),
-        Ok((None, _)) => return Err(NotJoined::before(storage, "the listener has stopped")),
+        Ok((None, _)) => return Err(NotJoined::before(storage, "the Raft listener stopped")),
         Err(error) => {
             return Err(NotJoined {
                 error,
@@ -366,7 +370,8 @@ pub(super) async fn join(
     // If the leader has gone meanwhile, the join is retried below or at the next start.
     drop(reply.send(Ok(())));
     if !has_answered {
-        // Another client's request may have added this node, or the response may be lost.
+        // Also watch the membership: someone else's join request may have added this node, or the
+        // response may be lost.
         let again = |limit| join::ask(parts.config, JoinOptions { limit, ..through });
         let answer = join::ask_on(asking, started.node.added(), again, until).await;
         if let Err(error) = answer
@@ -384,7 +389,6 @@ pub(super) async fn join(
     Ok(started)
 }
 
-/// A failed join.
 pub(super) struct NotJoined {
     pub(super) error: anyhow::Error,
     /// The unchanged storage, if nothing was written.

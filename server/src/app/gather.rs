@@ -1,4 +1,5 @@
-//! Bootstrap with `-cluster` or `-discover`: an empty node polls the other nodes until it becomes a member.
+//! Bootstrap with `-cluster` or `-discover`: an empty node polls the other nodes until it becomes a
+//! member.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
 use crate::raft::Member;
 use crate::storage::{Formation, Identity, Storage};
 
-/// Pause between two rounds.
+/// Pause between polling rounds.
 const PAUSE: Duration = Duration::from_millis(250);
 /// Timeout of one join attempt, after which polling resumes.
 const TRY: Duration = Duration::from_secs(5);
@@ -21,7 +22,8 @@ const TRY: Duration = Duration::from_secs(5);
 const NOT_JOINABLE: &str = "it was started with -cluster or -discover and has no cluster yet; \
                             to add it by hand, start it with -join instead";
 
-/// Returns the bootstrap group from the flags, or `None` without `-cluster` and `-discover`.
+/// Returns the group of nodes to form a cluster with, or `None` if neither `-cluster` nor
+/// `-discover` is set.
 pub(super) fn group(config: &Config) -> Option<Group> {
     match &config.forming {
         FormationMode::Alone => None,
@@ -110,7 +112,8 @@ pub(super) async fn gather(
                         report_waiting(parts, &mut last, &text, &problems);
                         storage = match failed.storage {
                             Some(storage) => storage,
-                            // The id was never used, and the next join assigns a new one.
+                            // The join failed after the invitation and consumed the storage. Start
+                            // over from the data directory, which discards an unused id.
                             None => return Box::pin(form::again(parts)).await,
                         };
                     }

@@ -37,8 +37,9 @@ pub(super) enum NotAdded {
 }
 
 impl NotAdded {
-    /// Returns whether the refusal may be temporary for an invited node. The name may be in use by this very node, or a
-    /// leader may have failed to invite it again.
+    /// Returns whether a node that already has its invitation should retry. `NameInUse` may mean
+    /// that this node was already added; `NotWaiting` may mean that a new leader could not reach it
+    /// yet.
     const fn may_be_temporary(&self) -> bool {
         matches!(
             self,
@@ -50,7 +51,8 @@ impl NotAdded {
     }
 }
 
-/// How long leaders may keep failing to reach this node before its address counts as wrong. Allows for brief outages.
+/// How long leaders may keep failing to reach this node before its address counts as wrong. Allows
+/// for brief outages.
 const REACHED_WITHIN: Duration = Duration::from_secs(10);
 
 /// One member's response to a join request.
@@ -58,7 +60,6 @@ enum JoinAnswer {
     Added,
     /// A temporary failure: retry.
     Later(String),
-    /// A refusal.
     No(Option<ErrorCode>, String),
 }
 
@@ -71,7 +72,8 @@ impl JoinAnswer {
     }
 }
 
-/// Returns whether a retry may succeed. A join with an unknown outcome may not have been applied.
+/// Returns whether a retry may succeed. `OutcomeUnknown` is included because the join may have
+/// failed.
 const fn is_retryable(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -85,7 +87,6 @@ const fn is_retryable(code: ErrorCode) -> bool {
     )
 }
 
-/// Formats addresses for a message.
 pub(super) fn list(targets: &[HostPort]) -> String {
     targets
         .iter()
@@ -136,9 +137,10 @@ pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(),
     .await
 }
 
-/// Retries the join of an invited node until `added` completes or a member confirms it. If a leader added the node and
-/// died before responding, the next leader reports the name as in use. Otherwise the next leader adds the node once it
-/// can reach it.
+/// Retries the join of an invited node until `added` completes or a member confirms the join.
+///
+/// The leader may die before it responds. If it had already added the node, the next leader reports
+/// the name as in use. Otherwise the next leader adds the node once the node is reachable.
 ///
 /// # Errors
 ///
@@ -168,9 +170,11 @@ pub(super) async fn ask_on<A: Future<Output = Result<(), NotAdded>>>(
     }
 }
 
-/// Finishes a join begun before a restart. The cluster may have removed this node before it received its first
-/// membership; it then gets no entries and has no peer addresses. Retries while there is no contact with a leader,
-/// until the node is added or refused.
+/// Finishes a join that began before a restart. Repeats the join request while there is no contact
+/// with a leader, until the node is added or refused.
+///
+/// Waiting is not enough: the cluster may have removed this node before the node received its first
+/// membership. The node then gets no entries and has no peer addresses.
 pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
     loop {
         let added = tokio::time::timeout(CONTACT_TIMEOUT, node.added()).await;
@@ -192,7 +196,8 @@ pub(super) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
     }
 }
 
-/// `reached_within` is how long leaders may keep failing to reach this node.
+/// Sends `request` to each target in turn, for up to `limit`. Gives up earlier on a final refusal,
+/// or when leaders have failed to connect to this node for `reached_within`.
 async fn ask_until(
     request: &JoinRequest,
     targets: &[HostPort],
@@ -202,7 +207,7 @@ async fn ask_until(
 ) -> Result<(), NotAdded> {
     let deadline = clock::now() + limit;
     let mut last = String::new();
-    // Start of the current run of rounds in which a leader could not reach this node.
+    // When leaders began failing to connect to this node. A round without that failure resets it.
     let mut unreached = None;
     loop {
         let mut reasons = Vec::new();
@@ -267,7 +272,7 @@ async fn ask_one(
     }
 }
 
-/// `POST /api/cluster/members` on a member.
+/// Sends the join request to a member's HTTP address.
 async fn ask_http(
     target: &HostPort,
     request: &JoinRequest,

@@ -1,4 +1,5 @@
-//! Binds a listener on every address that a name resolves to, and computes the client connection limit.
+//! Binds a listener on every address that a name resolves to, and computes the client connection
+//! limit.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,7 +17,8 @@ const OWN_FILES: u64 = 1_024;
 const NETWORK_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Caps the client connection limit to leave file descriptors free: a node exits if it cannot open a log file.
+/// Caps the client connection limit to leave file descriptors free: a node exits if it cannot open
+/// a log file.
 pub(super) fn connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(Resource::Nofile).current;
     let Some(files) = files else { return wanted };
@@ -24,7 +26,6 @@ pub(super) fn connections(wanted: usize) -> usize {
     usize::try_from(free).map_or(wanted, |free| free.min(wanted))
 }
 
-/// The listeners of a node.
 pub(super) struct Listeners {
     pub(super) http: Vec<TcpListener>,
     pub(super) raft: Vec<TcpListener>,
@@ -42,12 +43,13 @@ pub(super) async fn both(config: &Config) -> anyhow::Result<Listeners> {
     })
 }
 
-/// Binds every address of `address`. At boot the network may come up after this node, so an unresolvable name or an
-/// unavailable address is retried for a minute.
+/// Binds every IP address that `address` resolves to. At boot the network may come up after this
+/// node, so an unresolvable name or an unavailable address is retried for a minute.
 ///
 /// # Errors
 ///
-/// The name does not resolve, or an address is in use or not local. The error message includes the flag.
+/// The name does not resolve, or an address is in use or not local. The error message includes the
+/// flag.
 async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>> {
     let until = clock::now() + NETWORK_WITHIN;
     let mut has_warned = false;
@@ -80,7 +82,7 @@ async fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<Tcp
             Ok(listener) => listeners.push(listener),
             // `localhost` may resolve to ::1 on a machine without IPv6.
             Err(error) if error.kind() == std::io::ErrorKind::AddrNotAvailable => {
-                tracing::debug!(address = %one, %error, "not bound");
+                tracing::debug!(address = %one, %error, "skipping an unavailable listen address");
             }
             Err(error) => {
                 let what_to_do = match error.kind() {

@@ -1,5 +1,5 @@
-//! The composition root: builds every component and controls the startup and shutdown order. No other module depends on
-//! all components.
+//! The composition root: builds every component and controls the startup and shutdown order. No
+//! other module depends on all components.
 
 mod candidates;
 mod copied;
@@ -49,12 +49,13 @@ const LEAVE: Duration = Duration::from_secs(10);
 /// Interval for checking that Raft is still running.
 const WATCH: Duration = Duration::from_millis(50);
 
-/// Runs a node until `stop` is cancelled, then stops it cleanly. Clients are served on `clients` so that their load
-/// cannot delay heartbeats; everything else runs on the current runtime.
+/// Runs a node until `stop` is cancelled, then stops it cleanly. Clients are served on `clients` so
+/// that their load cannot delay heartbeats; everything else runs on the current runtime.
 ///
 /// # Errors
 ///
-/// The node cannot start, its join is refused, or it hits a fatal error. The message is written for the operator.
+/// The node cannot start, its join is refused, or it hits a fatal error. The message is written for
+/// the operator.
 pub async fn run(
     mut config: Config,
     clients: Arc<Threads>,
@@ -153,7 +154,7 @@ fn edge(config: &Config, metrics: &Metrics) -> Edge {
     edge
 }
 
-/// Opens the multi-master keys, which outlive every identity of this directory.
+/// Opens the multi-master keys. They are kept when the node rejoins or moves to another cluster.
 fn multi(config: &Config, metrics: &Metrics) -> anyhow::Result<Multi> {
     let directory = config
         .data_dir
@@ -170,7 +171,7 @@ enum AppEvent {
     OlderCopy(MissingEntries),
 }
 
-/// Runs the node until shutdown, restarting it whenever it moves or rejoins.
+/// Runs the node until shutdown, restarting it whenever it rejoins or moves to another cluster.
 async fn live(
     parts: &NodeParts<'_>,
     found: form::StartupData,
@@ -305,8 +306,8 @@ fn advert(config: &Config, cluster: Option<String>) -> Advert {
     }
 }
 
-/// Returns the reason once Raft stops with a fatal error. Until then, records in the data directory when the node's
-/// membership is confirmed and when it is removed.
+/// Returns the reason once Raft stops with a fatal error. Until then, records in the data directory
+/// when the node's membership is confirmed and when it is removed.
 async fn watch_over(started: &RunningNode, directory: Option<&DataDirectory>) -> String {
     let mut noted = false;
     let mut confirmed = false;
@@ -339,7 +340,8 @@ async fn leave(started: &RunningNode) {
     }
 }
 
-/// Records the confirmed membership, so that the node's id is never discarded.
+/// Records in the data directory that the node was added, so that no later start discards its id as
+/// that of an unfinished join.
 fn note_confirmed(directory: Option<&DataDirectory>) {
     if let Some(Err(error)) = directory.map(DataDirectory::mark_confirmed) {
         // Not fatal: the log also records the membership before the node votes.

@@ -1,7 +1,7 @@
 //! Moving a node into another cluster while the process runs: `POST /cluster/join`.
 //!
-//! A node may move only if it was removed, or is the sole member and holds no keys or locks. Its files are set aside
-//! first and restored if the join fails.
+//! A node may move only if it was removed, or is the sole member and holds no keys or locks. Its
+//! data files are first moved to a `left-N` folder, and are restored if the join fails.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ const ANSWER: Duration = Duration::from_secs(2);
 
 type MoveResult = Result<JoinOutcome, ServiceError>;
 
-/// Moves the node to another cluster, rolling back on failure. Returns the node that is running afterwards.
+/// Moves the node to another cluster, rolling back on failure. Returns the node that is running
+/// afterwards.
 ///
 /// # Errors
 ///
@@ -46,7 +47,8 @@ pub(super) async fn carry_out(
     if let Some(directory) = parts.directory
         && node.is_removed()
     {
-        // Record the removal now: the task that normally does so no longer runs, and a rollback needs it.
+        // `watch_over` normally records the removal, but is no longer running. A rollback needs the
+        // record to restart the node as a removed member.
         let marked = directory.mark_removed();
         marked.context("cannot record this node's removal")?;
     }
@@ -75,8 +77,8 @@ pub(super) async fn carry_out(
     }
 }
 
-/// Sets a stopped node's files aside and joins a cluster as a new member. If the join fails, restores the files and
-/// returns the reason as the inner error.
+/// Moves a stopped node's data files to a `left-N` folder and joins a cluster as a new member. If
+/// the join fails, restores the files and returns the reason as the inner error.
 ///
 /// # Errors
 ///
@@ -103,14 +105,15 @@ pub(super) async fn change_identity(
             if let (Some(directory), Some(left)) = (parts.directory, left) {
                 directory
                     .bring_back(&left)
-                    .context("cannot restore the files that were set aside")?;
+                    .context("cannot restore the old data files from the `left-N` folder")?;
             }
             Ok(Err(failed.error))
         }
     }
 }
 
-/// Rolls back an interrupted move. This is safe because no identity in the other cluster was used yet.
+/// Rolls back an interrupted move, and returns whether there was one. This is safe because the node
+/// has not yet used its identity in the other cluster.
 pub(super) fn undo(directory: &DataDirectory) -> anyhow::Result<bool> {
     let undone = directory.undo_move();
     undone.context("cannot undo a move to another cluster")

@@ -1,4 +1,5 @@
-//! A node whose files are an older copy joins its cluster again under a new id.
+//! Rejoins the cluster under a new id when the data directory is an older copy, such as a restored
+//! disk image. Such a directory lacks log entries that the node has acknowledged.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::node::{MissingEntries, Node};
 /// Delay after a failed rejoin.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// Completes when the node's files are found to be an older copy. Backs off first if the last rejoin `failed`.
+/// Completes when the node's files are found to be an older copy. Backs off first if the last
+/// rejoin `failed`.
 pub(super) async fn found(node: &Node, failed: bool) -> MissingEntries {
     if failed {
         tokio::time::sleep(AGAIN).await;
@@ -20,8 +22,8 @@ pub(super) async fn found(node: &Node, failed: bool) -> MissingEntries {
     node.older_copy().await
 }
 
-/// Sets the files aside and rejoins, or resumes with them if that fails. Returns the running node and whether it
-/// rejoined.
+/// Moves the data files to a `left-N` folder and rejoins as a new member. If the join fails,
+/// restarts with the old files. Returns the running node and whether it rejoined.
 ///
 /// # Errors
 ///

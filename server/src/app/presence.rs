@@ -127,7 +127,7 @@ impl Presence {
         .await?
     }
 
-    /// Returns the request to send and the current pledge, or `None` outside bootstrap.
+    /// Returns the request to send and the persisted bootstrap state, or `None` outside bootstrap.
     pub(super) fn question(&self) -> Option<(FormRequest, SeekerState)> {
         match &*self.state.lock() {
             PresenceState::Seeking(seeker) => Some((seeker.question(), seeker.kept().clone())),
@@ -150,7 +150,8 @@ impl Presence {
         .await?
     }
 
-    /// Returns a member's directory id, to which other nodes may still be pledged.
+    /// Returns this node's directory id if the node is a member. Bootstrapping nodes may still be
+    /// pledged to that id (see `formation`).
     pub(super) fn directory(&self) -> Option<DirectoryId> {
         match &*self.state.lock() {
             PresenceState::Member(identity, _) => identity.directory,
@@ -166,7 +167,8 @@ impl Presence {
     }
 }
 
-/// Returns the founding record only to a founder that has not been removed: a removed member's id must not be reused.
+/// Returns the initial membership if `asking` is a founding member that is still in the cluster. A
+/// removed member gets `None`, because it must never use its old id again.
 fn founding_for(
     identity: &Identity,
     asking: DirectoryId,
@@ -212,6 +214,6 @@ mod tests {
         assert_eq!(reply_to(2, &[]), Some(founding.clone()));
         assert_eq!(reply_to(2, &[1]), Some(founding));
         assert_eq!(reply_to(2, &[2]), None, "it was removed");
-        assert_eq!(reply_to(3, &[]), None, "it is no founder");
+        assert_eq!(reply_to(3, &[]), None, "not a founding member");
     }
 }

@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Longest wait for one member's answer.
 const ANSWER: Duration = Duration::from_secs(1);
 
-/// Runs until dropped.
+/// Reports the missing voters in the log and over HTTP. Runs until dropped.
 pub(super) async fn watch(node: Node, edge: Edge, config: Config) {
     let mut since: Option<Instant> = None;
     let mut last = String::new();

@@ -7,7 +7,8 @@ use anyhow::Context as _;
 use crate::config::{Config, SecretPlan};
 use crate::security::{NodeSecurity, SECRET_FILE, Secret, certificate_names};
 
-/// Returns `None` for an open node. `is_new` says that the data directory has no identity yet.
+/// Loads or creates the secret and the certificate. Returns `None` for a node without a secret.
+/// `is_new` is true if the data directory has no identity yet.
 pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Arc<NodeSecurity>>> {
     let mut warnings = Vec::new();
     let plan = config.secret_plan(is_new, &mut warnings);

@@ -30,7 +30,7 @@ use crate::storage::{
 /// Capacity of the queue of reconnected members; larger than any cluster.
 const RETURNING: usize = 64;
 
-/// A running node with everything that must outlive it.
+/// A running node, with the tasks and stores that it needs until it stops.
 #[derive(Debug)]
 pub(super) struct RunningNode {
     pub(super) node: Node,
@@ -42,7 +42,8 @@ pub(super) struct RunningNode {
 }
 
 impl RunningNode {
-    /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the history.
+    /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
+    /// history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
         self.node.hand_over_to_stop().await;
         self.multi.hand_on().await;
@@ -147,7 +148,8 @@ pub(super) async fn start_node(
     node.attach_history(recorder.history.clone());
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
-    // Must precede serving other founders: a node that has voted can no longer be given its initial membership.
+    // Set the initial membership before serving the other founding members: Raft refuses it once
+    // this node has voted.
     if identity.formation == Formation::Formed {
         consensus
             .form(founders(config, &identity))
@@ -213,7 +215,8 @@ fn node_options(config: &Config, identity: &Identity, metrics: &Metrics) -> Node
     }
 }
 
-/// Starts the tasks that keep contact with members that cannot dial this node or have changed address.
+/// Starts the tasks that keep contact with members that cannot dial this node or have changed
+/// address.
 fn reach_members(
     config: &Config,
     node: &Node,
@@ -237,8 +240,9 @@ fn local(config: &Config, identity: &Identity) -> LocalNode {
     }
 }
 
-/// Builds the Raft network. Its callbacks need [`Consensus`], which is built afterwards and supplied through `late`.
-/// Reconnected members are reported to both `late` and `returned`.
+/// Builds the Raft network. Its hooks need [`Consensus`], which is built afterwards and supplied
+/// through `late`. When a member reconnects, replication to it resumes at once and its id is sent
+/// to `returned`.
 fn network(
     local: &LocalNode,
     addresses: &Addresses,
@@ -342,6 +346,6 @@ mod tests {
             }
         };
         let noticed = tokio::time::timeout(Duration::from_secs(5), noticed).await;
-        assert!(noticed.is_ok(), "it still passes for running");
+        assert!(noticed.is_ok(), "the Raft panic was not reported");
     }
 }

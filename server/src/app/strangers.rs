@@ -1,5 +1,5 @@
-//! Detects that `-join` or `-cluster` points to a different cluster. Usually an earlier start without the flag made
-//! this node a one-node cluster.
+//! Detects that `-join` or `-cluster` points to a different cluster. Usually an earlier start
+//! without the flag made this node a one-node cluster.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// Maximum number of polling rounds without a response.
 const QUESTIONS: usize = 60;
 
-/// Refuses to start an empty one-node cluster if the flags point to another cluster. Runs before clients are served.
+/// Refuses to start an empty one-node cluster if the flags point to another cluster. Runs before
+/// clients are served.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Messages to systemd for services of `Type=notify`: see `sd_notify(3)`. Without systemd nothing is sent.
+//! Messages to systemd for services of `Type=notify`: see `sd_notify(3)`. Without systemd nothing
+//! is sent.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
@@ -12,13 +13,14 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::http::Edge;
 
-/// The variable with the socket's path; a leading `@` means an abstract socket.
+/// The environment variable with the socket's path; a leading `@` means an abstract socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
 /// Interval between status checks.
 const POLL: Duration = Duration::from_secs(1);
 
-/// Notifies the service manager, if any, of readiness, status and shutdown. The node is ready once it serves HTTP, even
-/// without a cluster: otherwise the first of three nodes would block its machine's boot.
+/// Notifies the service manager, if any, of readiness, status and shutdown. The node is ready once
+/// it serves HTTP, even without a cluster: otherwise the first of three nodes would block its
+/// machine's boot.
 pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHandle<()>> {
     let socket = manager()?;
     let send = move |state: &str| {

@@ -1,4 +1,4 @@
-//! Addresses as users write them.
+//! Parses and resolves `host:port` addresses.
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -1,5 +1,6 @@
-//! A node's settings. Each is one field of [`Flags`], whose attributes define the flag, the variable and the default.
-//! Its key in the configuration file is the flag's name. [`resolve`] turns them into a [`Config`].
+//! A node's settings. Each is one field of [`Flags`], whose attributes define the flag, the
+//! variable and the default. Its key in the configuration file is the flag's name. [`resolve`]
+//! turns them into a [`Config`].
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,14 +17,14 @@ use crate::storage::IDENTITY_FILE;
 
 /// Distributed key-value and lock store.
 ///
-/// Without -join, -cluster or -discover, an empty data directory starts a new one-node cluster. A node with existing
-/// data resumes in its cluster. Flags take one dash or two.
+/// Without -join, -cluster or -discover, an empty data directory starts a new one-node cluster. A
+/// node with existing data resumes in its cluster. Flags take one dash or two.
 #[derive(Debug, Parser)]
 #[command(name = "conclave", version, max_term_width = 100, after_help = AFTER_HELP,
           override_usage = "conclave [FLAGS] [DATA_DIR]\n       conclave COMMAND …")]
 pub(super) struct Flags {
-    /// Read settings from this TOML file; its keys are the flag names. Flags override environment variables, which
-    /// override the file.
+    /// Read settings from this TOML file; its keys are the flag names. Flags override environment
+    /// variables, which override the file.
     #[arg(short = 'c', long, env = "CONCLAVE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
 
@@ -31,8 +32,8 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_ID", value_name = "NAME")]
     id: Option<String>,
 
-    /// Address to advertise and listen on for the client API and dashboard [default: localhost:11000, or the port in
-    /// the PORT variable].
+    /// Address to advertise and listen on for the client API and dashboard [default:
+    /// localhost:11000, or the port in the PORT variable].
     #[arg(long, env = "CONCLAVE_HADDR", value_name = "HOST:PORT")]
     haddr: Option<String>,
 
@@ -48,14 +49,15 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
 
-    /// Require TLS and the cluster's secret from nodes, and a token from clients. The first node of a new cluster
-    /// creates the secret: the file `secret` in its data directory.
+    /// Require TLS and the cluster's secret from nodes, and a token from clients. The first node of
+    /// a new cluster creates the secret: the file `secret` in its data directory.
     #[arg(long, env = "CONCLAVE_SECURE", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,
           value_parser = BoolishValueParser::new())]
     secure: bool,
-    /// The cluster's secret; implies -secure. It is copied into the data directory, so the flag is needed only once.
+    /// The cluster's secret; implies -secure. It is copied into the data directory, so the flag is
+    /// needed only once.
     #[arg(
         long,
         env = "CONCLAVE_SECRET",
@@ -69,8 +71,8 @@ pub(super) struct Flags {
           default_missing_value = "true", hide_possible_values = true,
           value_parser = BoolishValueParser::new())]
     insecure: bool,
-    /// Additional host names that clients use for this node, such as kv.example.com or *.example.com. A secured node
-    /// puts them into its certificate.
+    /// Additional host names that clients use for this node, such as kv.example.com or
+    /// *.example.com. A secured node puts them into its certificate.
     #[arg(long, env = "CONCLAVE_HOSTS", value_name = "NAME,…", value_delimiter = ',',
           value_parser = host_name)]
     hosts: Vec<String>,
@@ -85,8 +87,8 @@ pub(super) struct Flags {
     )]
     join: Vec<String>,
 
-    /// Form a cluster with these nodes, or join theirs. List every node's HTTP address; this node's is optional. The
-    /// cluster forms only once all of them are reachable.
+    /// Form a cluster with these nodes, or join theirs. List every node's HTTP address; this node's
+    /// is optional. The cluster forms only once all of them are reachable.
     #[arg(
         long,
         env = "CONCLAVE_CLUSTER",
@@ -95,7 +97,8 @@ pub(super) struct Flags {
     )]
     cluster: Vec<String>,
 
-    /// Find the nodes of the same -env on this network, and form a cluster with them or join theirs.
+    /// Find the nodes of the same -env on this network, and form a cluster with them or join
+    /// theirs.
     #[arg(long, env = "CONCLAVE_DISCOVER", value_name = "HOW")]
     discover: Option<Discover>,
 
@@ -120,8 +123,8 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_ENV", value_name = "NAME", default_value = "dev")]
     env: String,
 
-    /// Maximum round-trip time between nodes, 50ms to 2s; use the same value on all nodes. The heartbeat interval and
-    /// election timeout are derived from it.
+    /// Maximum round-trip time between nodes, 50ms to 2s; use the same value on all nodes. The
+    /// heartbeat interval and election timeout are derived from it.
     #[arg(long, env = "CONCLAVE_ROUND_TRIP", value_name = "TIME", default_value = "50ms",
           value_parser = round_trip)]
     round_trip: Duration,
@@ -131,14 +134,14 @@ pub(super) struct Flags {
           default_value_t = RaftOptions::default().snapshot_log_bytes)]
     snapshot_log_bytes: u64,
 
-    /// Log entries to keep behind a snapshot so that lagging members can catch up, as long as the entries are smaller
-    /// than the snapshot or -snapshot-log-bytes.
+    /// Log entries to keep behind a snapshot so that lagging members can catch up, as long as the
+    /// entries are smaller than the snapshot or -snapshot-log-bytes.
     #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_KEEP", value_name = "ENTRIES",
           default_value_t = RaftOptions::default().snapshot_log_keep)]
     snapshot_log_keep: u64,
 
-    /// Refuse writes when the data directory's disk has less free space than this; 0 disables the reserve [default: a
-    /// 16th of the disk, at least 8 MiB, at most 128 MiB].
+    /// Refuse writes when the data directory's disk has less free space than this; 0 disables the
+    /// reserve [default: a 16th of the disk, at least 8 MiB, at most 128 MiB].
     #[arg(long, env = "CONCLAVE_DISK_RESERVE_BYTES", value_name = "BYTES", value_parser = size)]
     disk_reserve_bytes: Option<u64>,
 
@@ -157,7 +160,8 @@ pub(super) struct Flags {
           value_parser = duration)]
     history_age: Duration,
 
-    /// Remove a member that the leader cannot reach for this long, such as 24h; set it on all nodes [default: never].
+    /// Remove a member that the leader cannot reach for this long, such as 24h; set it on all nodes
+    /// [default: never].
     #[arg(long, env = "CONCLAVE_REMOVE_DEAD_AFTER", value_name = "TIME", value_parser = dead_after)]
     remove_dead_after: Option<Duration>,
 
@@ -250,7 +254,8 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     let data_dir = flags.data_directory(Some(default_directory(&name)));
     let data_dir = data_dir.filter(|_| !flags.inmem);
     let (mut join, forming) = forming::resolve(&flags.bootstrap(), compat_env, [&http, &raft])?;
-    // All nodes of a compose file share one list.
+    // Drop this node's own address from -join, so that all nodes can share one list, as in a
+    // Compose file.
     let own = join
         .extract_if(.., |target| [&http, &raft].contains(&&*target))
         .last();

@@ -11,7 +11,7 @@ use super::yzma;
 
 /// Maximum edit distance for suggesting a key.
 const NEAR: usize = 2;
-/// Largest file that is read, bytes.
+/// Maximum size of a configuration file.
 const FILE_BYTES: u64 = 1 << 20;
 
 /// Where a value is written: `conclave.toml:3`.
@@ -98,8 +98,8 @@ pub(super) struct Setting {
 ///
 /// # Errors
 ///
-/// The file is unreadable, is not valid TOML, or has an unknown key or a value of the wrong type. The message names the
-/// file, line and key.
+/// The file is unreadable, is not valid TOML, or has an unknown key or a value of the wrong type.
+/// The message names the file, line and key.
 pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> {
     let shown = path.display();
     let cannot = |error: std::io::Error| format!("cannot read `{shown}`: {error}");

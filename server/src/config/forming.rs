@@ -1,4 +1,5 @@
-//! Selects the bootstrap method: `-join`, `-cluster`, `-discover`, or the environment variables of consens.
+//! Selects the bootstrap method: `-join`, `-cluster`, `-discover`, or the variables `CLUSTER` and
+//! `JOIN`, which exist for compatibility with the consens key-value store.
 
 use super::cli::address;
 use super::{ConfigError, HostPort};
@@ -20,11 +21,11 @@ pub enum FormationMode {
 /// Environment variables supported for compatibility with consens.
 #[derive(Debug, Clone, Default)]
 pub struct CompatEnvironment {
-    /// `PORT`
+    /// `PORT`, the HTTP port.
     pub port: Option<String>,
     /// `CLUSTER`, the URLs of the other nodes.
     pub cluster: Option<String>,
-    /// `JOIN`
+    /// `JOIN`: if `true`, the node joins through the first other node in `CLUSTER`.
     pub join: Option<String>,
 }
 
@@ -54,7 +55,7 @@ impl CompatEnvironment {
 pub(super) struct FormationFlags<'a> {
     pub(super) join: &'a [String],
     pub(super) cluster: &'a [String],
-    /// With `-discover`.
+    /// The value of `-expect`; `None` without `-discover`.
     pub(super) expect: Option<u64>,
 }
 

@@ -1,7 +1,7 @@
 //! Precedence of settings: flag, then environment, then file, then default.
 //!
-//! The file's values become the defaults of the command line for one parse, so that all layers pass
-//! the same checks, and a new flag needs nothing here.
+//! The command line is parsed a second time, with the file's values as the flags' defaults. So
+//! values from every source pass the same checks, and a new flag needs no code here.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -71,7 +71,8 @@ pub(super) struct Layers {
     matches: ArgMatches,
     /// The file's settings, including overridden ones.
     file: Vec<Setting>,
-    /// `PORT` is set. It selects the HTTP address unless `-haddr` or its variable is set.
+    /// `PORT` or `CLUSTER` is set, which selects the HTTP port unless `-haddr` or `CONCLAVE_HADDR`
+    /// is set.
     has_port: bool,
 }
 
@@ -141,7 +142,7 @@ impl Layers {
         }
     }
 
-    /// `PORT` is an environment variable, so it overrides the file.
+    /// Returns true for `haddr` when `PORT` overrides the file's value, as any variable would.
     fn is_overruled(&self, flag: &Arg) -> bool {
         self.has_port && is_named(flag, "haddr")
     }
@@ -165,8 +166,8 @@ impl Layers {
         }
     }
 
-    /// Formats all settings as a configuration file. `derived` holds values computed from other settings; `name` is the
-    /// node's name.
+    /// Formats all settings as a configuration file. `derived` holds values computed from other
+    /// settings; `name` is the node's name.
     pub(super) fn effective(&self, name: &str, derived: &[(&str, String)]) -> String {
         let mut out = String::from(
             "# Effective configuration. Flags override the environment, which overrides the file.\n\
@@ -180,7 +181,8 @@ impl Layers {
                 derived.iter().find(|(known, _)| *known == key),
             ) {
                 (None, None) if key == "id" => {
-                    // Commented out: an explicit id could conflict with the name in an existing data directory.
+                    // Commented out: an explicit id could conflict with the name in an existing
+                    // data directory.
                     format!("# id = {}", Value::from(name))
                 }
                 (None, None) => format!("# {key} ="),
@@ -224,7 +226,8 @@ fn variable_of(flag: &Arg) -> Option<OsString> {
     std::env::var_os(flag.get_env()?)
 }
 
-/// Compose and Helm set a variable to the empty string where a template has no value for it.
+/// Treats an empty environment variable as unset. Compose and Helm set a variable to the empty
+/// string when a template has no value for it.
 pub(super) fn without_empty_variable(flag: Arg) -> Arg {
     match variable_of(&flag).is_some_and(|value| value.is_empty()) {
         true => flag.env(Resettable::Reset),
@@ -232,7 +235,7 @@ pub(super) fn without_empty_variable(flag: Arg) -> Arg {
     }
 }
 
-/// clap names only the flag, even when the wrong value comes from the flag's variable.
+/// Adds the environment variable's name to an error caused by its value. clap names only the flag.
 fn naming_the_variable(command: &Command, error: clap::Error) -> EarlyExit {
     let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
     let (usage, value) = (

@@ -1,5 +1,5 @@
-//! Everything a user can set: command line, environment and configuration file, parsed and validated
-//! once, at start.
+//! Everything a user can set: command line, environment and configuration file, parsed and
+//! validated once, at start.
 
 mod address;
 mod cli;

@@ -21,7 +21,7 @@ pub enum Invocation {
     Show(String),
 }
 
-/// Returns the command lines of the program as its manual shows them: a node's first, then each tool's.
+/// Returns the clap definitions for the manual: first the node's command, then each subcommand.
 #[must_use]
 pub fn command_lines() -> [Command; 1 + tools::COMMANDS.len() + tools::GROUPS.len()] {
     [
@@ -85,7 +85,8 @@ pub fn parse(
 fn node(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(Flags::command(), arguments, compat_env)?;
     let flags = Flags::from_arg_matches(layers.matches())?;
-    // A command name after flags would be taken for a data directory, which is almost certainly a mistake.
+    // A command name after flags would be taken for a data directory, which is almost certainly a
+    // mistake.
     let given = layers.is_flag("directory").then_some(&flags.directory);
     if let Some(Some(directory)) = given
         && let Some(name) = tools::COMMANDS
@@ -230,7 +231,7 @@ mod tests {
         assert_eq!(config.raft.to_string(), "r:2");
         assert_eq!(config.data_dir, Some(PathBuf::from("/from/flag")));
         let config = with_port(&["-config", &path], Some("3000")).unwrap();
-        assert_eq!(config.http.port, 3000, "PORT is of the environment");
+        assert_eq!(config.http.port, 3000, "PORT overrides the file");
         assert_eq!(config.raft.to_string(), "r:2");
     }
 
@@ -241,7 +242,7 @@ mod tests {
         let config = run(&["-c", &path, "-inmem=false", "d"]).unwrap();
         assert_eq!(config.data_dir, Some(PathBuf::from("d")));
         let config = run(&["-inmem", "d"]).unwrap();
-        assert_eq!(config.data_dir, None, "a switch takes no word after it");
+        assert_eq!(config.data_dir, None, "`d` is not the value of -inmem");
     }
 
     #[test]
@@ -273,7 +274,7 @@ mod tests {
         assert!(error.contains("/nowhere/node.toml"), "{error}");
         let (_folder, path) = file("haddr = \"nonsense\"");
         let config = run(&["-c", &path, "-haddr", "h:1"]).unwrap();
-        assert_eq!(config.http.port, 1, "what does not count does no harm");
+        assert_eq!(config.http.port, 1, "the overridden address is ignored");
     }
 
     #[test]

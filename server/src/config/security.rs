@@ -1,22 +1,23 @@
-//! Decides whether a node is open or secured.
+//! Decides whether a node is secured (it has a secret) or open (no TLS, no authentication).
 //!
-//! Only the flags and the data directory count. Otherwise whoever answers in the network could open a node.
+//! The decision depends only on the flags and the data directory. If replies from the network
+//! counted, an attacker could turn off a node's security.
 
 use std::path::PathBuf;
 
 use super::{Config, FormationMode};
 use crate::security::{SECRET_FILE, Secret};
 
-/// What a start does about the secret.
+/// Whether the node starts without a secret, with a new secret, or with an existing one.
 #[derive(Debug)]
 pub enum SecretPlan {
     Open,
-    /// The node founds a cluster, and creates the secret for it.
+    /// The node starts a new cluster and creates its secret.
     Create,
     Use(Box<Secret>),
 }
 
-/// Why a node can start neither open nor secured.
+/// A problem with the secret that prevents the node from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error(
@@ -34,8 +35,8 @@ pub enum SecretError {
 }
 
 impl Config {
-    /// Reads the secret, if there is one. `is_new` says that the data directory has no identity yet. Problems that do
-    /// not prevent the start are added to `warnings`.
+    /// Reads the secret, if there is one. `is_new` is true if the data directory has no identity
+    /// yet. Problems that still allow the node to start are added to `warnings`.
     ///
     /// # Errors
     ///
@@ -66,7 +67,8 @@ impl Config {
         }
     }
 
-    /// Returns the warning for running without a secret; `None` for a local node and with `-insecure`.
+    /// Returns the warning for running without a secret. Returns `None` if the node uses only
+    /// loopback addresses, or if `-insecure` is set.
     #[must_use]
     pub fn open_warning(&self) -> Option<String> {
         let address = self.reachable_address().filter(|_| !self.insecure)?;

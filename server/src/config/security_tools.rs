@@ -1,4 +1,5 @@
-//! Command lines of `conclave secret` and `conclave token`, and the flags with which tools log in to a node.
+//! Command lines of `conclave secret` and `conclave token`, and the flags with which tools log in
+//! to a node.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use crate::security::token_name;
 
 /// Creates the secret that secures a cluster, or prints its certificate.
 ///
-/// Whoever has the secret can run a node of the cluster and do everything. The secret never expires.
+/// Whoever has the secret can run a node of the cluster and do everything. The secret never
+/// expires.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave secret",

@@ -54,7 +54,8 @@ pub struct Config {
     /// `-insecure`: the node must not start with a secret.
     pub insecure: bool,
     pub secret_file: Option<PathBuf>,
-    /// The keys of a secured node. Set at startup, once the data directory is locked.
+    /// The TLS configuration and credentials of a secured node. Set at startup, once the data
+    /// directory is locked.
     pub security: Option<Arc<NodeSecurity>>,
     pub join: Vec<HostPort>,
     pub join_timeout: Duration,
@@ -76,7 +77,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns true when all addresses, as they are written, are loopback addresses.
+    /// Returns true if every advertised and listen address is `localhost` or a loopback address.
+    /// Host names are not resolved.
     #[must_use]
     pub fn is_local(&self) -> bool {
         self.reachable_address().is_none()

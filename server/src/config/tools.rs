@@ -14,7 +14,8 @@ use super::{Config, ConfigError, CredentialFlags, HostPort, SecretCommand, Token
 /// First arguments that select a subcommand instead of a data directory.
 pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
 
-/// Commands that need a second word. Alone, these words name a data directory, as they did in version 0.1.0.
+/// Commands that need a subcommand, as in `secret create`. Without one, the word is taken as a data
+/// directory, for compatibility with version 0.1.0.
 pub(super) const GROUPS: [&str; 2] = ["secret", "token"];
 
 /// What to do instead of running a node.
@@ -28,9 +29,11 @@ pub enum Tool {
     Token(TokenCommand),
 }
 
-/// Prints the effective configuration from flags, environment and file, in the format that -c reads.
+/// Prints the effective configuration from flags, environment and file, in the format that -c
+/// reads.
 ///
-/// A comment after each value shows its source. Takes the same flags as a node. Nothing is started or written.
+/// A comment after each value shows its source. Takes the same flags as a node. Nothing is started
+/// or written.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave config",
@@ -50,8 +53,9 @@ pub(super) struct ConfigFlags {
 
 /// Checks this machine and the configuration for problems that would affect a node.
 ///
-/// Prints one line per check: `ok`, `warn` or `FAIL`, the result, and what to do. Pass the same flags as to the node.
-/// Safe to run while the node is running: nothing is changed, and the disk test uses an unnamed temporary file.
+/// Prints one line per check: `ok`, `warn` or `FAIL`, the result, and what to do. Pass the same
+/// flags as to the node. Safe to run while the node is running: nothing is changed, and the disk
+/// test uses an unnamed temporary file.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave doctor",
@@ -77,9 +81,10 @@ pub(super) struct DoctorFlags {
 
 /// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
 ///
-/// Reads from a running node over HTTP without interrupting it, or from the data directory of a stopped node. A backup
-/// of a running node contains every write acknowledged before it began. The file is verified before it gets its final
-/// name, and never overwrites an existing file. Any multi-master keys are saved in FILE.multi.
+/// Reads from a running node over HTTP without interrupting it, or from the data directory of a
+/// stopped node. A backup of a running node contains every write acknowledged before it began. The
+/// file is verified before it gets its final name, and never overwrites an existing file. Any
+/// multi-master keys are saved in FILE.multi.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave backup",
@@ -144,15 +149,15 @@ impl BackupFlags {
         match (&self.source.from, &self.source.data_dir) {
             (Some(node), _) => BackupOrigin::Node(node),
             (None, Some(directory)) => BackupOrigin::Directory(directory),
-            (None, None) => unreachable!("the command line asks for one of them"),
+            (None, None) => unreachable!("clap requires --from or --data-dir"),
         }
     }
 }
 
 /// Creates a new one-node cluster from a backup.
 ///
-/// The node gets a new identity and the backup's keys, locks and request outcomes. Start it, then join other nodes with
-/// empty data directories. It never contacts members of the original cluster.
+/// The node gets a new identity and the backup's keys, locks and request outcomes. Start it, then
+/// join other nodes with empty data directories. It never contacts members of the original cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",
@@ -182,10 +187,11 @@ pub struct Restore {
 
 /// Creates a new one-node cluster from the data directory of a dead member.
 ///
-/// Use this when a majority of the disks is lost. The member's directory is read in full and never modified. Its last
-/// log entries are included even if they may not have been committed. Run --dry-run on every surviving directory first,
-/// and pick the one with the highest last entry (term, then index). The new cluster refuses members of the old one:
-/// restart them with empty directories and -join.
+/// Use this when a majority of the disks is lost. The member's directory is read in full and never
+/// modified. Its last log entries are included even if they may not have been committed. Run
+/// --dry-run on every surviving directory first, and pick the one with the highest last entry
+/// (term, then index). The new cluster refuses members of the old one: restart them with empty
+/// directories and -join.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave recover",
@@ -251,7 +257,7 @@ impl NewNode {
     }
 }
 
-/// Parses the rest of a command line.
+/// Parses the arguments of the subcommand `command`.
 pub(super) fn parse(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
     let tool = match command {
         "backup" => Tool::Backup(parsed(arguments)?),

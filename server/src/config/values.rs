@@ -24,7 +24,8 @@ pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {
         .ok_or("must be between 50ms and 2s")
 }
 
-/// Must span several elections, so that a restarting member is not mistaken for a dead one.
+/// Parses `-remove-dead-after`. The minimum spans several elections, so that a restarting member is
+/// not mistaken for a dead one.
 pub(super) fn dead_after(text: &str) -> Result<Duration, &'static str> {
     let value = duration(text)?;
     (value >= Duration::from_secs(5))
@@ -46,11 +47,13 @@ pub(super) fn host_name(text: &str) -> Result<String, &'static str> {
         )
 }
 
-/// Refuses a secret or a token that was given in place of a file name. Later error messages would print it.
+/// Refuses a secret or a token that was given in place of a file name. Later error messages would
+/// print it.
 pub(super) fn refuse_secret_text(
     values: impl IntoIterator<Item: AsRef<OsStr>>,
 ) -> Result<(), ConfigError> {
-    // The start of a private key, of a PEM file in Base64 (as Kubernetes stores it), and of a token.
+    // The start of a private key, of a PEM file in Base64 (as Kubernetes stores it), and of a
+    // token.
     const MARKS: [&str; 3] = ["PRIVATE KEY-----", "LS0tLS1CRUdJTi", "conclave_eyJ"];
     let is_secret = |text: &str| MARKS.iter().any(|mark| text.contains(mark));
     match values.into_iter().any(|value| is_secret(&value.as_ref().to_string_lossy())) {

@@ -35,7 +35,7 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
         }
         let aside = set_aside(path)?;
         tracing::warn!(
-            "history cannot be used and is set aside as `{}`: {reason}. It is rebuilt from the \
+            "history cannot be used and was moved to `{}`: {reason}. It is rebuilt from the \
              entries still in the Raft log",
             aside.display()
         );

@@ -10,10 +10,12 @@ use parking_lot::RwLock;
 use crate::node::RoundTrips;
 use crate::raft::{Member, NodeId};
 
-/// Current addresses, from the membership and from handshakes. openraft keeps the client that it created when a
-/// node was added, so every new connection looks up the address here. Clones share the data.
+/// Current addresses, from the membership and from handshakes. openraft keeps the client that it
+/// created when a node was added, so every new connection looks up the address here. Clones share
+/// the data.
 ///
-/// The membership alone is not enough: if a majority changes address, there is no leader to update it.
+/// The membership alone is not enough: if a majority changes address, there is no leader to update
+/// it.
 #[derive(Debug, Clone, Default)]
 pub struct Addresses {
     inner: Arc<RwLock<AddressTable>>,
@@ -30,7 +32,8 @@ struct AddressTable {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ReportedAddress {
     raft: String,
-    /// The connection's source IP with the reported port, in case the host name resolves differently here.
+    /// The connection's source IP with the reported port, in case the host name resolves
+    /// differently here.
     seen: Option<String>,
 }
 
@@ -57,8 +60,8 @@ impl Addresses {
         }
     }
 
-    /// Replaces the membership's addresses. Drops a reported address when the membership changes that member's
-    /// address.
+    /// Replaces the membership's addresses. Drops a reported address when the membership changes
+    /// that member's address.
     pub fn set(&self, members: BTreeMap<NodeId, Member>) {
         let mut inner = self.inner.write();
         let AddressTable {
@@ -110,14 +113,14 @@ impl Addresses {
             return;
         }
         let mut inner = self.inner.write();
-        // Handshakes are not authenticated, so only members are recorded.
+        // Without a secret anyone can send a handshake, so record addresses only for member ids.
         if inner.members.contains_key(&id) {
             inner.reported.insert(id, reported);
         }
     }
 
-    /// Returns a member's candidate addresses, best first. `added_as` is used until the membership contains the
-    /// member.
+    /// Returns a member's candidate addresses, best first. `added_as` supplies the address until
+    /// this node's membership contains the member.
     pub(super) fn candidates(&self, id: NodeId, added_as: Option<&Member>) -> Vec<String> {
         let inner = self.inner.read();
         let reported = inner.reported.get(&id);

@@ -1,4 +1,5 @@
-//! The start of a connection to the Raft port: performs the TLS handshake, or refuses a caller with the wrong protocol.
+//! The start of a connection to the Raft port: performs the TLS handshake, or refuses a caller with
+//! the wrong protocol.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,7 +14,7 @@ use super::wire::{Connection, HelloAck, framed, send, set_socket_options};
 use crate::raft::NodeId;
 use crate::security::{MaybeTls, NEEDS_SECRET, NodeSecurity, starts_with_tls};
 
-/// Maximum number of refusals that are remembered as logged.
+/// Maximum size of the set of logged refusals. The set is cleared when full.
 const REFUSALS: usize = 256;
 
 pub(super) struct PeerAdmission {
@@ -33,14 +34,14 @@ impl PeerAdmission {
         }
     }
 
-    /// Returns the connection, or `None` if the caller was refused. A secured node decodes no frame from a caller
-    /// without the secret.
+    /// Returns the connection, or `None` if the caller was refused. A secured node decodes no frame
+    /// from a caller without the secret.
     pub(super) async fn admit(
         &self,
         stream: TcpStream,
         from: IpAddr,
     ) -> io::Result<Option<Connection>> {
-        // Port checks close the connection without sending anything.
+        // TCP health checks close the connection without sending anything.
         if stream.peek(&mut [0]).await? == 0 {
             return Ok(None);
         }
@@ -64,7 +65,8 @@ impl PeerAdmission {
         ));
         let mut connection = framed(MaybeTls::Left(stream));
         send(&mut connection, &HelloAck::Refused(reason.to_owned())).await?;
-        // Closing with unread input would reset the connection, and the caller could lose the refusal.
+        // Closing with unread input would reset the connection, and the caller could lose the
+        // refusal.
         tokio::io::copy(connection.get_mut(), &mut tokio::io::sink()).await?;
         Ok(None)
     }
@@ -91,7 +93,8 @@ impl PeerAdmission {
         }
     }
 
-    /// Returns true the first time that a node is refused for a reason.
+    /// Returns true the first time that node `from` is refused for `reason`, so that the refusal is
+    /// logged only once.
     pub(super) fn is_first(&self, from: NodeId, reason: &str) -> bool {
         let mut refusals = self.refusals.lock();
         if refusals.len() >= REFUSALS {

@@ -23,8 +23,9 @@ use crate::security::socket_of;
 
 /// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
-/// How long a commit index update waits to be sent along with entries. Under load this saves one request per
-/// follower and batch; otherwise followers see the commit this much later.
+/// How long a request that only updates the commit index waits for a request with entries to
+/// replace it. Under load this saves one request per follower and batch; otherwise followers see
+/// the commit this much later.
 const COMMIT_ALONE: Duration = Duration::from_millis(1);
 
 /// Sends openraft's append requests until the input stream ends or the connection breaks.
@@ -67,8 +68,8 @@ async fn send_appends<S>(
     drop(sink.close().await);
 }
 
-/// One append connection. Sends only while openraft polls for a reply, in the same task. So no request is issued
-/// between receiving a reply and openraft's handling of it.
+/// One append connection. Sends only while openraft polls for a reply, in the same task. So no
+/// request is issued between receiving a reply and openraft's handling of it.
 pub(super) struct AppendSession {
     replies: SplitStream<Connection>,
     /// `None` when everything was sent.
@@ -112,8 +113,8 @@ impl AppendSession {
     pub(super) async fn next(mut self) -> Option<(Result<AppendReply, RpcError>, Option<Self>)> {
         loop {
             let Some(frame) = self.receive().await else {
-                // A peer with a full disk closes the connection. Report an error, or openraft would keep the
-                // entries that it considers in flight.
+                // A peer with a full disk closes the connection. Report an error, or openraft would
+                // keep the entries that it considers in flight.
                 let ended = unreachable(io::ErrorKind::UnexpectedEof.into());
                 return (!self.unanswered.is_empty()).then_some((Err(ended), None));
             };
@@ -139,12 +140,14 @@ impl AppendSession {
         }
     }
 
-    /// Keeps sending requests until a reply frame arrives. Returns `None` when the connection closes.
+    /// Keeps sending requests until a reply frame arrives. Returns `None` when the connection
+    /// closes.
     async fn receive(&mut self) -> Option<io::Result<BytesMut>> {
         let look = self.stall / LOOKS;
         loop {
             let sender = OptionFuture::from(self.sender.as_mut());
-            // Replies first: they arrived before the next request is issued.
+            // Poll replies first, so that a reply that has already arrived is handled before the
+            // next request is issued.
             let frame = tokio::select! {
                 biased;
                 frame = tokio::time::timeout(look, self.replies.next()) => frame,

@@ -1,5 +1,5 @@
-//! Reverse connections for one-way firewalls. A member that cannot dial its leader sends its requests over a
-//! connection that the leader opened.
+//! Reverse connections for one-way firewalls. A member that cannot dial its leader sends its
+//! requests over a connection that the leader opened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -58,7 +58,8 @@ impl Callbacks {
         }
     }
 
-    /// Waits for the direct connection. Falls back to a callback connection after `head_start` or on failure.
+    /// Waits for the direct connection. Falls back to a callback connection after `head_start` or
+    /// on failure.
     pub(super) async fn beside(
         &self,
         direct: impl Future<Output = io::Result<Connection>>,
@@ -78,8 +79,8 @@ impl Callbacks {
     }
 }
 
-/// While this node is the leader, opens callback connections to members and serves their requests. `returned` yields
-/// each member that replies to a heartbeat on a new connection.
+/// While this node is the leader, opens callback connections to members and serves their requests.
+/// `returned` yields each member that replies to a heartbeat on a new connection.
 pub async fn offer_callbacks(
     peers: Peers,
     handler: Arc<dyn PeerHandler>,
@@ -119,7 +120,8 @@ pub async fn offer_callbacks(
 /// Connects to a member and serves its requests until the connection closes.
 async fn answer(peers: &Peers, member: NodeId, handler: Arc<dyn PeerHandler>) {
     let dialler = &peers.dialler;
-    // Earlier versions do not support callback connections.
+    // A member that has not reported its `-round-trip` runs an earlier version, which does not
+    // support callback connections.
     if !dialler.addresses().round_trips().has(member) {
         return;
     }

@@ -108,7 +108,7 @@ impl Peers {
         }
     }
 
-    /// Returns the registry of callback connections.
+    /// Returns the connections that leaders have opened for this node's requests (see `callbacks`).
     #[must_use]
     pub fn callbacks(&self) -> Callbacks {
         self.callbacks.clone()
@@ -215,8 +215,8 @@ fn refuse(call: PeerCall, reason: &str) {
     drop(call.answer.send(Err(CallError::NotSent(reason.to_owned()))));
 }
 
-/// Writes requests and reads replies until the connection breaks or makes no progress for `stall`. Unanswered
-/// requests then fail as lost; queued requests wait for the next connection.
+/// Writes requests and reads replies until the connection breaks or makes no progress for `stall`.
+/// Unanswered requests then fail as lost; queued requests wait for the next connection.
 async fn session(
     connection: Connection,
     first: PeerCall,
@@ -246,7 +246,8 @@ async fn session(
                     Err(error) => error.to_string(),
                 },
                 () = tokio::time::sleep(stall / LOOKS), if !pending.is_empty() => {
-                    // A firewall may have dropped this connection's state while allowing new connections.
+                    // A firewall may have dropped this connection's state while allowing new
+                    // connections.
                     if movement.is_blocked(stall) {
                         break format!("connection lost: nothing has arrived for {stall:?}");
                     }
@@ -274,7 +275,8 @@ async fn session(
     pending.fail_all(&reason);
 }
 
-/// Splits a connection into its directions. Bytes that arrived together with the handshake are read first.
+/// Splits a connection into a reader and a writer. The reader first yields any bytes that were
+/// buffered during the handshake.
 fn split(connection: Connection) -> (impl AsyncRead + Unpin, impl AsyncWrite + Unpin) {
     let parts = connection.into_parts();
     let (reader, writer) = tokio::io::split(parts.io);
@@ -306,7 +308,7 @@ fn put_frame<T: serde::Serialize>(buffer: &mut BytesMut, message: &T) -> io::Res
         buffer.truncate(start);
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            "message above the frame limit",
+            "the message exceeds the maximum frame size",
         ));
     }
     let length = u32::try_from(length).map_err(io::Error::other)?;
@@ -339,8 +341,8 @@ async fn read_replies<R: AsyncRead + Unpin>(
 /// How long a stopped node keeps replying, while its peers discover the new leader.
 const GOODBYE: Duration = Duration::from_millis(100);
 
-/// Serves requests concurrently and replies in any order. Shortly after `over` is cancelled, stops reading and
-/// returns once the last reply is written.
+/// Serves requests concurrently and replies in any order. Shortly after `over` is cancelled, stops
+/// reading and returns once the last reply is written.
 pub(super) async fn serve_calls(
     connection: Connection,
     from: NodeId,

@@ -1,7 +1,8 @@
-//! The entries that members have confirmed to this leader.
+//! Tracks the log entries that members have acknowledged to this leader.
 //!
-//! A member that later lacks such an entry has lost acknowledged data, for example because its directory is an older
-//! copy. openraft cannot handle that reply, so it is turned into an error and the member counts as down.
+//! A member that later lacks such an entry has lost acknowledged data, for example because its
+//! directory is an older copy. openraft cannot handle that reply, so it is turned into an error and
+//! the member counts as down.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +12,8 @@ use parking_lot::Mutex;
 
 use crate::raft::{LogId, NodeId, Vote};
 
-/// Each member's newest confirmed entry, with the vote of the leader that received the confirmation.
+/// Each member's newest acknowledged entry, with the `Vote` (term and leader) under which it was
+/// acknowledged.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ConfirmedEntries(Arc<Mutex<BTreeMap<NodeId, (Vote, LogId)>>>);
 
@@ -29,7 +31,7 @@ impl ConfirmedEntries {
     ///
     /// # Errors
     ///
-    /// The member has confirmed that entry, or a later one, to the same leader.
+    /// The member has acknowledged that entry, or a later one, to the same leader.
     pub(super) fn check_missing(&self, member: NodeId, vote: Vote, entry: LogId) -> io::Result<()> {
         match self.0.lock().get(&member) {
             Some((leadership, newest)) if *leadership == vote && *newest >= entry => {

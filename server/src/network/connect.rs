@@ -1,4 +1,4 @@
-//! Dialling a member: connects and checks both identities.
+//! Connects to members. The handshake checks the identity of both nodes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -23,7 +23,7 @@ use crate::security::{MaybeTls, is_secret_mismatch};
 const ATTEMPTS: usize = 6;
 /// Time limit for all attempts together; the next caller then starts over.
 const DIAL: Duration = Duration::from_secs(10);
-/// How long an unclaimed connection is kept.
+/// How long a new connection stays open if no caller takes it.
 const KEPT: Duration = Duration::from_secs(2);
 /// Pause after a member could not be reached.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -32,12 +32,11 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 /// Dials members using this node's identity. Clones share their state.
 ///
-/// Each member is dialled in a separate task with a separate time limit. A caller may have less time than a slow
-/// resolver needs: dialling then continues, and the next call gets the connection.
+/// Each member is dialled in a separate task with a separate time limit. A caller may have less
+/// time than a slow resolver needs: dialling then continues, and the next call gets the connection.
 #[derive(Debug, Clone)]
 pub(super) struct Dialler {
     shared: Arc<DialContext>,
-    /// Keyed by member and purpose.
     dials: Arc<Mutex<DialTable>>,
 }
 
@@ -57,7 +56,6 @@ struct Dial {
     _task: AbortOnDropHandle<()>,
 }
 
-/// The result of dialling.
 #[derive(Debug, Default)]
 struct DialOutcome {
     result: Mutex<Option<Result<Connection, (io::ErrorKind, String)>>>,
@@ -84,8 +82,9 @@ impl Dialler {
         &self.shared.addresses
     }
 
-    /// Connects to a member. Cancel safe: dialling continues, and the next call gets the connection. `added_as` is
-    /// used until the membership contains the member.
+    /// Connects to a member. Cancel safe: dialling continues, and the next call gets the
+    /// connection. `added_as` supplies the address until this node's membership contains the
+    /// member.
     pub(super) async fn connect(
         &self,
         to: NodeId,
@@ -137,7 +136,8 @@ impl Dialler {
         dial.outcome.clone()
     }
 
-    /// Takes the connection. A failure stays cached during the retry pause.
+    /// Takes the connection; `None` while dialling is in progress. A failure is returned to every
+    /// caller until the retry pause ends.
     fn take(
         &self,
         outcome: &Arc<DialOutcome>,
@@ -193,7 +193,8 @@ async fn run_dial(
 }
 
 impl DialContext {
-    /// Tries a member's addresses concurrently with staggered starts, until one succeeds or all have failed.
+    /// Tries a member's addresses concurrently with staggered starts, until one succeeds or all
+    /// have failed.
     async fn reach(
         &self,
         to: NodeId,
@@ -201,7 +202,8 @@ impl DialContext {
         purpose: Purpose,
     ) -> Result<Connection, DialFailure> {
         let hello = Handshake::new(purpose, &self.local, to);
-        // Short enough to notice a healed link quickly, long enough not to dial a slow link twice.
+        // Delay between attempts: short enough to notice a restored link quickly, long enough not
+        // to dial a slow link twice.
         let head_start = 3 * self.local.round_trip;
         let mut attempts = FuturesUnordered::new();
         let mut failed = 0;

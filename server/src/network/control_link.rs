@@ -1,7 +1,9 @@
-//! The sending end of a control connection: heartbeats, votes and leader transfers, answered in order.
+//! The sending end of a control connection: heartbeats, votes and leader transfers, answered in
+//! order.
 //!
-//! openraft times heartbeats out quickly, but a busy or slow link still delivers the reply. The connection
-//! therefore stays open and late replies are discarded; reconnecting would cost two more round trips.
+//! openraft times heartbeats out quickly, but a busy or slow link still delivers the reply. The
+//! connection therefore stays open and late replies are discarded; reconnecting would cost two more
+//! round trips.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -21,7 +23,6 @@ const UNDER_WAY: usize = 64;
 pub(super) struct ControlLink {
     connection: Connection,
     beats: BeatSender,
-    /// Requests without an answer yet.
     unanswered: usize,
     /// Time of the last reply or of the oldest unanswered request, whichever is later.
     last_contact: Instant,
@@ -72,7 +73,8 @@ impl ControlLink {
             Control::Other(request) => request,
             Control::Heartbeat(rpc) => ControlRequest::Heartbeat(BeatRequest {
                 rpc,
-                // While a reply is outstanding, the time of the peer's last reply is unknown.
+                // Freshness data is relative to the peer's last reply. While a reply is
+                // outstanding, that time is unknown, so start over as on a new connection.
                 beat: match self.unanswered {
                     0 => self.beats.next(freshness),
                     _ => BeatSender::default().next(freshness),

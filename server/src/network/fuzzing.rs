@@ -1,4 +1,5 @@
-//! Fuzz target for the peer protocol: any input must decode to a message or an error. See [`crate::fuzzing`].
+//! Fuzz target for the peer protocol: any input must decode to a message or an error. See
+//! [`crate::fuzzing`].
 
 use bytes::BytesMut;
 use serde::Serialize;
@@ -43,8 +44,8 @@ fn every_message(frame: &[u8]) {
     same_again::<FormReply>(frame);
 }
 
-/// Checks that encoding is stable after the first decode. Not every message is comparable, and a number has several
-/// valid encodings.
+/// Checks that a decoded message survives another round trip. Compares two encodings, because some
+/// messages lack `PartialEq`. The input itself may differ: a number has several valid encodings.
 fn same_again<T: Serialize + DeserializeOwned>(frame: &[u8]) {
     let Ok(message) = decode::<T>(&BytesMut::from(frame)) else {
         return;

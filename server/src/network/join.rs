@@ -1,8 +1,9 @@
-//! How a new node and a cluster find each other, before the node has an id.
+//! Join requests and invitations, through which a new node gets its id.
 //!
-//! The new node sends a join request to any member. The leader dials the node, checks that it is empty and waiting,
-//! allocates an id through the log and sends it. So a node is added only at a reachable address, and only once. If
-//! the leader dies midway, the next leader adds the node under the same id.
+//! The new node sends a join request to any member. The leader dials the node and checks that it is
+//! empty and waiting. The leader then allocates an id through the log and sends it in an
+//! *invitation*. So a node is added only at a reachable address, and only once. If the leader dies
+//! midway, the next leader adds the node under the same id.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The peer protocol on `-raddr`: length-delimited postcard frames over TCP, or over TLS on a secured node.
+//! The peer protocol on `-raddr`: length-delimited postcard frames over TCP, or over TLS on a
+//! secured node.
 //!
 //! Every connection starts with a `Handshake` that names both sides and its purpose, so that a
 //! stale address can never reach another node or another cluster. Then, by purpose:
@@ -9,7 +10,8 @@
 //! - *forward*: client requests and read indexes, multiplexed by number;
 //! - *snapshot*: one file, streamed;
 //! - *invite* and *join*: exchanges with a new node that has no id yet;
-//! - *callback*: as *forward*, in the other direction: the leader dials, and the member sends requests;
+//! - *callback*: as *forward*, in the other direction: the leader dials, and the member sends
+//!   requests;
 //! - *multi*: multi-master key changes in one direction, progress reports in the other;
 //! - *form*: one bootstrap request and its reply, served in every phase of the node.
 

@@ -1,5 +1,5 @@
-//! Detects stalled connections. A slow transfer is healthy as long as the peer acknowledges bytes, which the kernel
-//! reports through `sock_diag`.
+//! Detects stalled connections. A slow transfer is healthy as long as the peer acknowledges bytes,
+//! which the kernel reports through `sock_diag`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -9,9 +9,10 @@ use tokio::net::TcpStream;
 
 use crate::clock;
 
-/// Timeout multiplier once the peer has received everything: it may still be working, for example on a slow disk.
+/// Timeout multiplier once the peer has received everything: it may still be working, for example
+/// on a slow disk.
 const WORK: u32 = 10;
-/// Checks per stall timeout.
+/// Number of progress checks within one stall timeout.
 pub(super) const LOOKS: u32 = 4;
 
 /// The kernel's send counters for one connection.
@@ -45,17 +46,19 @@ impl Movement {
         self.moved = clock::now();
     }
 
-    /// Returns whether to abandon a connection whose reply has been outstanding since `since`: sending has stalled
-    /// for `limit`, or the peer received everything and stays silent. Call [`LOOKS`] times per `limit`.
+    /// Returns whether to abandon a connection whose reply has been outstanding since `since`. True
+    /// if sending has stalled for `limit`, or if the peer received everything but has been silent
+    /// for `WORK` times `limit`. Call [`LOOKS`] times per `limit`.
     pub(super) fn has_ended(&mut self, since: Instant, limit: Duration) -> bool {
         let is_sending = self.look();
         let still = clock::since(self.moved.max(since));
-        // Without kernel counters, use the long timeout so that a slow link is not taken for a broken one.
+        // Without kernel counters, use the long timeout so that a slow link is not taken for a
+        // broken one.
         still >= limit * if is_sending { 1 } else { WORK }
     }
 
-    /// Returns whether pending data has made no progress for `limit`. Call [`LOOKS`] times per `limit` while
-    /// sending.
+    /// Returns whether pending data has made no progress for `limit`. Call [`LOOKS`] times per
+    /// `limit` while sending.
     pub(super) fn is_blocked(&mut self, limit: Duration) -> bool {
         let is_sending = self.look();
         if !is_sending {
@@ -104,11 +107,12 @@ fn ask(local: SocketAddr, remote: SocketAddr) -> Option<SocketCounts> {
     /// `INET_DIAG_INFO`, as an attribute's type and as a bit of the request.
     const INFO: u16 = 2;
     const INFO_BIT: u8 = 1 << (INFO - 1);
-    /// `struct nlmsghdr`, `struct inet_diag_msg` behind it, and its `idiag_wqueue`.
+    /// The sizes of `struct nlmsghdr` and `struct inet_diag_msg`, and the offset of `idiag_wqueue`
+    /// in the reply.
     const HEADER: usize = 16;
     const MESSAGE: usize = 72;
     const WAITING: usize = HEADER + 60;
-    /// `tcpi_bytes_acked` in `struct tcp_info`.
+    /// Offset of `tcpi_bytes_acked` in `struct tcp_info`.
     const TAKEN: usize = 120;
 
     let family = match local.ip() {
@@ -217,6 +221,6 @@ mod tests {
         let error = write.await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
         assert!(clock::since(began) > 3 * LIMIT, "{:?}", clock::since(began));
-        assert!(reader.is_finished(), "it was given up while it moved");
+        assert!(reader.is_finished(), "timed out despite progress");
     }
 }

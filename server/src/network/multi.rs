@@ -1,6 +1,6 @@
-//! Replication of multi-master keys. Each node dials every other member of its last membership and sends the
-//! changes that the member lacks. The receiver reports back what it has. A removed node keeps sending, so that
-//! changes that only it has are not lost.
+//! Replication of multi-master keys. Each node dials every other member of its last membership and
+//! sends the changes that the member lacks. The receiver reports which changes it has. A removed
+//! node keeps sending, because it may hold the only copy of some changes.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,12 +24,12 @@ use crate::multi::state::{MultiState, StateCopy};
 use crate::raft::NodeId;
 use crate::runtime::{self, Task};
 
-/// Minimum and maximum interval between reports.
+/// Minimum and maximum interval between the receiver's progress reports.
 const REPORT: Duration = Duration::from_millis(100);
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
 /// A connection without a report for this long is closed.
 const SILENT: Duration = Duration::from_secs(5);
-/// Idle timeout while receiving a full copy.
+/// Idle timeout while receiving a full copy of a member's multi-master keys.
 const COPY_SILENT: Duration = Duration::from_secs(30);
 /// Interval between checks for membership changes and for other nodes' changes to relay.
 const LOOK: Duration = Duration::from_millis(100);
@@ -78,7 +78,8 @@ async fn keep_sending(multi: Multi, dialler: Dialler, to: NodeId) {
     }
 }
 
-/// Sends until the connection ends. Reports are read concurrently, so that slow sending does not delay them.
+/// Sends until the connection ends. Reports are read concurrently, so that slow sending does not
+/// delay them.
 async fn send_to(multi: &Multi, connection: Connection, to: NodeId) -> io::Result<()> {
     let (sink, reports) = connection.split();
     let outbox = Mutex::new(Outbox::default());

@@ -1,8 +1,8 @@
-//! Connecting to `host:port`. Callers share one lookup per name. All addresses of a name are tried concurrently,
-//! starting with the last one that worked.
+//! Connecting to `host:port`. Callers share one lookup per name. All addresses of a name are tried
+//! concurrently, starting with the last one that worked.
 //!
-//! A lookup blocks a thread, cannot be cancelled and may take seconds. It therefore outlives a caller that times
-//! out, and the next caller gets the result.
+//! A lookup blocks a thread, cannot be cancelled and may take seconds. It therefore outlives a
+//! caller that times out, and the next caller gets the result.
 
 use std::collections::HashMap;
 use std::io;
@@ -73,7 +73,8 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Resolves a name and connects to an address not in `known`. Returns `None` if there is no such address.
+/// Resolves a name and connects to an address not in `known`. Returns `None` if there is no such
+/// address.
 async fn race_others(address: &str, known: &[SocketAddr]) -> Option<io::Result<TcpStream>> {
     let mut others = match look_up(address).await {
         Ok(found) => found,
@@ -199,7 +200,10 @@ mod tests {
         let works = listener.local_addr().unwrap();
         let both = [nowhere, works];
         let connected = tokio::time::timeout(Duration::from_secs(10), race(&both));
-        let stream = connected.await.expect("it waits for the first").unwrap();
+        let stream = connected
+            .await
+            .expect("blocked on the first address")
+            .unwrap();
         assert_eq!(stream.peer_addr().unwrap(), works);
     }
 

@@ -27,12 +27,13 @@ use crate::storage::{Snapshot, SnapshotFile};
 
 /// Returns this leader's freshness guarantee, once it has committed in its own term.
 type FreshnessSource = Arc<dyn Fn() -> Option<Freshness> + Send + Sync>;
-/// Returns whether this leader must not send heartbeats now.
+/// Returns true while this leader pauses its heartbeats, so that the other voters can elect a
+/// leader.
 type SilenceCheck = Arc<dyn Fn() -> bool + Send + Sync>;
 /// Called when a member replies to the first heartbeat on a connection.
 type ReconnectHook = Arc<dyn Fn(NodeId) + Send + Sync>;
 
-/// Makes openraft's clients. Never connects by itself.
+/// Creates openraft's network clients. Each client connects on its first request.
 #[derive(Clone)]
 pub struct NetworkFactory {
     dialler: Dialler,
@@ -79,8 +80,8 @@ impl NetworkFactory {
         self
     }
 
-    /// Calls `returned` when a member replies to the first heartbeat on a connection, so that replication can
-    /// resume.
+    /// Calls `returned` when a member replies to the first heartbeat on a connection, so that
+    /// replication can resume.
     #[must_use]
     pub fn telling(mut self, returned: impl Fn(NodeId) + Send + Sync + 'static) -> Self {
         self.returned = Arc::new(returned);
@@ -135,13 +136,13 @@ pub struct PeerLink {
 pub(super) type RpcError = RPCError<TypeConfig>;
 
 /// The peer cannot be reached: openraft backs off.
-#[expect(clippy::needless_pass_by_value, reason = "it stands in `map_err`")]
+#[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
 pub(super) fn unreachable(error: io::Error) -> RpcError {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
 /// A connection broke: openraft tries again at once.
-#[expect(clippy::needless_pass_by_value, reason = "it stands in `map_err`")]
+#[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
 pub(super) fn broken(error: io::Error) -> RpcError {
     RPCError::Network(NetworkError::new(&error))
 }
@@ -161,8 +162,8 @@ impl PeerLink {
             .await
     }
 
-    /// Replaces a control connection whose replies are overdue, once a new one is ready. The threshold is longer
-    /// than a busy peer needs and shorter than an election takes.
+    /// Replaces a control connection whose replies are overdue, once a new one is ready. The
+    /// threshold is longer than a busy peer needs and shorter than an election takes.
     fn replace_late_control(&mut self) {
         let late = 12 * self.network.dialler.local().round_trip;
         if self.control.as_ref().is_some_and(|it| it.silence() > late) {
@@ -237,7 +238,7 @@ impl PeerLink {
 impl RaftNetworkV2<TypeConfig> for PeerLink {
     type SnapshotData = SnapshotFile;
 
-    /// A heartbeat; replication goes through `stream_append`.
+    /// Sends a heartbeat. Log entries go through `stream_append`.
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
@@ -278,8 +279,8 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft backs off by delaying the first request. Connecting before it arrives would dial a dead peer
-            // in a tight loop.
+            // openraft backs off by delaying the first request. Connecting before it arrives would
+            // dial a dead peer in a tight loop.
             let mut input = input;
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
@@ -343,7 +344,8 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         let transfer = async {
             let connection = self.connect(Purpose::Snapshot, limit).await?;
             let round_trips = self.network.dialler.addresses().round_trips();
-            // Earlier versions cannot resume a snapshot transfer.
+            // A member that has not reported its `-round-trip` runs an earlier version, which
+            // cannot resume a snapshot transfer.
             let resumes = round_trips.has(self.to);
             snapshot_transfer::send_snapshot(connection, (vote, snapshot), limit, resumes).await
         };
@@ -461,11 +463,11 @@ mod tests {
             send(&mut peer, &answer(30)).await.unwrap();
         };
         tokio::select! {
-            _ = &mut waiting => panic!("it stands for the news"),
+            _ = &mut waiting => panic!("an ambiguous reply was passed to openraft"),
             () = arrives => {}
         }
         let early = tokio::time::timeout(Duration::from_millis(100), &mut waiting).await;
-        assert!(early.is_err(), "it stands for the news");
+        assert!(early.is_err(), "an ambiguous reply was passed to openraft");
         send(&mut peer, &answer(30)).await.unwrap();
         assert_eq!(waiting.await, Some(Some(log_id(30))));
 
@@ -474,19 +476,19 @@ mod tests {
         let mut waiting = answered.next();
         let arrives = receive::<AppendRequest>(&mut peer);
         tokio::select! {
-            _ = &mut waiting => panic!("nothing was answered"),
+            _ = &mut waiting => panic!("got a reply before the peer sent one"),
             got = arrives => assert_eq!(got.unwrap().entries.len(), 10),
         }
         give.unbounded_send(request(40, 40)).unwrap();
         give.unbounded_send(request(40, 50)).unwrap();
         let arrives = receive::<AppendRequest>(&mut peer);
         tokio::select! {
-            _ = &mut waiting => panic!("nothing was answered"),
+            _ = &mut waiting => panic!("got a reply before the peer sent one"),
             got = arrives => assert_eq!(got.unwrap().entries.len(), 10),
         }
         send(&mut peer, &answer(40)).await.unwrap();
         let early = tokio::time::timeout(Duration::from_millis(100), &mut waiting).await;
-        assert!(early.is_err(), "it stands for the news");
+        assert!(early.is_err(), "an ambiguous reply was passed to openraft");
         send(&mut peer, &answer(50)).await.unwrap();
         assert_eq!(waiting.await, Some(Some(log_id(50))));
     }

@@ -27,13 +27,14 @@ pub(super) async fn append_session(
     disk: &DiskSpace,
 ) -> io::Result<()> {
     let (mut sink, frames) = connection.split();
-    // Raft reads requests in its own task, which keeps the connection open until the request stream ends.
+    // Raft reads requests in its own task, which keeps the connection open until the request stream
+    // ends.
     let ended = CancellationToken::new();
     let _ended = ended.clone().drop_guard();
     let under_way = Arc::new(Reservations::default());
     let (disk, requested) = (disk.clone(), under_way.clone());
-    // The session ends on an unreadable frame, or on entries that do not fit on the disk. openraft then backs off for
-    // up to a second before resending.
+    // The session ends on an unreadable frame, or on entries that do not fit on the disk. openraft
+    // then backs off for up to a second before resending.
     let requests = frames
         .take_until(ended.cancelled_owned())
         .map(|frame| frame.and_then(|frame| decode::<AppendRequest>(&frame)).ok())
@@ -54,8 +55,9 @@ pub(super) async fn append_session(
 struct Reservations(Mutex<VecDeque<Option<Reservation>>>);
 
 impl Reservations {
-    /// Reserves disk space for a request; false if there is none. Requests without commands are always admitted,
-    /// because a new leader must commit its first entry before it can serve reads.
+    /// Reserves disk space for a request; returns false if the disk is too full. Requests without
+    /// commands are always admitted, because a new leader must commit its first entry before it can
+    /// serve reads.
     fn admit(&self, disk: &DiskSpace, request: &AppendRequest) -> bool {
         let commands = request.entries.iter().map(|entry| &entry.payload);
         let commands = commands.filter(|payload| matches!(payload, Payload::Normal(_)));
@@ -76,8 +78,9 @@ impl Reservations {
     }
 }
 
-/// Serves heartbeats, votes and leadership transfers from peer `from`, in order. If the connection carried heartbeats,
-/// runs fast failover after it closes, which delays the return.
+/// Serves heartbeats, votes and leadership transfers from peer `from`, in order. When a connection
+/// that carried heartbeats closes, the leader may be dead, so this runs fast failover before it
+/// returns.
 pub(super) async fn control_session(
     connection: Connection,
     from: NodeId,
@@ -91,7 +94,7 @@ pub(super) async fn control_session(
     ended
 }
 
-/// Sets `beats` on the first heartbeat.
+/// Answers control requests until the connection ends. Sets `beats` on the first heartbeat.
 async fn answer_control(
     mut connection: Connection,
     beats: &mut Option<BeatReceiver>,
@@ -156,7 +159,7 @@ async fn beat(
     let arrived = clock::now();
     match take_heartbeat(raft, rpc).await {
         Ok(reply) => {
-            // A refused heartbeat comes from a deposed leader and proves nothing.
+            // A refused heartbeat comes from a deposed leader and does not count as leader contact.
             if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
                 contact.record_contact(arrived, commit_index);
                 beats.received(beat, contact);

@@ -139,7 +139,8 @@ impl PeerServer {
         self.forming.store(Some(Arc::new(answer)));
     }
 
-    /// Refuses all but formation requests, with `why` as the reason. Raft sessions end; calls in progress complete.
+    /// Refuses all but formation requests, with `why` as the reason. Raft sessions end; calls in
+    /// progress complete.
     pub fn wait(&self, why: &'static str) {
         self.enter(ServerPhase::Starting(why));
     }
@@ -147,7 +148,8 @@ impl PeerServer {
     fn enter(&self, phase: ServerPhase) {
         if let ServerPhase::Running(_, over) = &*self.phase.swap(Arc::new(phase)) {
             over.cancel();
-            // A partial snapshot belongs to the node's previous state.
+            // Discard a partly received snapshot: it was meant for the Raft instance that is
+            // stopping.
             let incoming = self.incoming.clone();
             self.tasks.spawn(async move { incoming.clear().await });
         }
@@ -316,10 +318,10 @@ async fn run(
         Some(_) => send_introduced(&mut connection, &HelloAck::Welcome, &running.local).await?,
         None => send(&mut connection, &HelloAck::Welcome).await?,
     }
-    // Boxed, so that the enclosing futures do not each contain copies of it.
+    // Box this large future, so that the enclosing futures stay small.
     let session = Box::pin(serve(server, connection, from, &first, (running, over)));
     match hello.purpose {
-        // Joining nodes have no id to count sessions by, and send only one request.
+        // No per-peer session limit: a joining node has no id yet, and sends only one request.
         Purpose::Join => session.await,
         Purpose::Forward => {
             server
@@ -397,7 +399,8 @@ fn shown_name(name: &str) -> String {
     }
 }
 
-/// Returns an error message naming both sides if the handshake is meant for another node or cluster.
+/// Returns an error message naming both sides if the handshake is meant for another node or
+/// cluster.
 fn mismatch(hello: &Handshake, local: &LocalNode) -> Option<String> {
     let (me, cluster) = (&local.name, local.cluster);
     match hello.purpose {
@@ -433,7 +436,7 @@ async fn invited(
     adopt: &InviteHandler,
 ) -> io::Result<()> {
     send(&mut connection, &HelloAck::Waiting(member.clone())).await?;
-    // The leader first commits an id for this node.
+    // The timeout is long because the leader first commits an id for this node.
     let Invite(invitation) = within(Duration::from_secs(30), receive(&mut connection)).await?;
     let reply = match adopt(invitation).await {
         Ok(()) => InviteReply::Adopted,

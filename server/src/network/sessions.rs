@@ -1,5 +1,5 @@
-//! Limits the sessions per peer. A peer that vanishes leaves half-open connections behind, which must not use up
-//! the connection slots that it needs when it returns.
+//! Limits the sessions per peer. A peer that vanishes leaves half-open connections behind, which
+//! must not use up the connection slots that it needs when it returns.
 
 use std::future::Future;
 use std::io;
@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use super::wire::Purpose;
 use crate::raft::NodeId;
 
-/// Maximum concurrent sessions per peer and purpose. Most purposes need one; control needs two, one for heartbeats
-/// and one for votes.
+/// Maximum concurrent sessions per peer and purpose. Most purposes need one; control needs two, one
+/// for heartbeats and one for votes.
 const SESSIONS: usize = 4;
 
 #[derive(Debug)]
@@ -27,8 +27,8 @@ struct Session {
 pub(super) struct Sessions(Arc<Mutex<Vec<Arc<Session>>>>);
 
 impl Sessions {
-    /// Runs a session. Aborts it with `ConnectionAborted` once four newer sessions of the same peer and purpose
-    /// have started. Cancel safe.
+    /// Runs a session. Aborts it with `ConnectionAborted` once four newer sessions of the same peer
+    /// and purpose have started. Cancel safe.
     pub(super) async fn run(
         &self,
         from: NodeId,
@@ -109,6 +109,6 @@ mod tests {
             other.abort();
             assert!(other.await.unwrap_err().is_cancelled());
         }
-        assert!(sessions.0.lock().is_empty(), "they have left");
+        assert!(sessions.0.lock().is_empty(), "a slot was not released");
     }
 }

@@ -1,5 +1,5 @@
-//! Snapshot transfer, streamed one chunk at a time. An interrupted transfer resumes if the leader sends the same
-//! snapshot again.
+//! Snapshot transfer, streamed one chunk at a time. An interrupted transfer resumes if the leader
+//! sends the same snapshot again.
 
 use std::io;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ const CHUNK_WAIT: Duration = Duration::from_secs(30);
 /// Time allowed for the receiver to verify, sync and load a snapshot.
 const INSTALL_WAIT: Duration = Duration::from_secs(300);
 
-/// Sends a snapshot. With `resumes`, skips the bytes that the receiver already has. TCP provides backpressure; the
-/// transfer fails after `limit` without progress.
+/// Sends a snapshot. With `resumes`, skips the bytes that the receiver already has. TCP provides
+/// backpressure; the transfer fails after `limit` without progress.
 pub(super) async fn send_snapshot(
     mut connection: Connection,
     (vote, snapshot): (Vote, Snapshot),
@@ -75,14 +75,14 @@ async fn read_chunk(file: SnapshotFile, position: u64) -> io::Result<Bytes> {
     tokio::task::spawn_blocking(read).await?
 }
 
-/// The partly received snapshot, kept across connections; clones share it. The newest transfer owns it, because an
-/// older one may hang on a broken connection.
+/// The partly received snapshot, kept across connections; clones share it. The newest transfer owns
+/// it, because an older one may hang on a broken connection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SnapshotInbox(Arc<Mutex<TransferSlot>>);
 
 #[derive(Debug, Default)]
 struct TransferSlot {
-    /// Number of the newest transfer.
+    /// Sequence number of the newest transfer.
     transfer: u64,
     partial: Option<PartialSnapshot>,
 }
@@ -167,8 +167,9 @@ impl SnapshotInbox {
     }
 }
 
-/// Receives a snapshot if it fits on the disk, verifies it, and passes it to Raft. A corrupt snapshot is deleted
-/// without being loaded. With `resumes`, first replies with the offset at which to resume.
+/// Receives a snapshot if it fits on the disk, verifies it, and passes it to Raft. A corrupt
+/// snapshot is deleted without being loaded. With `resumes`, first replies with the offset at which
+/// to resume.
 pub(super) async fn receive_snapshot(
     mut connection: Connection,
     (raft, snapshots, disk): (&Raft, &Snapshots, &DiskSpace),
@@ -269,6 +270,6 @@ mod tests {
         assert_eq!(begin(9, true).await.1, 0, "another snapshot");
         let (fourth, _) = begin(9, true).await;
         incoming.write(fourth, chunk).await.unwrap();
-        assert_eq!(begin(9, false).await.1, 0, "an earlier version sends all");
+        assert_eq!(begin(9, false).await.1, 0, "old senders cannot resume");
     }
 }

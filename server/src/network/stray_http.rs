@@ -8,19 +8,21 @@ use tokio::net::TcpStream;
 
 const HEAD_BYTES: usize = 64 << 10;
 const HEADERS: usize = 100;
-/// Nodes request these paths, without a `User-Agent`, from addresses that may be Raft addresses. Nodes of every
-/// version recognise a Raft port by the missing answer.
+/// Paths that a node requests, without a `User-Agent`, from an address that may be an HTTP or a
+/// Raft port. These requests must get no HTTP response: nodes of every version switch to the peer
+/// protocol only if the connection closes without one.
 const NODE_PROBES: [&str; 3] = ["/api/cluster/members", "/api/cluster/here", "/api/status"];
 
-/// Returns true when the connection starts with a letter. A frame starts with the top byte of its length, which is
-/// far smaller.
+/// Returns true if the first byte is an upper-case letter, as in an HTTP method. A peer frame
+/// starts with the most significant byte of its length, which is 0 or 1.
 pub(super) async fn looks_like_http(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     stream.peek(&mut first).await?;
     Ok(first[0].is_ascii_uppercase())
 }
 
-/// Reads a request's head, and returns its method. Returns `None` for a node's probe and for other protocols.
+/// Reads the request line and headers, and returns the method. Returns `None` for a node's request
+/// to one of `NODE_PROBES`, and for incomplete or oversized headers.
 pub(super) async fn read_method(stream: &mut TcpStream) -> io::Result<Option<String>> {
     let mut head = Vec::with_capacity(1 << 10);
     while head.len() < HEAD_BYTES && stream.read_buf(&mut head).await? > 0 {

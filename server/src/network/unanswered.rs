@@ -11,11 +11,13 @@ use crate::raft::{LogId, TypeConfig};
 
 /// Requests that openraft has issued and the peer has not answered, oldest first.
 ///
-/// openraft dates its lease and quorum rounds from the time it issued a request. But it credits a reply to every
-/// request that ends at the same log id, including later commit index updates that the peer has not seen. A leader
-/// that resumes after a freeze could issue such an update, read an old reply, and trust an expired lease.
+/// openraft dates its lease and quorum rounds from the time it issued a request. But it credits a
+/// reply to every request that ends at the same log id, including later commit index updates that
+/// the peer has not seen. A leader that resumes after a freeze could issue such an update, read an
+/// old reply, and trust an expired lease.
 ///
-/// Such ambiguous replies are therefore dropped. The reply to the later request follows and supersedes them.
+/// Such ambiguous replies are therefore dropped. The reply to the later request follows and
+/// supersedes them.
 #[derive(Default)]
 pub(super) struct PendingAppends(Mutex<VecDeque<SentAppend>>);
 
@@ -35,7 +37,8 @@ impl PendingAppends {
         });
     }
 
-    /// Records the reply to the oldest request. Returns true if it cannot be mistaken for the reply to a later one.
+    /// Records the reply to the oldest request. Returns true if it cannot be mistaken for the reply
+    /// to a later one.
     pub(super) fn answered(&self, matching: Option<LogId>) -> bool {
         let mut given = self.0.lock();
         given.pop_front();

@@ -1,5 +1,5 @@
-//! Frames and messages of the peer protocol. The encoding is positional: variants may only be appended, and any other
-//! change requires a new [`PROTOCOL`] number.
+//! Frames and messages of the peer protocol. The encoding is positional: variants may only be
+//! appended, and any other change requires a new [`PROTOCOL`] number.
 
 use std::io;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ use crate::security::{MaybeTls, NodeSecurity};
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
 pub(super) const PROTOCOL: u16 = 3;
-/// Largest frame. A request is at most 8 MiB and one `AppendEntries` about 1 MiB above that.
+/// Maximum frame size. A client request is at most 8 MiB, and an `AppendEntries` is at most about 1
+/// MiB larger.
 pub(super) const FRAME_BYTES: usize = 16 << 20;
 /// Initial buffer size, enough for most frames.
 const USUAL_BYTES: usize = 1 << 10;
@@ -45,7 +46,7 @@ pub struct LocalNode {
     pub raft: String,
     /// This node's `-round-trip` setting.
     pub round_trip: Duration,
-    /// `None` on an open node, which connects without TLS.
+    /// `None` on a node without a secret, which connects without TLS.
     pub security: Option<Arc<NodeSecurity>>,
 }
 
@@ -80,15 +81,16 @@ pub(super) enum Purpose {
     Invite,
     Join,
     Form,
-    /// `Forward` in reverse, for members that cannot dial their leader. Offered only to members that sent an
-    /// introduction.
+    /// Like `Forward`, but opened by the leader, for members that cannot dial it. Used only with
+    /// members that sent an `Introduction`; earlier versions do not support it.
     Callback,
-    /// Replication of multi-master keys. Earlier versions do not support it and close the connection.
+    /// Replication of multi-master keys. Earlier versions do not support it and close the
+    /// connection.
     Multi,
 }
 
-/// The first frame, which identifies both sides. The receiver of an `Invite` and the sender of a `Join` have no
-/// identity yet; with `Form`, either side may lack one.
+/// The first frame, which identifies both sides. The receiver of an `Invite` and the sender of a
+/// `Join` have no identity yet; with `Form`, either side may lack one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Handshake {
     magic: [u8; 4],
@@ -118,8 +120,8 @@ impl Handshake {
     }
 }
 
-/// Extra fields appended to [`Handshake`] and [`HelloAck::Welcome`]. Earlier versions neither send nor read them. New
-/// fields go at the end and are absent in frames from earlier versions.
+/// Extra fields appended to [`Handshake`] and [`HelloAck::Welcome`]. Earlier versions neither send
+/// nor read them. New fields go at the end and are absent in frames from earlier versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
     /// The sender's current Raft address.
@@ -146,11 +148,13 @@ pub(super) enum HelloAck {
     Welcome,
     /// The handshake was refused. The message identifies both nodes.
     Refused(String),
-    /// Reply to `Invite`: the receiver is empty and waiting to join with this name and these addresses.
+    /// Reply to `Invite`: the receiver is empty and waiting to join with this name and these
+    /// addresses.
     Waiting(Member),
     /// The receiver is starting or stopping: nothing is wrong, try again.
     NotYet(String),
-    /// Reply to `Invite`: a previous leader of this cluster assigned this id, but the receiver is not a member yet.
+    /// Reply to `Invite`: a previous leader of this cluster assigned this id, but the receiver is
+    /// not a member yet.
     Invited(Member, NodeId),
 }
 
@@ -178,7 +182,7 @@ pub(super) enum ControlReply {
     TransferLeader(TransferLeaderResponse<TypeConfig>),
     /// Raft has stopped on the receiver.
     Stopped(String),
-    /// As `Append`, but also reports that the replying node's disk is full.
+    /// As `Append`, but also reports that the replying node's disk is full or nearly full.
     AppendWithoutRoom(AppendEntriesResponse<TypeConfig>),
 }
 
@@ -198,12 +202,13 @@ pub(super) enum SnapshotFrame {
     End,
 }
 
-/// Answers to a snapshot.
+/// The receiver's replies during a snapshot transfer.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum SnapshotReply {
     Installed(SnapshotResponse<TypeConfig>),
     Refused(String),
-    /// Reply to `Begin` if the sender sent an introduction: the byte offset at which to resume.
+    /// Reply to `Begin`: the byte offset at which to resume. Sent only if the handshake had an
+    /// `Introduction`, because earlier versions do not expect it.
     Has(u64),
 }
 
@@ -249,7 +254,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// Unanswered probes after which the connection is closed.
 const KEEPALIVE_PROBES: u32 = 3;
 
-/// Turns on TCP keepalive. Even an idle connection fails within about 25 s if the peer's host vanishes.
+/// Turns on `TCP_NODELAY` and keepalive. Even an idle connection fails within about 25 s if the
+/// peer's host vanishes.
 pub(super) fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;
@@ -290,7 +296,7 @@ pub(super) struct FirstFrame<T> {
     pub(super) introduction: Option<Introduction>,
 }
 
-/// Sends a first frame with this node's introduction, if it is a member.
+/// Sends a connection's first frame. A member appends its `Introduction`.
 pub(super) async fn send_introduced<T: Serialize>(
     connection: &mut Connection,
     message: &T,

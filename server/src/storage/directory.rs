@@ -11,7 +11,8 @@ use super::layout::only_own_entries;
 use crate::formation::{DirectoryId, Founder, Founding, Pledge, SeekerState};
 use crate::raft::{ClusterId, Member, NodeId};
 
-/// The directory's format, equal to the record format. A directory of any other format is refused unchanged.
+/// The data directory's format version, equal to that of the log records. A directory with any
+/// other version is refused and left untouched.
 const FORMAT: u32 = super::codec::FORMAT as u32;
 pub const IDENTITY_FILE: &str = "node.json";
 pub(super) const LOCK_FILE: &str = "LOCK";
@@ -21,7 +22,7 @@ pub(super) const SEEKING_FILE: &str = "formation.json";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Formation {
-    /// The node created the cluster and is its first member.
+    /// The node is a founding member: it formed the cluster alone or with other nodes.
     Formed,
     /// A leader added the node.
     Joined,
@@ -29,7 +30,8 @@ pub enum Formation {
     Removed,
 }
 
-/// The node that a data directory belongs to. Losing the directory loses the identity (invariant 10).
+/// The node that a data directory belongs to. Losing the directory loses the identity (invariant 10
+/// in `docs/architecture.md`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: ClusterId,
@@ -64,7 +66,8 @@ struct IdentityFile {
 }
 
 impl IdentityFile {
-    /// Returns the CRC-32 of the other fields as compact JSON, so that corruption cannot yield a different id.
+    /// Returns the CRC-32 of the other fields as compact JSON, so that corruption cannot yield a
+    /// different id.
     fn sum(&mut self) -> Result<u32, String> {
         let given = self.checksum.take();
         let fields = serde_json::to_vec(self).map_err(|error| error.to_string())?;
@@ -73,7 +76,7 @@ impl IdentityFile {
     }
 }
 
-/// [`Founding`] with ids that a person can read.
+/// [`Founding`] as it is on disk, with directory ids as text.
 #[derive(Debug, Serialize, Deserialize)]
 struct FoundingEntry {
     attempt: u64,
@@ -181,16 +184,17 @@ pub enum DirectoryError {
     },
 }
 
-/// A directory that this process holds the lock of.
+/// An open data directory, locked against other processes unless it is only being read.
 #[derive(Debug)]
 pub struct DataDirectory {
     path: PathBuf,
-    /// The kernel unlocks it when the file is closed, even after SIGKILL. `None` for read-only use without a lock.
+    /// The kernel unlocks it when the file is closed, even after SIGKILL. `None` for read-only use
+    /// without a lock.
     _lock: Option<File>,
 }
 
 impl DataDirectory {
-    /// Creates the directory where it is missing, and locks it.
+    /// Creates the directory if it is missing, and locks it.
     ///
     /// # Errors
     ///
@@ -211,8 +215,8 @@ impl DataDirectory {
         Self::locked(path, Some(lock))
     }
 
-    /// Locks a stopped node's directory for reading, without changing it. A missing lock file means no node uses
-    /// it.
+    /// Locks a stopped node's directory for reading, without changing it. A missing lock file means
+    /// no node uses it.
     ///
     /// # Errors
     ///
@@ -231,7 +235,8 @@ impl DataDirectory {
         Self::locked(path, lock)
     }
 
-    /// Opens a directory without locking it. A node may be running on it, so only the identity may be read.
+    /// Opens a directory without locking it. A node may be running on it, so only the identity may
+    /// be read.
     ///
     /// # Errors
     ///
@@ -267,7 +272,8 @@ impl DataDirectory {
     ///
     /// # Errors
     ///
-    /// The identity is damaged, of another format or has another name than `name`.
+    /// The identity file is damaged, has another format version, or belongs to a node other than
+    /// `name`.
     pub fn identity(&self, name: Option<&str>) -> Result<Option<Identity>, DirectoryError> {
         let path = self.path.clone();
         let text = match fs::read_to_string(path.join(IDENTITY_FILE)) {
@@ -539,7 +545,8 @@ mod tests {
         for bit in 0..8 * whole.len() {
             let mut damaged = whole.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            // Remove the file first: some file systems flush immediately when a file is overwritten.
+            // Remove the file first: some file systems flush immediately when a file is
+            // overwritten.
             fs::remove_file(&path).unwrap();
             fs::write(&path, &damaged).unwrap();
             match data.identity(Some("node0")) {

@@ -23,9 +23,10 @@ const OWN_ENTRIES: [&str; 17] = [
     "secret.old",
     "certificate",
     "certificate.tmp",
-    "lost+found", // where the directory is the root of a file system
+    "lost+found", // present if the directory is the root of a file system
 ];
-/// Name prefixes of damaged history folders, and of folders left by earlier identities.
+/// Name prefixes of the folders that hold a damaged history, or the node's files from before it
+/// rejoined or moved to another cluster.
 const SET_ASIDE: [&str; 2] = ["history.broken-", "left-"];
 
 /// Refuses a directory that contains files that are not Conclave's.

@@ -1,4 +1,5 @@
-//! `conclave backup`: a node's state as a snapshot file, and its multi-master keys in a second file.
+//! `conclave backup`: a node's state as a snapshot file, and its multi-master keys in a second
+//! file.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -15,7 +16,7 @@ use crate::config::{BackupFlags, BackupOrigin, HostPort};
 use crate::multi::{self, state_file};
 use crate::storage::{DataDirectory, FullState, SnapshotFile};
 
-/// The node builds a snapshot before it answers.
+/// Timeout for the response headers. It is long because the node first builds a snapshot.
 const BUILD: Duration = Duration::from_secs(90);
 /// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(2);
@@ -30,7 +31,8 @@ pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, 
     }
     let multi_out = multi_file(&options.out);
     let mut new = NewFile::at(&options.out)?;
-    // Reserve the name even without multi-master keys: `restore` would mistake an old file for part of this backup.
+    // FILE.multi must not exist, even if there are no multi-master keys to save: `restore` would
+    // mistake an old file for part of this backup.
     let mut new_multi = NewFile::at(&multi_out)?;
     let summary = save_snapshot(options, client, &mut new, say).await?;
     let mut text = format!("saved `{}`: {summary}", options.out.display());
@@ -43,7 +45,7 @@ pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, 
             let name = multi_out.display();
             text += &format!("\nsaved `{name}`: multi-master keys {keys}\n  sha256 {digest}");
         }
-        // A fault in one key space must not prevent the backup of the other.
+        // Keep the backup of the Raft state even if the multi-master keys cannot be saved.
         Err(failure) => {
             new.publish()?;
             say(&text);

@@ -1,6 +1,7 @@
 //! Command-line tools: `doctor`, `backup`, `restore`, `recover`, `secret` and `token`.
 //!
-//! No tool runs a node or modifies its input. Output is written under a temporary name until complete (`output`).
+//! No tool runs a node or modifies its input. Output is written under a temporary name until
+//! complete (`output`).
 
 mod backup;
 mod doctor;
@@ -136,7 +137,8 @@ pub async fn run(tool: &Tool, say: fn(&str)) -> Result<Report, ToolError> {
     }
 }
 
-/// Returns the new cluster's member. Each field comes from the flags, else the previous member, else the default.
+/// Returns the new cluster's member. Each field comes from the flags, else the previous member,
+/// else the default.
 fn new_member(requested: &NewNode, before: Option<&Member>) -> Member {
     let address =
         |requested: &Option<crate::config::HostPort>, before: Option<&String>, usual: &str| {

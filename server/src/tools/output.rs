@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::{Status, ToolError};
 
-/// A staging folder next to a new data directory, deleted on drop. If the process is killed, the leftover has
-/// `.unfinished-` in its name and is safe to delete.
+/// A staging folder next to a new data directory, deleted on drop. If the process is killed, the
+/// leftover has `.unfinished-` in its name and is safe to delete.
 #[derive(Debug)]
 pub(super) struct NewDirectory {
     folder: PathBuf,
@@ -15,7 +15,7 @@ pub(super) struct NewDirectory {
 }
 
 impl NewDirectory {
-    /// Checks that `out` is free, and makes the folder.
+    /// Checks that `out` is missing or empty, and creates the staging folder.
     pub(super) fn at(out: &Path) -> Result<Self, ToolError> {
         let cannot = |reason: String| cannot_make(out, &reason);
         match fs::read_dir(out) {
@@ -44,7 +44,7 @@ impl NewDirectory {
         })
     }
 
-    /// Returns where to make the directory.
+    /// Returns the path at which to build the new data directory before `publish` renames it.
     pub(super) fn path(&self) -> PathBuf {
         self.folder.join("new")
     }

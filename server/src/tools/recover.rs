@@ -1,4 +1,5 @@
-//! `conclave recover`: creates a one-node cluster with a new identity from a dead member's data directory.
+//! `conclave recover`: creates a one-node cluster with a new identity from a dead member's data
+//! directory.
 
 use std::io;
 use std::path::Path;
@@ -86,7 +87,7 @@ fn copy_multi(from: &Path, to: &Path) -> Result<String, ToolError> {
     match multi::copy_folder(&from.join(multi::FOLDER), &to.join(multi::FOLDER)) {
         Ok(state) if state.keys() == 0 => Ok(String::new()),
         Ok(state) => Ok(format!("\n  multi-master keys {}", state.keys())),
-        // A fault in one key space must not prevent the recovery of the other.
+        // Damaged multi-master keys must not prevent the recovery of the Raft state.
         Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(format!(
             "\n  the multi-master keys cannot be read: {error}\n  \
              replace the folder `multi` in the new directory with another member's"

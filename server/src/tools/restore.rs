@@ -30,7 +30,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     let whole = FullState::of_snapshot(&file).map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
             let name = options.r#in.display();
-            // The message already names the file.
+            // Strip the file name from the inner error: the message below already has it.
             let error = error.to_string();
             let reason = error
                 .rsplit_once("`: ")

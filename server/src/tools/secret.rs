@@ -39,7 +39,7 @@ pub(super) fn read(path: &Path) -> Result<Secret, ToolError> {
     Secret::read(path).map_err(|error| ToolError::reading(path, &error))
 }
 
-/// Returns a client that logs in as the flags say.
+/// Returns a client that logs in with `-token` if given, else with `-secret`, else not at all.
 pub(super) fn client(flags: &CredentialFlags) -> Result<ToolClient, ToolError> {
     Ok(ToolClient(
         match (&flags.token, &flags.cacert, &flags.secret) {

@@ -11,7 +11,7 @@ use crate::clock;
 use crate::config::{HostPort, TokenCommand};
 use crate::security::revocation_key;
 
-/// Time limit for one request. It covers an election.
+/// Time limit for one request, long enough to wait out an election.
 const REQUEST: Duration = Duration::from_secs(15);
 /// How long `revoke` waits for all members to apply the revocation.
 const APPLIED_WITHIN: Duration = Duration::from_secs(2);
@@ -50,7 +50,8 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
     }
 }
 
-/// Warns of prefixes that are valid, but written as other stores write them.
+/// Returns a warning for a prefix that is valid but probably a mistake, such as `jobs/*` or
+/// `/jobs`.
 fn likely_mistake(permission: &Permission) -> Option<String> {
     let (Permission::Read(prefix) | Permission::Write(prefix) | Permission::Lock(prefix)) =
         permission
@@ -112,8 +113,8 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
         ),
         Err(reason) => format!("the members could not be checked: {reason}"),
     };
-    // A node saves its commit index only with the next log entry. Without this second write, a member that restarts
-    // without a quorum would not apply the revocation again.
+    // A node saves its commit index only with the next log entry. Without this second write, a
+    // member that restarts without a quorum would not apply the revocation again.
     drop(wait(write().await.map_err(failed)?).await);
     Ok(Report::new(format!(
         "revoked the name `{name}` (check the spelling: the cluster has no list of tokens); {outcome}"

@@ -15,9 +15,11 @@ use crate::clock;
 const ROUNDS: usize = 200;
 const RECORD: [u8; 512] = [0x5a; 512];
 const LONGEST: Duration = Duration::from_secs(5);
-/// Every write waits for a sync, and so does every answer to a heartbeat.
+/// Sync time (p99) above which the check warns. Every write waits for a sync, and so does every
+/// answer to a heartbeat.
 const SLOW: Duration = Duration::from_millis(10);
-/// A leader waits 100 ms for a heartbeat response. With slower syncs, followers never catch up.
+/// Sync time (median) above which the check fails. By default a leader waits 100 ms for a heartbeat
+/// response; with slower syncs, followers never catch up.
 const TOO_SLOW: Duration = Duration::from_millis(100);
 
 const MIB: u64 = 1 << 20;
@@ -90,7 +92,7 @@ fn sync(path: &Path) -> Finding {
     }
 }
 
-/// Times appends with a sync each.
+/// Measures how long each append and its sync take.
 fn measure(path: &Path) -> io::Result<Vec<Duration>> {
     let mut file = nameless(path)?;
     let began = clock::now();
@@ -104,7 +106,8 @@ fn measure(path: &Path) -> io::Result<Vec<Duration>> {
     Ok(times)
 }
 
-/// Creates an unnamed file: a node starting meanwhile would refuse a directory with an unknown file.
+/// Creates an unnamed file: a node starting meanwhile would refuse a directory with an unknown
+/// file.
 fn nameless(directory: &Path) -> io::Result<File> {
     let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
     match openat(CWD, directory, flags, Mode::RUSR | Mode::WUSR) {

@@ -1,4 +1,5 @@
-//! Checks the other members: reachability, secret, cluster id, version, round-trip time and clock skew.
+//! Checks the other members: reachability, secret, cluster id, version, round-trip time and clock
+//! skew.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -131,13 +132,13 @@ pub(super) async fn examine(
                     }
                     _ => Finding::ok(
                         what,
-                        "a Raft port; name the HTTP address to compare clocks and versions",
+                        "a Raft port; pass the HTTP address to compare clocks and versions",
                     ),
                 });
             }
             Err(reason) => findings.push(Finding::warn(
                 what,
-                format!("its clock cannot be compared: {reason}"),
+                format!("cannot read its status: {reason}"),
             )),
         }
     }
@@ -177,7 +178,7 @@ fn judge(what: String, asked: &MemberSample, own: Option<&str>, round_trip: Dura
     if let Some(distance) = distance.filter(|distance| *distance > round_trip) {
         let fits = fitting(distance);
         let text = format!(
-            "{text}: too far for -round-trip {round_trip:?}, start all nodes with {fits:?}"
+            "{text}: latency exceeds -round-trip {round_trip:?}, start all nodes with {fits:?}"
         );
         return Finding::warn(what, text);
     }

@@ -26,9 +26,9 @@ const INTERFACES: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MulticastScope {
     Nothing,
-    /// With -discover and loopback addresses: only nodes on this machine need to find it.
+    /// With `-discover` and a loopback address: only nodes on this machine need to find this node.
     Machine,
-    /// With -discover.
+    /// With `-discover`: nodes on other machines need to find this node.
     Network,
 }
 
@@ -56,7 +56,8 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
     look.await.unwrap_or_default()
 }
 
-/// With -discover, fails only if no interface works: the check cannot tell which one leads to the other nodes.
+/// Returns a finding per interface. With `-discover`, the check fails only if no interface works,
+/// because it is unknown which interface leads to the other nodes.
 fn judge(tried: Vec<(String, io::Result<Duration>)>, need: MulticastScope) -> Vec<Finding> {
     let must = need != MulticastScope::Nothing && tried.iter().all(|(_, echo)| echo.is_err());
     let bad = |what: String, text: String| match must {

@@ -119,7 +119,8 @@ pub(super) async fn ports(
     findings
 }
 
-/// Finds two listeners that can each be bound alone, but not together.
+/// Reports a conflict between the HTTP and Raft listen addresses. Binding them one at a time would
+/// not reveal it.
 async fn shared_port(config: &Config) -> Option<Finding> {
     let (http, raft) = (&config.http_listen, &config.raft_listen);
     if http.port != raft.port || http.port == 0 {

@@ -8,7 +8,7 @@ use crate::security::{Credentials, missing_from_certificate};
 
 const WHAT: &str = "security";
 
-/// Also returns the client for checking the members, which logs in with the node's secret.
+/// Returns the findings, and a client for the member checks that logs in with the node's secret.
 pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (ToolClient, Vec<Finding>) {
     let (mut warnings, mut credentials) = (Vec::new(), None);
     let finding = match config.secret_plan(dir_info.identity.is_none(), &mut warnings) {
