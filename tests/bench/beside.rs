@@ -1,8 +1,9 @@
 //! Compares two builds of the server to detect a performance regression.
 //!
-//! A machine's speed drifts by far more than builds differ. So each row is measured in many short pairs, in
-//! alternating order. Slow drift cancels out in each pair's ratio, and [`median`](crate::median) summarises the
-//! ratios. One cluster is idle while the other is measured.
+//! A machine's speed drifts by far more than builds differ. So each benchmark row is measured in
+//! many short pairs of runs, one run per build, in alternating order. Slow drift cancels out in
+//! each pair's ratio, and [`median`](crate::median) summarises the ratios. One cluster is idle
+//! while the other is measured.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -21,10 +22,11 @@ use crate::target::Target;
 
 /// A build counts as slower when the whole confidence interval is below this ratio.
 const SLOWER_BELOW: f64 = 0.98;
-/// The ratios that a secured cluster must reach against an open cluster.
+/// Minimum throughput of a secured cluster, as a share of an unsecured cluster's throughput.
 const SECURED_GETS: f64 = 0.75;
 const SECURED_PUTS: f64 = 0.9;
-/// Nodes are idle when they use at most this much CPU time per sample. The kernel counts in steps of 10 ms.
+/// A cluster is idle when its nodes use at most `REST` of CPU time during `REST_OF`. The kernel
+/// counts in steps of 10 ms.
 const REST: Duration = Duration::from_millis(10);
 const REST_OF: Duration = Duration::from_millis(100);
 /// Timeout for the nodes to become idle.
@@ -138,7 +140,11 @@ fn in_turns(
 /// Waits until the nodes have finished the background work of the last measurement.
 fn wait_at_rest(target: &Target) -> Result<()> {
     let end = Instant::now() + REST_WITHIN;
-    let cpu_time = || target.cpu_time().context("a node has ended");
+    let cpu_time = || {
+        target
+            .cpu_time()
+            .context("a node exited during the benchmark")
+    };
     let mut before = cpu_time()?;
     loop {
         std::thread::sleep(REST_OF);
@@ -148,7 +154,7 @@ fn wait_at_rest(target: &Target) -> Result<()> {
         }
         ensure!(
             Instant::now() < end,
-            "the nodes at {:?} work for {REST_WITHIN:?} though nobody asks anything of them",
+            "the nodes at {:?} are still busy {REST_WITHIN:?} after the last request",
             target.addresses
         );
         before = now;
@@ -176,7 +182,7 @@ impl BuildComparison {
             let [ours, theirs] = pair.each_ref().map(rate);
             ensure!(
                 ours > 0.0 && theirs > 0.0,
-                "nothing succeeded: {:?}",
+                "no operation succeeded: {:?}",
                 pair.each_ref().map(|one| &one.outcome.example)
             );
             ratios.push(ours / theirs);

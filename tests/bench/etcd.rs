@@ -36,7 +36,7 @@ pub(crate) fn version(binary: &Path) -> Result<String> {
     Ok(line.to_owned())
 }
 
-/// Returns whether the member leads.
+/// Returns whether the member is the leader.
 ///
 /// # Errors
 ///
@@ -73,7 +73,7 @@ pub(crate) async fn check(addresses: &[String], value_bytes: usize) -> Result<()
                 let pair = find_bytes(session.answer()?, RANGE_KVS)?;
                 ensure!(
                     find_bytes(pair, KV_VALUE)? == value,
-                    "get {level} at {reader} returned another value"
+                    "get {level} at {reader} returned the wrong value"
                 );
             }
         }

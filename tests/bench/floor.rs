@@ -1,5 +1,5 @@
-//! The baseline ("floor") for HTTP reads: an axum handler that returns a fixed value, in one process per node. Any
-//! cost above it is Conclave's overhead.
+//! The baseline ("floor") for HTTP reads: an axum handler that returns a fixed value, in one
+//! process per node. Any cost above it is Conclave's overhead.
 
 use std::net::Ipv4Addr;
 use std::process::{Child, Command, Stdio};
@@ -18,7 +18,7 @@ const PROCESSES: usize = 3;
 /// The flag that makes this program run as a handler process.
 pub(crate) const SERVE: &str = "--serve-floor";
 
-/// Running handlers, killed when they are dropped.
+/// Running handler processes, killed on drop.
 #[derive(Debug)]
 pub(crate) struct Handlers(Vec<Handler>);
 
@@ -43,7 +43,7 @@ impl Handlers {
                 .args([port.to_string(), value_bytes.to_string()])
                 .stdin(Stdio::null())
                 .spawn()
-                .context("start this program once more")?;
+                .context("cannot start a baseline handler process")?;
             handlers.0.push(Handler { port, child });
         }
         Ok(handlers)
@@ -64,7 +64,7 @@ impl Handlers {
 }
 
 impl Drop for Handlers {
-    #[expect(clippy::print_stderr, reason = "a process that is left behind")]
+    #[expect(clippy::print_stderr, reason = "reports a leaked process")]
     fn drop(&mut self) {
         for Handler { port, child } in &mut self.0 {
             if let Err(error) = child.kill().and_then(|()| child.wait()) {

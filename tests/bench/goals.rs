@@ -16,7 +16,7 @@ const OF_ONE: (BenchOp, ClientRouting, usize) = (BenchOp::Put, ClientRouting::Le
 /// The measurements that are compared with the goals.
 #[derive(Debug)]
 pub(crate) struct GoalInputs<'a> {
-    /// The rows against etcd.
+    /// Measurements of Conclave and etcd, one entry per benchmark row.
     pub(crate) pairs: &'a [Pairs],
     /// Stale reads compared with the HTTP baseline.
     pub(crate) floor: Option<&'a Pairs>,
@@ -28,7 +28,8 @@ pub(crate) struct GoalInputs<'a> {
     pub(crate) cores: usize,
     /// Resident bytes of Conclave's nodes before the load.
     pub(crate) empty: &'a [(String, u64)],
-    /// Resident bytes of Conclave's nodes after the load, when it was [`LOADED`].
+    /// Resident bytes of Conclave's nodes after the load. Empty unless the key count and value size
+    /// equal [`LOADED`].
     pub(crate) resident: &'a [(String, u64)],
 }
 
@@ -213,7 +214,7 @@ impl GoalInputs<'_> {
 }
 
 impl Goal {
-    /// A ratio in hundredths that must be at least `least`.
+    /// Creates a goal that is met when `ratio` is at least `least`, both in hundredths.
     fn ratio(what: &'static str, bar: &'static str, ratio: Option<u64>, least: u64) -> Self {
         Self {
             what,

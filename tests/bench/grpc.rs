@@ -1,4 +1,4 @@
-//! etcd's side of the load: gRPC calls, one in flight at a time.
+//! The load generator's gRPC client for etcd, with one call in flight at a time.
 
 use std::io;
 
@@ -13,12 +13,12 @@ const RANGE_SERIALIZABLE: u32 = 7;
 /// Field number of the key-value pairs in a range response.
 pub(crate) const RANGE_KVS: u64 = 2;
 
-/// One connection.
+/// A gRPC connection to an etcd member.
 #[derive(Debug)]
 pub(crate) struct Grpc {
     connection: Http2,
     authority: String,
-    /// Cached header blocks of the two calls.
+    /// Cached header blocks of the `Put` and `Range` calls.
     put: Vec<u8>,
     range: Vec<u8>,
     message: Vec<u8>,
@@ -59,7 +59,7 @@ impl BenchSession for Grpc {
         }
         let message = self.answer()?;
         if matches!(request, BenchRequest::Get { .. }) && find(message, RANGE_KVS)?.is_none() {
-            return Ok(BenchReply::Refused("the key is not there".to_owned()));
+            return Ok(BenchReply::Refused("key not found".to_owned()));
         }
         Ok(BenchReply::Done)
     }
@@ -70,7 +70,7 @@ impl Grpc {
     ///
     /// # Errors
     ///
-    /// The connection is unusable, or the member refuses.
+    /// The connection is unusable, or the member returns an error status.
     pub(crate) async fn ask(&mut self, path: &str) -> io::Result<&[u8]> {
         let head = http2::head(&self.authority, path)?;
         self.message.clear();

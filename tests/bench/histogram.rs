@@ -4,7 +4,7 @@ use std::time::Duration;
 
 const SUB_BITS: u32 = 6;
 const SUB: usize = 1 << SUB_BITS;
-/// From nanoseconds to hours.
+/// Enough buckets for durations from nanoseconds to hours.
 const BUCKETS: usize = SUB * 40;
 
 /// A histogram of durations in nanoseconds.

@@ -1,4 +1,5 @@
-//! The load generator's HTTP client. It reuses its request buffer and parses only the status and content length.
+//! The load generator's HTTP client. It reuses its request buffer and parses only the status and
+//! content length.
 
 use std::io::{self, Write as _};
 
@@ -7,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::load::{BenchReply, BenchRequest, BenchSession};
 
-/// One connection.
+/// An HTTP/1.1 connection to a node.
 #[derive(Debug)]
 pub(crate) struct Http {
     stream: NodeStream,
@@ -96,7 +97,7 @@ fn parse(answer: &[u8]) -> io::Result<Option<(u16, usize)>> {
     let bad = || {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            "not an answer with a content length",
+            "the response has no valid status or Content-Length",
         )
     };
     let text = std::str::from_utf8(&answer[..head]).ok();

@@ -39,7 +39,7 @@ const LAST_STREAM: u32 = (1 << 31) - 1;
 /// `grpc-status` in HPACK's Huffman code.
 const STATUS_HUFFMAN: [u8; 8] = [0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f];
 
-/// The connection.
+/// The client side of an HTTP/2 connection.
 #[derive(Debug)]
 pub(crate) struct Http2 {
     stream: TcpStream,
@@ -54,7 +54,6 @@ pub(crate) struct Http2 {
     answer: Vec<u8>,
 }
 
-/// A parsed frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Http2Frame<'a> {
     kind: u8,
@@ -67,7 +66,8 @@ impl Http2 {
     /// Starts a connection. The server's preface is read with the first response.
     pub(crate) fn new(stream: TcpStream) -> Self {
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-        // Disable the dynamic header table and server push, and make stream windows too large to block.
+        // Disable the dynamic header table and server push, and make stream windows too large to
+        // block.
         let settings = [(1_u16, 0_u32), (2, 0), (4, ANSWER)];
         let settings: Vec<_> = settings
             .iter()
@@ -93,7 +93,7 @@ impl Http2 {
     /// The message is longer than one frame, or the connection is unusable.
     pub(crate) async fn call(&mut self, head: &[u8], message: &[u8]) -> io::Result<Vec<u8>> {
         if message.len() > FRAME || self.next_stream >= LAST_STREAM {
-            return Err(bad("a message or a connection that is too long"));
+            return Err(bad("message too long, or no stream ids left"));
         }
         let length = i64::try_from(message.len()).unwrap_or(i64::MAX);
         while self.window < length {
@@ -153,8 +153,10 @@ impl Http2 {
             ..
         } = frame;
         match kind {
-            DATA | HEADERS if flags & PADDED != 0 => return Err(bad("a frame with padding")),
-            HEADERS if flags & END_HEADERS == 0 => return Err(bad("a header block in parts")),
+            DATA | HEADERS if flags & PADDED != 0 => return Err(bad("unsupported frame padding")),
+            HEADERS if flags & END_HEADERS == 0 => {
+                return Err(bad("unsupported continuation frame"));
+            }
             HEADERS if frame.stream == stream && flags & END_STREAM != 0 => {
                 return find_status(payload).map(Some);
             }
@@ -165,7 +167,7 @@ impl Http2 {
             }
             PING if flags & ACK == 0 => put_frame(&mut self.out, PING, ACK, 0, payload),
             WINDOW_UPDATE if frame.stream == 0 => self.window += i64::from(number(payload)?),
-            RST_STREAM | GOAWAY => return Err(bad("the server has ended the call")),
+            RST_STREAM | GOAWAY => return Err(bad("the server sent RST_STREAM or GOAWAY")),
             _ => {}
         }
         Ok(None)
@@ -180,10 +182,10 @@ impl Http2 {
             self.received = 0;
         }
         if frame.stream != stream || frame.flags & END_STREAM != 0 {
-            return Err(bad("a message out of place"));
+            return Err(bad("unexpected DATA frame"));
         }
         if self.answer.len() + frame.payload.len() > ANSWER as usize {
-            return Err(bad("an answer that is too long"));
+            return Err(bad("response too long"));
         }
         self.answer.extend_from_slice(frame.payload);
         Ok(())
@@ -207,7 +209,7 @@ pub(crate) fn head(authority: &str, path: &str) -> io::Result<Vec<u8>> {
     for (name, value) in fields {
         let length = u8::try_from(value.len()).unwrap_or(u8::MAX);
         if length >= 0x7f {
-            return Err(bad("a path or an authority that is too long"));
+            return Err(bad("path or authority too long"));
         }
         block.extend_from_slice(name);
         block.push(length);
@@ -232,7 +234,7 @@ fn split_frame(input: &[u8]) -> io::Result<Option<(Http2Frame<'_>, &[u8])>> {
     };
     let length = u32::from_be_bytes([0, a, b, c]) as usize;
     if length > FRAME {
-        return Err(bad("a frame that is too long"));
+        return Err(bad("frame too long"));
     }
     let Some((payload, rest)) = rest.split_at_checked(length) else {
         return Ok(None);
@@ -252,7 +254,7 @@ fn check_settings(payload: &[u8]) -> io::Result<()> {
         if let [0, 4, value @ ..] = setting
             && (number(value)? as usize) < FRAME
         {
-            return Err(bad("a window that is too small"));
+            return Err(bad("stream window smaller than one frame"));
         }
     }
     Ok(())
@@ -261,7 +263,7 @@ fn check_settings(payload: &[u8]) -> io::Result<()> {
 fn number(payload: &[u8]) -> io::Result<u32> {
     let bytes = payload
         .try_into()
-        .map_err(|_other_length| bad("a number of another length"))?;
+        .map_err(|_other_length| bad("expected a four-byte integer"))?;
     Ok(u32::from_be_bytes(bytes))
 }
 
@@ -281,7 +283,7 @@ fn find_status(mut block: &[u8]) -> io::Result<Vec<u8>> {
             // The static table has no gRPC headers, and the dynamic table is disabled.
             7 if index <= 61 => {}
             5 if index == 0 => {}
-            5 | 7 => return Err(bad("a header from a table that there is not")),
+            5 | 7 => return Err(bad("header uses the disabled dynamic table")),
             _ => {
                 let name = match index {
                     0 => take_string(&mut block)?,
@@ -312,22 +314,20 @@ fn take_integer(block: &mut &[u8], prefix_bits: u32) -> io::Result<usize> {
             return Ok(integer);
         }
     }
-    Err(bad("a header that is too long"))
+    Err(bad("header too long"))
 }
 
 fn take_string<'a>(block: &mut &'a [u8]) -> io::Result<&'a [u8]> {
     let length = take_integer(block, 7)?;
     let (string, rest) = block
         .split_at_checked(length)
-        .ok_or_else(|| bad("a header that is cut off"))?;
+        .ok_or_else(|| bad("truncated header"))?;
     *block = rest;
     Ok(string)
 }
 
 fn take_byte(block: &mut &[u8]) -> io::Result<u8> {
-    let (byte, rest) = block
-        .split_first()
-        .ok_or_else(|| bad("a header that is cut off"))?;
+    let (byte, rest) = block.split_first().ok_or_else(|| bad("truncated header"))?;
     *block = rest;
     Ok(*byte)
 }

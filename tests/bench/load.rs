@@ -1,7 +1,7 @@
-//! The load: clients with one request in flight each, on one thread.
+//! The load generator: clients with one request in flight each, all on one thread.
 //!
-//! The generator must cost less than the servers, or it becomes the bottleneck. So the protocol clients are
-//! minimal, and the result includes the generator's CPU time.
+//! The generator must cost less than the servers, or it becomes the bottleneck. So the protocol
+//! clients are minimal, and the result includes the generator's CPU time.
 
 use std::cell::RefCell;
 use std::fmt::Write as _;
@@ -56,7 +56,7 @@ pub(crate) enum BenchReply {
 
 /// A connection that carries one request at a time.
 pub(crate) trait BenchSession: Sized {
-    /// Connects.
+    /// Connects to `host:port`.
     ///
     /// # Errors
     ///
@@ -71,7 +71,7 @@ pub(crate) trait BenchSession: Sized {
     async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply>;
 }
 
-/// One row of the table.
+/// The parameters of one load run.
 #[derive(Debug, Clone)]
 pub(crate) struct BenchLoad {
     pub(crate) protocol: Protocol,
@@ -91,7 +91,7 @@ pub(crate) struct LoadResult {
     pub(crate) latencies: NanoHistogram,
     pub(crate) errors: u64,
     pub(crate) took: Duration,
-    /// Processor time of the generator.
+    /// CPU time used by the load generator.
     pub(crate) own_cpu: Duration,
     /// The first failure, as an example.
     pub(crate) example: Option<String>,
@@ -167,7 +167,7 @@ impl BenchClient {
         self.outcome
     }
 
-    /// Sends requests over one connection until the end.
+    /// Sends requests over one connection until the time is up or all keys are loaded.
     async fn requests<S: BenchSession>(&mut self, session: &mut S) -> io::Result<()> {
         let mut key = self.number;
         loop {
@@ -227,7 +227,7 @@ impl BenchClient {
     }
 }
 
-/// Opens a TCP connection for either protocol.
+/// Opens a TCP connection with `TCP_NODELAY`.
 ///
 /// # Errors
 ///

@@ -1,7 +1,8 @@
-//! `conclave-bench`: benchmarks three nodes on this machine, alone or against etcd or another build.
+//! `conclave-bench`: benchmarks three nodes on this machine, alone or against etcd or another
+//! build.
 //!
 //! A row with errors shows their count and one example.
-#![expect(clippy::print_stdout, reason = "the table is the product")]
+#![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod beside;
 mod etcd;
@@ -106,8 +107,8 @@ fn main() -> Result<()> {
     }
 }
 
-/// Re-executes the bench. The harness reads the binary's path from the
-/// environment, which a running process must not modify.
+/// Re-executes the bench with `CONCLAVE_BIN` set to `binary`. The harness reads that variable, and
+/// a running process must not modify its own environment.
 fn use_binary(binary: &Path) -> Result<()> {
     use std::os::unix::process::CommandExt as _;
     let binary = binary
@@ -120,7 +121,7 @@ fn use_binary(binary: &Path) -> Result<()> {
         .args(args)
         .env("CONCLAVE_BIN", &binary)
         .exec();
-    Err(error).context("start again")
+    Err(error).context("cannot re-execute the bench")
 }
 
 fn alone(runtime: &Runtime, options: &Options, mut target: Target) -> Result<()> {
@@ -138,7 +139,8 @@ fn alone(runtime: &Runtime, options: &Options, mut target: Target) -> Result<()>
     Ok(())
 }
 
-/// `sync` is the disk's raw write latency, which the goals depend on.
+/// Compares Conclave with etcd. `sync` is the disk's median append-and-sync latency, which one goal
+/// depends on.
 fn beside_etcd(
     runtime: &Runtime,
     options: &Options,

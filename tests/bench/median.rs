@@ -1,9 +1,9 @@
 //! The median of ratios, with its 95 % confidence interval.
 //!
-//! The interval uses order statistics (the inverted sign test) and assumes only that the ratios are independent. Of
-//! `n` sorted ratios it spans the `k`-th smallest to the `k`-th largest. It misses the true median as often as `n`
-//! coin tosses give fewer than `k` heads or fewer than `k` tails. `k` is the largest number that keeps this
-//! probability at or below 5 %.
+//! The interval uses order statistics (the inverted sign test) and assumes only that the ratios are
+//! independent. Of `n` sorted ratios it spans the `k`-th smallest to the `k`-th largest. It misses
+//! the true median as often as `n` coin tosses give fewer than `k` heads or fewer than `k` tails.
+//! `k` is the largest number that keeps this probability at or below 5 %.
 
 use std::fmt;
 
@@ -43,7 +43,7 @@ impl fmt::Display for Estimate {
     }
 }
 
-/// Returns `k` for `count` ratios, or `None` if no valid `k` exists.
+/// Returns the rank `k` of the interval's bounds, or `None` if `count` ratios are too few.
 fn rank(count: usize) -> Option<usize> {
     let count = u32::try_from(count).ok()?;
     // Probability of exactly `at` heads, and of at most `at` heads.
@@ -64,7 +64,7 @@ mod tests {
 
     use super::*;
 
-    /// From the tables of the sign test.
+    /// The expected ranks come from the tables of the sign test.
     #[test]
     fn the_ranks_are_those_of_the_binomial_distribution() {
         for (count, wanted) in [

@@ -10,33 +10,33 @@ use crate::median;
 pub(crate) const USAGE: &str = "\
 conclave-bench [flags] [BINARY]
 
-Starts three nodes of BINARY (else of CONCLAVE_BIN, else of `conclave` beside this program) on this
-machine and prints one table.
+Starts three nodes of BINARY on this machine and prints a table with one row per benchmark.
+BINARY defaults to CONCLAVE_BIN, or else to `conclave` in this program's directory.
 
   --url LIST     measure running nodes instead: host:port or http://host:port, separated by commas;
-                 the first one that leads counts as the leader
-  --seconds N    time for each row (10)
-  --keys N       keys that the requests are spread over (100000)
-  --value N      bytes of each value (256)
-  --only TEXT    only rows whose name contains TEXT; the keys are loaded all the same
-  --secure       the nodes of BINARY get a secret, and clients use HTTPS and a token. With --beside, a
-                 row fails below 0.9 for puts and below 0.75 for gets
-  --inmem        nodes without a disk
-  --etcd PATH    also start three members of this etcd server binary and run each row against both
-                 systems, one after the other, while the other one is idle; prints the ratios
-  --goals        with --etcd: also measure a stale read beside an empty axum handler, and print which
-                 goals are met
-  --watch        measure change streams instead, of 1, 100 and 1,000 watchers at one node
-  --watchers N   with --watch: only N watchers
-  --rate N       with --watch: writes per second (1000)
-  --stalled N    measure what N watchers that never read do to 20 others at full write load
-  --repeat N     with --etcd: measure each row but the load N times for each system, in turns, and
-                 print the medians (1)
-  --beside PATH  instead of all this, start three nodes of BINARY and three of PATH, another build of
-                 the server, and measure both in turns: puts by 1 and by 64 clients, and gets at each
-                 level. Prints the median of the ratios BINARY / PATH and its 95 % interval. When a
-                 whole interval is below 0.98, BINARY is slower, and the exit code is 1. With --repeat
-                 pairs (60) of --seconds each (1) it takes about 13 minutes on two cores";
+                 the leader is detected automatically
+  --seconds N    duration of each measurement (default: 10)
+  --keys N       number of keys that the requests are spread over (default: 100000)
+  --value N      value size in bytes (default: 256)
+  --only TEXT    run only the rows whose name contains TEXT; the initial data load always runs
+  --secure       secure the nodes of BINARY; clients use HTTPS and a token. With --beside, the
+                 required throughput ratio is 0.9 for puts and 0.75 for gets
+  --inmem        keep the nodes' data in memory only
+  --etcd PATH    also start three members of this etcd binary, run each row against one system at
+                 a time, and print the throughput ratios
+  --goals        with --etcd: also compare stale reads with an empty axum handler, and print which
+                 performance goals are met
+  --watch        measure change streams instead, with 1, 100 and 1,000 watchers on one node
+  --watchers N   with --watch: measure only with N watchers
+  --rate N       with --watch: writes per second (default: 1000)
+  --stalled N    measure how N watchers that never read affect 20 others at full write load
+  --repeat N     with --etcd: measure each row except the initial load N times per system,
+                 alternating between the systems, and print the medians (default: 1)
+  --beside PATH  compare BINARY with another server build, on three nodes each: puts by 1 and 64
+                 clients, and gets at each read level. Prints the median throughput ratio
+                 BINARY / PATH and its 95 % confidence interval. Exits with 1 if a whole interval
+                 is below 0.98. Defaults to --repeat 60 --seconds 1, which takes about 13 minutes
+                 on two cores";
 
 /// Pairs per row and seconds per measurement when comparing builds. Many short
 /// measurements are more informative than a few long ones.
@@ -57,7 +57,7 @@ pub(crate) struct Options {
     pub(crate) only: String,
     pub(crate) node_args: Vec<String>,
     pub(crate) etcd: Option<PathBuf>,
-    /// Another build of the server.
+    /// Another server build to compare with.
     pub(crate) beside: Option<PathBuf>,
     pub(crate) repeat: u64,
     pub(crate) goals: bool,
@@ -138,7 +138,7 @@ impl Options {
         options.seconds = seconds.map_or(options.seconds, Duration::from_secs);
         ensure!(
             options.etcd.is_none() || options.value_bytes <= BESIDE_ETCD,
-            "values of more than {BESIDE_ETCD} bytes cannot be measured beside etcd"
+            "values of more than {BESIDE_ETCD} bytes cannot be used with --etcd"
         );
         ensure!(
             options.etcd.is_some() || !options.goals,
@@ -156,13 +156,13 @@ impl Options {
         let others = self.etcd.is_some() || self.watch.is_some() || self.goals;
         ensure!(
             !others && self.urls.is_empty(),
-            "--beside measures by itself: give no --url, --etcd, --goals, --watch or --stalled"
+            "--beside cannot be combined with --url, --etcd, --goals, --watch or --stalled"
         );
         self.seconds = Duration::from_secs(SECONDS_BESIDE);
         self.repeat = repeat.unwrap_or(PAIRS_BESIDE);
         ensure!(
             (median::LEAST..=median::MOST).contains(&self.repeat),
-            "--repeat with --beside is {} to {}: fewer pairs say nothing for sure",
+            "--repeat with --beside must be {} to {} to compute a 95 % confidence interval",
             median::LEAST,
             median::MOST
         );
@@ -172,16 +172,16 @@ impl Options {
 
 fn number(text: &str) -> Result<u64> {
     text.parse()
-        .with_context(|| format!("`{text}` is no number"))
+        .with_context(|| format!("`{text}` is not a number"))
 }
 
 fn addresses(list: &str) -> Result<Vec<String>> {
     let mut addresses = Vec::new();
     for url in list.split(',').filter(|url| !url.is_empty()) {
         let (address, _) = conclave_tests::http::split_url(url.trim())
-            .with_context(|| format!("`{url}` is no address"))?;
+            .with_context(|| format!("`{url}` is not a valid address"))?;
         addresses.push(address);
     }
-    ensure!(!addresses.is_empty(), "--url names no node");
+    ensure!(!addresses.is_empty(), "--url needs at least one address");
     Ok(addresses)
 }

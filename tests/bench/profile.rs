@@ -12,7 +12,7 @@ use crate::options::Options;
 use crate::rows::{BenchRow, ClientRouting};
 use crate::target::Target;
 
-/// Threads that together use less CPU time per put than this are omitted.
+/// The table omits a thread name whose CPU time per put, summed over all nodes, is below this.
 const LEAST: Duration = Duration::from_nanos(500);
 
 /// Runs another load against Conclave and prints the CPU profile.

@@ -3,9 +3,9 @@
 
 use std::io;
 
-/// Before each message: a flag for compression, and the length in four bytes.
+/// Size of the gRPC message prefix: a compression flag and a four-byte length.
 const PREFIX: usize = 5;
-/// Bytes of the longest varint.
+/// Maximum length of a varint, in bytes.
 const VARINT: usize = 10;
 
 /// A field of a message.
@@ -33,10 +33,10 @@ pub(crate) fn frame(buffer: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
 /// The response is compressed or is not exactly one message.
 pub(crate) fn unframe(answer: &[u8]) -> io::Result<&[u8]> {
     let Some(([0, length @ ..], message)) = answer.split_first_chunk::<PREFIX>() else {
-        return Err(bad("no plain gRPC message"));
+        return Err(bad("gRPC message is compressed or has no prefix"));
     };
     if u32::from_be_bytes(*length) as usize != message.len() {
-        return Err(bad("not one whole gRPC message"));
+        return Err(bad("gRPC message length does not match its prefix"));
     }
     Ok(message)
 }
@@ -79,7 +79,7 @@ pub(crate) fn find(mut message: &[u8], wanted: u64) -> io::Result<Option<ProtoVa
                 ProtoValue::Bytes(take(&mut message, length)?)
             }
             5 => take(&mut message, 4).map(|_| ProtoValue::Fixed)?,
-            _ => return Err(bad("a field of unknown kind")),
+            _ => return Err(bad("unknown protobuf wire type")),
         };
         if tag >> 3 == wanted {
             found = Some(value);
@@ -116,7 +116,7 @@ fn take<'a>(message: &mut &'a [u8], length: u64) -> io::Result<&'a [u8]> {
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     let (bytes, rest) = message
         .split_at_checked(length)
-        .ok_or_else(|| bad("a field that is cut off"))?;
+        .ok_or_else(|| bad("truncated protobuf field"))?;
     *message = rest;
     Ok(bytes)
 }
@@ -130,7 +130,7 @@ fn take_varint(message: &mut &[u8]) -> io::Result<u64> {
             return Ok(number);
         }
     }
-    Err(bad("a number that does not end"))
+    Err(bad("varint too long"))
 }
 
 fn bad(text: &'static str) -> io::Error {

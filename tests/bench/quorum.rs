@@ -1,11 +1,11 @@
-//! The baseline ("floor") for one client's put: the minimum work of three members before an acknowledgement. Each
-//! member is a dedicated thread.
+//! The baseline ("floor") for one client's put: the minimum work of three members before an
+//! acknowledgement. Each member is a dedicated thread.
 //!
 //! ```text
 //! client ─request─► leader ─entry─► follower: append, fdatasync ─answer─┐
 //!   ▲                  ├───entry─► follower: append, fdatasync ─answer─┤
 //!   └────answer────────┤ append, fdatasync                             │
-//!                      └─◄── of both answers the first one ────────────┘
+//!                      └─◄── waits for the first answer ───────────────┘
 //! ```
 //!
 //! The baseline has no HTTP, Raft or state machine, and each message is one
@@ -21,13 +21,13 @@ use anyhow::{Context, Result};
 
 use crate::histogram::NanoHistogram;
 
-/// Puts that are measured.
+/// Number of puts to measure.
 const PUTS: u64 = 2_000;
 /// Size of the message header, which holds the put's sequence number.
 const HEAD: usize = 8;
-/// Largest message.
+/// Maximum message size in bytes: a message must fit in one UDP datagram.
 const MOST: usize = 65_000;
-/// Timeout for a message: on the loopback none is lost unless something is wrong.
+/// Receive timeout. Loopback normally loses no datagrams, so a timeout is an error.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Measures sequential puts of `value_bytes` bytes each.
@@ -36,7 +36,10 @@ const PATIENCE: Duration = Duration::from_secs(10);
 ///
 /// Disk or socket I/O fails, or a value does not fit into a datagram.
 pub(crate) fn measure(value_bytes: usize) -> Result<NanoHistogram> {
-    anyhow::ensure!(value_bytes + HEAD <= MOST, "a value of {value_bytes} bytes");
+    anyhow::ensure!(
+        value_bytes + HEAD <= MOST,
+        "a value of {value_bytes} bytes does not fit in a datagram"
+    );
     let [client, leader, one, other] = [socket()?, socket()?, socket()?, socket()?];
     let at = leader.local_addr()?;
     let followers = [one.local_addr()?, other.local_addr()?];
@@ -57,7 +60,8 @@ pub(crate) fn measure(value_bytes: usize) -> Result<NanoHistogram> {
 }
 
 fn socket() -> Result<UdpSocket> {
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).context("a socket on the loopback")?;
+    let socket =
+        UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).context("cannot bind a loopback socket")?;
     socket.set_read_timeout(Some(PATIENCE))?;
     Ok(socket)
 }
@@ -70,16 +74,21 @@ fn put_all(client: &UdpSocket, leader: SocketAddr, value_bytes: usize) -> Result
         message[..HEAD].copy_from_slice(&number.to_be_bytes());
         let began = Instant::now();
         client.send_to(&message, leader)?;
-        let length = client.recv(&mut answer).context("the leader's answer")?;
+        let length = client
+            .recv(&mut answer)
+            .context("no reply from the leader")?;
         latencies.record(began.elapsed());
-        anyhow::ensure!(answer[..length] == message[..HEAD], "another put's answer");
+        anyhow::ensure!(
+            answer[..length] == message[..HEAD],
+            "reply to the wrong put"
+        );
     }
     Ok(latencies)
 }
 
 /// Persists each message and replies with its sequence number.
 fn follow(socket: &UdpSocket) -> Result<()> {
-    let mut file = tempfile::tempfile().context("a temporary file")?;
+    let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
     let mut message = vec![0; MOST];
     loop {
         let (length, leader) = socket.recv_from(&mut message)?;
@@ -92,7 +101,7 @@ fn follow(socket: &UdpSocket) -> Result<()> {
 }
 
 fn lead(socket: &UdpSocket, followers: [SocketAddr; 2]) -> Result<()> {
-    let mut file = tempfile::tempfile().context("a temporary file")?;
+    let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
     let (mut message, mut answer) = (vec![0; MOST], [0; HEAD]);
     loop {
         let (length, client) = socket.recv_from(&mut message)?;
@@ -110,7 +119,7 @@ fn lead(socket: &UdpSocket, followers: [SocketAddr; 2]) -> Result<()> {
         while answer != message[..HEAD] {
             socket
                 .recv_from(&mut answer)
-                .context("a follower's answer")?;
+                .context("no reply from a follower")?;
         }
         socket.send_to(&answer, client)?;
     }

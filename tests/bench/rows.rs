@@ -1,4 +1,4 @@
-//! The rows of the table: which operation, by how many clients, through which nodes.
+//! The benchmark cases, called rows: each has an operation, a client count and target nodes.
 
 use crate::load::BenchOp;
 
@@ -29,7 +29,7 @@ impl ClientRouting {
     }
 }
 
-/// A row before it is measured.
+/// One benchmark case, printed as one row of the result table.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BenchRow {
     pub(crate) operation: BenchOp,
@@ -44,7 +44,7 @@ pub(crate) const LOAD: BenchRow = BenchRow {
     clients: 64,
 };
 
-/// Not measured against etcd, which has no such keys.
+/// Puts of multi-master keys. Not compared with etcd, which has no such keys.
 pub(crate) const MULTI_MASTER: BenchRow = BenchRow {
     operation: BenchOp::MultiPut,
     through: ClientRouting::AllNodes,
@@ -82,7 +82,7 @@ impl BenchRow {
     }
 }
 
-/// Returns all rows after the load.
+/// Returns the put and get rows, which run after the initial data load.
 pub(crate) fn rows() -> Vec<BenchRow> {
     let mut rows = Vec::new();
     for through in [
@@ -90,7 +90,7 @@ pub(crate) fn rows() -> Vec<BenchRow> {
         ClientRouting::Followers,
         ClientRouting::AllNodes,
     ] {
-        // A single client would connect only to the leader.
+        // `AllNodes` has no single-client row, because one client would connect only to the leader.
         let few = if through == ClientRouting::AllNodes {
             &[][..]
         } else {

@@ -1,7 +1,7 @@
 //! Measures how stalled watchers, which never read, affect their node and other clients.
 //!
-//! The same load runs without, with, and again without stalled watchers. A watcher that the node closes is replaced
-//! at once, so their number stays constant.
+//! The same load runs without, with, and again without stalled watchers. A watcher that the node
+//! closes is replaced at once, so their number stays constant.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::table::milliseconds;
 use crate::target::Target;
 use crate::watch::{DeliveryStats, Watchers, locally, target as events};
 
-/// Watchers that read.
+/// Number of watchers that keep reading.
 const HEALTHY: usize = 20;
 const CLIENTS: usize = 64;
-/// Keys that the writes are spread over: few, so that the state does not grow meanwhile.
+/// Number of keys written. It is small so that the store does not grow during a measurement.
 const KEYS: usize = 10_000;
 /// Maximum number of writes per run.
 const MOST: usize = 8_000_000;
@@ -53,18 +53,18 @@ struct LoadPhase {
     seen: DeliveryStats,
     written: u64,
     took: Duration,
-    /// Resident bytes of the serving node.
+    /// Samples of the serving node's resident memory, in bytes.
     resident: VecDeque<u64>,
     /// Connection lifetimes of the watchers that the node closed.
     closed: Vec<Duration>,
     ends: Vec<String>,
 }
 
-/// Prints a table of the three loads.
+/// Measures without, with and again without `count` stalled watchers, and prints a table.
 ///
 /// # Errors
 ///
-/// The nodes run elsewhere, or a stream cannot be opened.
+/// The bench did not start the nodes, a stream cannot be opened, or a write fails.
 pub(crate) fn measure(
     runtime: &Runtime,
     options: &Options,

@@ -21,7 +21,8 @@ pub(crate) struct WriteLoad {
     /// Client n uses the n-th address, round-robin.
     pub(crate) addresses: Vec<String>,
     pub(crate) clients: usize,
-    /// Total writes per second. With `None`, each client sends as soon as it has its previous response.
+    /// Total writes per second. With `None`, each client sends as soon as it has its previous
+    /// response.
     pub(crate) rate: Option<u64>,
     pub(crate) keys: usize,
     pub(crate) value_bytes: usize,
@@ -37,7 +38,7 @@ pub(crate) struct TimedWriters {
 }
 
 impl TimedWriters {
-    /// Starts to write.
+    /// Starts the writers, which record their timestamps in `stamps`.
     pub(crate) fn start(writing: WriteLoad, stamps: Arc<WriteTimes>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let thread = {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::load::LoadResult;
 use crate::rows::BenchRow;
 
-/// One row of one system.
+/// One measurement of one benchmark row on one system.
 #[derive(Debug, Clone)]
 pub(crate) struct RowResult {
     pub(crate) outcome: LoadResult,
@@ -19,7 +19,8 @@ impl RowResult {
         self.outcome.latencies.total() * 1_000 / millis.max(1)
     }
 
-    /// Returns the throughput limit of `cores` fully busy cores, at the measured CPU time per operation.
+    /// Returns the throughput limit of `cores` fully busy cores, at the measured CPU time per
+    /// operation.
     pub(crate) fn most_per_second(&self, cores: usize) -> Option<u64> {
         let busy = self.outcome.own_cpu + self.servers_cpu?;
         let all = Duration::from_secs(1).as_nanos() * cores as u128;
@@ -79,7 +80,7 @@ impl Pairs {
         all.map(|outcome| outcome.errors).sum()
     }
 
-    /// Returns the ratio of the medians, and that of the worst and the best pair.
+    /// Formats the ratio of the medians, followed by the lowest and highest ratio of any pair.
     fn ratios(&self, ours: &RowResult, theirs: &RowResult) -> String {
         let mut ratios: Vec<_> = self
             .pairs
@@ -157,7 +158,7 @@ pub(crate) fn row_beside_floor(pairs: &Pairs) {
     );
 }
 
-/// Prints what each operation cost, so that a reader sees whether the generator treats both alike.
+/// Prints the CPU time per operation, which shows whether the load generator favours one system.
 pub(crate) fn cpu_beside_etcd(all: &[Pairs]) {
     println!("\nprocessor time per operation, in µs:\n");
     println!(
@@ -184,13 +185,13 @@ pub(crate) fn idle(system: &str, used: Option<Duration>, during: Duration) {
             let (whole, part) = (tenths / 10, tenths % 10);
             println!("idle: the nodes of {system} take {whole}.{part} % of one core together");
         }
-        None => println!("idle: not known of nodes that were not started here"),
+        None => println!("idle: unknown for an external cluster"),
     }
 }
 
 pub(crate) fn memory(system: &str, when: &str, nodes: &[(String, u64)]) {
     if nodes.is_empty() {
-        println!("resident memory {when}: not known of nodes that were not started here");
+        println!("resident memory {when}: unknown for an external cluster");
     }
     for (name, bytes) in nodes {
         println!(

@@ -1,4 +1,5 @@
-//! The nodes under load: three started by the bench (Conclave, etcd or the baseline), or an existing cluster.
+//! The nodes under load: three started by the bench (Conclave, etcd or the baseline), or an
+//! existing cluster.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -45,7 +46,7 @@ enum OwnedProcesses {
 }
 
 impl Target {
-    /// Starts three nodes of Conclave, or finds the leader of the given ones.
+    /// Starts three Conclave nodes, or uses the nodes given with `--url`, and finds the leader.
     ///
     /// # Errors
     ///
@@ -125,7 +126,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Puts the leader first; it may have changed since the last row.
+    /// Moves the leader to the front of `addresses`. Leadership may change between measurements.
     ///
     /// # Errors
     ///
@@ -145,7 +146,7 @@ impl Target {
             if let OwnedProcesses::Etcd(members) = &mut self.own {
                 members.check_alive()?;
             }
-            anyhow::ensure!(Instant::now() < end, "none of {:?} leads", self.addresses);
+            anyhow::ensure!(Instant::now() < end, "no leader among {:?}", self.addresses);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -215,7 +216,7 @@ impl Target {
 async fn wait_open(address: &str) -> Result<()> {
     let end = Instant::now() + LEADER_WITHIN;
     while tokio::net::TcpStream::connect(address).await.is_err() {
-        anyhow::ensure!(Instant::now() < end, "nobody listens at {address}");
+        anyhow::ensure!(Instant::now() < end, "cannot connect to {address}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(())
@@ -234,7 +235,7 @@ async fn role(address: &str) -> Option<String> {
 ///
 /// A write or sync fails.
 pub(crate) fn measure_device(value_bytes: usize) -> Result<NanoHistogram> {
-    let mut file = tempfile::tempfile().context("a temporary file")?;
+    let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
     let block = vec![b'v'; value_bytes];
     let mut latencies = NanoHistogram::default();
     for _ in 0..SYNCS {

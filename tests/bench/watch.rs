@@ -13,14 +13,14 @@ use crate::histogram::NanoHistogram;
 use crate::stamped::PREFIX;
 use crate::stamps::{WriteTimes, number_in};
 
-/// Longest time until all watchers have their `hello`.
+/// Timeout for one watcher to connect and receive its `hello` event.
 const OPEN_WITHIN: Duration = Duration::from_secs(60);
 
 /// Totals of all watchers since the last sample.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct DeliveryStats {
     pub(crate) deliveries: u64,
-    /// The newest revision.
+    /// The highest revision received.
     pub(crate) revision: u64,
     /// Latency from sending a write to receiving its event.
     pub(crate) since_sent: NanoHistogram,

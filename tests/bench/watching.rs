@@ -53,7 +53,10 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
     let address = &target.addresses[0];
     let seconds = options.seconds.as_secs();
     let most = usize::try_from(options.rate * (seconds + 1))?;
-    ensure!(most <= MOST, "more than {MOST} writes");
+    ensure!(
+        most <= MOST,
+        "more than {MOST} writes: lower --rate or --seconds"
+    );
     let stamps = Arc::new(WriteTimes::new(most));
     let watchers = Watchers::open(address, count, &stamps).await?;
     let node = target.process_at(address);

@@ -1,6 +1,7 @@
-//! `conclave-contender`: one contender for a lock as a process, for the tests that stop it.
+//! `conclave-contender`: a client that competes for a lock. It is a separate process so that tests
+//! can pause it with `SIGSTOP`.
 //!
-//! It says what it does, a line each, and ends when its standard input does.
+//! It prints one line per action and exits when its standard input is closed.
 
 use std::io::{Read as _, Write as _, stdin, stdout};
 use std::process::ExitCode;
@@ -26,7 +27,7 @@ async fn main() -> ExitCode {
         let mut stdout = stdout().lock();
         let told = writeln!(stdout, "{}", entry.line()).and_then(|()| stdout.flush());
         if told.is_err() {
-            // Nobody listens any more.
+            // The test has closed the output pipe.
             stopped.store(true, Ordering::Relaxed);
         }
     };

@@ -1,7 +1,7 @@
 //! Output from passing tests: skip notices and measurements.
 //!
-//! The test runner captures the output of passing tests, so these lines bypass it. Each is one write of a whole line.
-//! The gate runner counts the skip notices.
+//! The test runner captures the output of passing tests, so these lines go directly to stdout, each
+//! in a single write. `cargo xtask test` counts the skip notices.
 
 use std::io::Write;
 

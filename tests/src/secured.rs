@@ -1,4 +1,5 @@
-//! Secured clusters in tests. The harness's clients use HTTPS and an `admin` token for every port that has a secret.
+//! Secured clusters in tests. The harness's clients use HTTPS and an `admin` token for every port
+//! that has a secret.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,16 +18,16 @@ use tokio_util::either::Either;
 use crate::cluster::conclave;
 use crate::settings;
 
-/// The secrets of single clusters, by HTTP port.
+/// The secrets of clusters built with `Builder::secured`, keyed by each node's HTTP port.
 static BY_PORT: RwLock<BTreeMap<u16, Arc<TestSecret>>> = RwLock::new(BTreeMap::new());
-/// The secret of all nodes, from `CONCLAVE_TEST_SECRET`.
+/// The default secret for every node, from `CONCLAVE_TEST_SECRET`.
 static OF_ALL: LazyLock<Option<Arc<TestSecret>>> =
     LazyLock::new(|| settings::secret().map(|file| TestSecret::open(conclave(), &file)));
 
 /// A plain or encrypted connection to a node's HTTP port.
 pub type NodeStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// A secret's file, with what a client needs to get in.
+/// A cluster secret file, with the admin token and TLS configuration derived from it.
 #[derive(Debug)]
 pub struct TestSecret {
     pub file: PathBuf,
@@ -61,7 +62,8 @@ impl TestSecret {
         })
     }
 
-    /// Runs `conclave token` with space-separated arguments and this secret, and returns its output.
+    /// Runs `conclave token` with space-separated arguments and this secret, and returns its
+    /// output.
     #[must_use]
     pub fn token(&self, arguments: &str) -> String {
         let line = format!("token {arguments} -secret");
@@ -91,7 +93,7 @@ pub(crate) fn register(port: u16, secret: Option<Arc<TestSecret>>) {
     };
 }
 
-/// Returns the secret of the node at an HTTP address; `None` for an open node.
+/// Returns the secret of the node at an HTTP address; `None` for an unsecured node.
 #[must_use]
 pub fn secret_at(address: &str) -> Option<Arc<TestSecret>> {
     let port = address.rsplit_once(':')?.1.parse().ok()?;

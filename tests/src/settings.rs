@@ -18,13 +18,14 @@ pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 const SECRET: &str = "CONCLAVE_TEST_SECRET";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 
-/// Returns the configured random seed or a new one, and prints it so that a failed run can be repeated.
+/// Returns the configured random seed or a new one, and prints it so that a failed run can be
+/// repeated.
 ///
 /// # Panics
 ///
 /// The variable is set but is not a valid number.
 #[must_use]
-#[expect(clippy::print_stdout, reason = "what repeats a failed run")]
+#[expect(clippy::print_stdout, reason = "the seed reproduces a failed run")]
 pub fn seed() -> u64 {
     let seed = set(SEED).unwrap_or_else(fresh_seed);
     println!("{SEED}={seed}");
@@ -71,16 +72,16 @@ pub(crate) fn secret() -> Option<PathBuf> {
 ///
 /// # Panics
 ///
-/// The variable is set and names no file.
+/// The variable is set but is not the path of a file.
 #[must_use]
 pub fn earlier_binary() -> Option<PathBuf> {
     let named = PathBuf::from(env::var_os(EARLIER_BINARY)?);
     let file = named.canonicalize().ok().filter(|file| file.is_file());
-    Some(file.unwrap_or_else(|| panic!("{EARLIER_BINARY}=`{}` is no file", named.display())))
+    Some(file.unwrap_or_else(|| panic!("{EARLIER_BINARY}=`{}` is not a file", named.display())))
 }
 
 fn set<T: FromStr>(variable: &str) -> Option<T> {
     let text = env::var(variable).ok()?;
     let number = text.parse().ok();
-    Some(number.unwrap_or_else(|| panic!("{variable}=`{text}` is no number")))
+    Some(number.unwrap_or_else(|| panic!("{variable}=`{text}` is not a number")))
 }

@@ -1,7 +1,7 @@
 //! Waiting on conditions.
 //!
-//! Conditions are polled, so a lasting state is never missed. A timeout reports the last observed state. This is the
-//! only test file that sleeps, apart from the delays in `links`.
+//! Tests poll for a condition instead of sleeping for a fixed time. Polling can miss only a
+//! short-lived state. A timeout reports the last observed state.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ async fn look_for<T>(
     mut condition: impl AsyncFnMut() -> Result<T, String>,
 ) -> T {
     let end = Instant::now() + deadline;
-    let mut last_seen = String::from("nothing: the first look did not return");
+    let mut last_seen = String::from("nothing: the first poll timed out");
     loop {
         let left = end.saturating_duration_since(Instant::now());
         match timeout(left.max(poll), condition()).await {

@@ -15,7 +15,7 @@ static BINARY: OnceLock<PathBuf> = OnceLock::new();
 ///
 /// # Panics
 ///
-/// There is no binary and none can be built.
+/// The binary is missing and cannot be built.
 pub fn conclave() -> &'static Path {
     BINARY.get_or_init(|| match locate() {
         Ok(path) => path,
@@ -23,8 +23,8 @@ pub fn conclave() -> &'static Path {
     })
 }
 
-/// Returns a command for `binary` (default: the binary under test), optionally on another host. The only settings
-/// inherited from the environment are the log level and deliberately injected bugs.
+/// Returns a command for `binary` (default: the binary under test), optionally on another host. Of
+/// the server's environment variables, only `CONCLAVE_LOG*` and `CONCLAVE_MUTANT` are inherited.
 pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     let binary = binary.unwrap_or_else(|| conclave());
     let mut command = match host {
@@ -56,10 +56,11 @@ fn locate() -> Result<PathBuf> {
     }
     let own = std::env::current_exe().context("path of the test executable")?;
     let Some(profile) = own.ancestors().skip(1).find(|dir| !dir.ends_with("deps")) else {
-        bail!("{} is in no target folder", own.display());
+        bail!("{} is not in a cargo target directory", own.display());
     };
     let binary = profile.join("conclave");
-    // Under cargo, rebuild so that tests never run outdated code. Otherwise trust the binary that was provided.
+    // Under cargo, rebuild so that tests never run outdated code. Otherwise trust the binary that
+    // was provided.
     if !binary.is_file() || std::env::var_os("CARGO").is_some() {
         build(profile)?;
     }
@@ -76,7 +77,7 @@ fn build(profile_dir: &Path) -> Result<()> {
     let profile = match profile_dir.file_name().and_then(|name| name.to_str()) {
         Some("debug") => "dev",
         Some(name) => name,
-        None => bail!("{} names no profile", profile_dir.display()),
+        None => bail!("{} is not a cargo profile directory", profile_dir.display()),
     };
     let target = profile_dir.parent().context("target folder")?;
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());

@@ -10,7 +10,7 @@ use crate::faults::clocks;
 use crate::faults::links::Links;
 use crate::secured::TestSecret;
 
-/// Nodes alive at once: four clusters of three.
+/// Maximum number of nodes running at once in one test process: four clusters of three.
 const NODES_ALIVE: u32 = 12;
 
 static ALIVE: Semaphore = Semaphore::const_new(NODES_ALIVE as usize);
@@ -93,14 +93,14 @@ impl Builder {
         self
     }
 
-    /// Gives the cluster a secret of its own; see [`crate::secured`].
+    /// Secures the cluster with a newly created secret; see [`crate::secured`].
     #[must_use]
     pub const fn secured(mut self) -> Self {
         self.is_secured = true;
         self
     }
 
-    /// Waits until no other cluster runs and keeps others out: for tests that measure time.
+    /// Runs this cluster with no other cluster of this process, for tests that measure time.
     #[must_use]
     pub const fn alone(mut self) -> Self {
         self.share = Share::Whole;

@@ -1,8 +1,8 @@
 //! Runs the server binary as real processes: a [`Cluster`] of [`TestNode`]s.
 //!
-//! A cluster is killed and its directories are removed when it is dropped; when the test fails its
-//! logs are printed and the directories stay. The nodes alive at once in one test process are
-//! bounded, so that the cases of a many-threaded run do not starve each other.
+//! Dropping a cluster kills its nodes and removes their directories. If the test failed, the logs
+//! are printed and the directories are kept. The number of running nodes per test process is
+//! limited, so that parallel tests do not starve each other.
 
 mod binary;
 mod builder;
@@ -37,12 +37,13 @@ pub use ports::Ports;
 
 /// Time allowed for a cluster to accept writes again after a fault, on a busy machine.
 pub const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
-/// Start attempts, in case another process takes a reserved port.
+/// Maximum attempts to start a node, in case another process takes a reserved port.
 const STARTS: usize = 5;
 /// Timeout for an election, or for convergence after the last write.
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 
-/// The nodes of one test. Use one cluster at a time: two could deadlock on the limit of running nodes.
+/// The nodes of one test. Use one cluster at a time: two could deadlock on the limit of running
+/// nodes.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<TestNode>,
@@ -73,7 +74,8 @@ impl Cluster {
         Self::builder().nodes(1).start().await
     }
 
-    /// Starts the first of the prepared nodes and joins the others to it; returns when all are voters.
+    /// Starts the first of the prepared nodes and joins the others to it; returns when all are
+    /// voters.
     ///
     /// # Panics
     ///
@@ -97,7 +99,7 @@ impl Cluster {
         self.wait_voters(wanted).await;
     }
 
-    /// Adds a node with its directory and ports and the cluster's flags, and does not start it.
+    /// Adds a node with the cluster's flags and returns its index. Does not start the node.
     pub fn add_node(&mut self) -> usize {
         let index = self.nodes.len();
         let mut node = self.new_node(index);
@@ -106,7 +108,7 @@ impl Cluster {
         index
     }
 
-    /// Makes a node with ports of its own, behind a proxy when there are links.
+    /// Creates a node on newly reserved ports, behind a proxy if the cluster uses link proxies.
     fn new_node(&self, index: usize) -> TestNode {
         let name = format!("node{index}");
         let mut node = match &self.links {
@@ -149,7 +151,8 @@ impl Cluster {
         }
     }
 
-    /// Starts a node with an empty directory. Retries on new ports if another process took the reserved ones.
+    /// Starts a node with an empty directory. Retries on new ports if another process took the
+    /// reserved ones.
     async fn start_fresh(&mut self, index: usize) {
         for _ in 0..STARTS {
             let node = &mut self.nodes[index];
@@ -171,7 +174,7 @@ impl Cluster {
         panic!("node{index} found its ports taken {STARTS} times");
     }
 
-    /// Returns the links between the nodes.
+    /// Returns the proxied links between the nodes, for injecting network faults.
     ///
     /// # Panics
     ///
@@ -217,7 +220,8 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.is_started())
     }
 
-    /// Waits until `nodes` are exactly the voters of one writable cluster, and returns the cluster id.
+    /// Waits until `nodes` are exactly the voters of one writable cluster, and returns the cluster
+    /// id.
     ///
     /// # Panics
     ///
@@ -255,7 +259,7 @@ impl Cluster {
         id
     }
 
-    /// Waits until the running nodes agree on a leader that runs, and returns its index.
+    /// Waits until all running nodes report the same running leader, and returns its index.
     ///
     /// # Panics
     ///
@@ -283,7 +287,7 @@ impl Cluster {
         .await
     }
 
-    /// Returns the indexes of the running nodes that do not lead.
+    /// Returns the indexes of the running nodes other than the leader.
     pub async fn followers(&self) -> Vec<usize> {
         let leader = self.leader().await;
         let running = |&index: &usize| self.nodes[index].is_started();
@@ -309,7 +313,8 @@ impl Cluster {
                     .filter(|member| member["voter"] == true)
                     .count()
             };
-            // A joint configuration still needs a majority of the old voters, so wait until it ends.
+            // A joint configuration still needs a majority of the old voters, so wait until it
+            // ends.
             let settled = |status: &Value| status["joint"] == false && voters(status) == wanted;
             let all = statuses.iter().all(settled);
             if all { Ok(()) } else { Err(summary(&statuses)) }
@@ -397,7 +402,7 @@ impl Cluster {
             statuses.push(node.try_status().await?);
         }
         if statuses.is_empty() {
-            Err("no node runs".to_owned())
+            Err("no node is running".to_owned())
         } else {
             Ok(statuses)
         }

@@ -18,10 +18,10 @@ use crate::http::{Client, Request, Response, SendFailure};
 use crate::secured::{self, TestSecret};
 use crate::wait::wait_for;
 
-/// Timeout from process start to readiness, including an election. It allows for many nodes starting at once on a slow
-/// machine.
+/// Timeout from process start to readiness, including an election. It allows for many nodes
+/// starting at once on a slow machine.
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
-/// Longest time a clean stop may take.
+/// Timeout for a graceful shutdown.
 pub const STOP_WITHIN: Duration = Duration::from_secs(20);
 /// Timeout for `/api/status`, which never waits for other nodes.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ const STATUS_WITHIN: Duration = Duration::from_secs(2);
 pub struct TestNode {
     name: String,
     ports: Ports,
-    /// Holds everything of this node: `data`, `cwd`, `stdout`, `stderr`.
+    /// The node's directory, which contains `data`, `cwd`, `stdout` and `stderr`.
     root: PathBuf,
     args: Vec<String>,
     env: Vec<(String, String)>,
@@ -39,7 +39,7 @@ pub struct TestNode {
     binary: Option<PathBuf>,
     pub(super) secret: Option<Arc<TestSecret>>,
     child: Process,
-    /// If set, holds `data`. Unmounted after the process is killed.
+    /// An optional dedicated disk for the data directory. Unmounted after the process is killed.
     disk: Option<LoopDisk>,
     /// Lets the link proxies identify the process.
     process: ProcessId,
@@ -108,7 +108,8 @@ impl TestNode {
         self.disk = old.disk.take();
     }
 
-    /// Mounts a dedicated disk under the node's directory. The node stores its data there from its next start.
+    /// Mounts a dedicated disk under the node's directory. The node stores its data there from its
+    /// next start.
     ///
     /// # Panics
     ///
@@ -128,7 +129,7 @@ impl TestNode {
         self.args.extend(args.into_iter().map(Into::into));
     }
 
-    /// Replaces all flags, the usual ones too; the data directory stays the last argument.
+    /// Replaces all flags, including `usual_args`. The data directory remains the last argument.
     pub fn set_args<S: Into<String>>(&mut self, args: impl IntoIterator<Item = S>) {
         self.args = args.into_iter().map(Into::into).collect();
     }
@@ -194,7 +195,7 @@ impl TestNode {
         disk.unwrap_or(&self.root).join("data")
     }
 
-    /// Returns the folder that the process runs in.
+    /// Returns the working directory of the process.
     #[must_use]
     pub fn working_dir(&self) -> PathBuf {
         self.root.join("cwd")
@@ -383,7 +384,7 @@ impl TestNode {
         self.send(&Request::delete(target)).await
     }
 
-    /// Sends a `GET` that may fail, and waits only briefly.
+    /// Sends a `GET` with a short timeout. Returns a failure instead of panicking.
     ///
     /// # Errors
     ///

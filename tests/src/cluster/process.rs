@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Lines of each output that a report shows.
+/// Number of final stdout and stderr lines shown when a test fails.
 const TAIL_LINES: usize = 60;
 
 /// A restartable process, running or down. Dropping it kills the process.
@@ -34,7 +34,7 @@ impl Process {
     ///
     /// The process is already running or cannot be started.
     pub(crate) fn spawn(&mut self, command: &mut Command) {
-        assert!(self.child.is_none(), "{} runs already", self.name);
+        assert!(self.child.is_none(), "{} is already running", self.name);
         command
             .stdout(self.output("stdout"))
             .stderr(self.output("stderr"));

@@ -41,7 +41,7 @@ impl Exit {
         });
         assert!(
             named,
-            "no line of stderr names all of {names:?}:\n{}",
+            "no line of stderr contains all of {names:?}:\n{}",
             self.stderr
         );
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::param::clock_ticks_per_second;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Returns the resident memory of a process; `None` when it is gone.
+/// Returns the resident memory of a process; `None` if it has exited.
 #[must_use]
 pub fn resident_bytes(process: u32) -> Option<u64> {
     memory(process, "VmRSS:")
@@ -27,7 +27,7 @@ fn memory(process: u32, field: &str) -> Option<u64> {
     Some(kib * 1024)
 }
 
-/// Processor time, in steps of 10 ms.
+/// User and kernel CPU time, in steps of 10 ms.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Times {
     pub user: Duration,
@@ -62,7 +62,7 @@ impl Add for Times {
     }
 }
 
-/// Returns the processor time that a process has used, in steps of 10 ms; `None` when it is gone.
+/// Returns the CPU time of a process, in steps of 10 ms; `None` if it has exited.
 #[must_use]
 pub fn cpu_time(process: u32) -> Option<Duration> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
@@ -90,7 +90,7 @@ pub fn idle_time() -> Option<Duration> {
     duration(fields.nth(4)?)
 }
 
-/// Returns the processor time that this process has used.
+/// Returns the CPU time that this process has used.
 #[must_use]
 pub fn own_cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ProcessCPUTime);
@@ -100,8 +100,8 @@ pub fn own_cpu_time() -> Duration {
     )
 }
 
-/// Returns the client ports of the established connections to local port `server`. Excludes connections that the server
-/// has closed, even if they still have unsent data.
+/// Returns the client ports of the established connections to local port `server`. Excludes
+/// connections that the server has closed, even if they still have unsent data.
 #[must_use]
 pub fn open_connections(server: u16) -> HashSet<u16> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
@@ -110,7 +110,7 @@ pub fn open_connections(server: u16) -> HashSet<u16> {
     rows.filter_map(|row| client_of(row, server)).collect()
 }
 
-/// Returns the client's port of a row with this local port and the state `ESTABLISHED`.
+/// Returns the remote port if a `/proc/net/tcp` row is `ESTABLISHED` on local port `server`.
 fn client_of(row: &str, server: u16) -> Option<u16> {
     let mut fields = row.split_whitespace().skip(1);
     let port = |address: &str| u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok();
@@ -124,7 +124,7 @@ fn name(stat: &str) -> Option<&str> {
     Some(begin.split_once('(')?.1)
 }
 
-/// Returns `utime` and `stime`, which follow the name.
+/// Parses `utime` and `stime` from a `/proc/<pid>/stat` line.
 fn times(stat: &str) -> Option<Times> {
     let (_, fields) = stat.rsplit_once(") ")?;
     let mut times = fields.split(' ').skip(11);

@@ -29,7 +29,7 @@ pub(crate) enum BodyItem {
     End(String),
 }
 
-/// The body of one answer, and its connection.
+/// A streamed response body and its connection.
 #[derive(Debug)]
 pub(crate) struct StreamedBody {
     head: Response,
@@ -140,7 +140,7 @@ impl StreamedBody {
         if coding == Some("chunked") {
             return self.chunks.push(bytes);
         }
-        ensure!(coding.is_none(), "coding {coding:?}");
+        ensure!(coding.is_none(), "unsupported transfer encoding {coding:?}");
         Ok(bytes.to_vec())
     }
 }

@@ -15,7 +15,7 @@ enum ChunkState {
     Data(usize),
     /// The line break after the chunk data.
     Break,
-    /// What follows the last chunk.
+    /// The last chunk was read; further bytes are ignored.
     Ended,
 }
 
@@ -27,7 +27,7 @@ pub(super) struct Chunks {
 }
 
 impl Chunks {
-    /// Returns whether the last chunk has come.
+    /// Returns whether the last chunk was received.
     pub(super) const fn ended(&self) -> bool {
         matches!(self.part, ChunkState::Ended)
     }
@@ -58,7 +58,7 @@ impl Chunks {
             if self.line.ends_with(b"\r\n") {
                 self.end_line()?;
             }
-            ensure!(self.line.len() < SIZE_LINE, "no end of the size of a chunk");
+            ensure!(self.line.len() < SIZE_LINE, "chunk-size line too long");
         }
         Ok(body)
     }
@@ -66,14 +66,14 @@ impl Chunks {
     fn end_line(&mut self) -> Result<()> {
         let line = std::mem::take(&mut self.line);
         if matches!(self.part, ChunkState::Break) {
-            ensure!(line == b"\r\n", "a chunk is longer than it says");
+            ensure!(line == b"\r\n", "chunk exceeds its declared size");
             self.part = ChunkState::Size;
             return Ok(());
         }
         let text = std::str::from_utf8(&line)?.trim_end();
         let size = text.split(';').next().unwrap_or_default();
-        let size =
-            usize::from_str_radix(size, 16).with_context(|| format!("size of a chunk `{text}`"))?;
+        let size = usize::from_str_radix(size, 16)
+            .with_context(|| format!("invalid chunk size `{text}`"))?;
         self.part = match size {
             0 => ChunkState::Ended,
             size => ChunkState::Data(size),

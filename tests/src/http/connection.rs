@@ -51,14 +51,14 @@ impl ClientSocket {
         !closed && self.unread.is_empty()
     }
 
-    /// Sends a request and reads its answer.
+    /// Sends a request and reads the response.
     ///
     /// # Errors
     ///
-    /// The connection ends first, or the answer is not HTTP.
+    /// The connection closes early, or the response is not valid HTTP.
     pub async fn exchange(&mut self, request: &Request, host: &str) -> Result<Response> {
         let sent = self.send_raw(&request.render(host)).await;
-        // A server may answer and close before it has read all of a body that it refuses.
+        // A server that rejects a body may respond and close early, so read even if sending failed.
         match (self.read_response(&request.method).await, sent) {
             (Ok(response), _) => Ok(response),
             (Err(error), Ok(())) => Err(error),
@@ -76,11 +76,11 @@ impl ClientSocket {
         self.stream.flush().await
     }
 
-    /// Reads one answer to a request with `method`.
+    /// Reads one response. `method` is the request's method.
     ///
     /// # Errors
     ///
-    /// The connection ends first, or the answer is not HTTP.
+    /// The connection closes early, or the response is not valid HTTP.
     pub async fn read_response(&mut self, method: &str) -> Result<Response> {
         let head = self.read_head().await?;
         self.read_body(head, method).await
@@ -90,7 +90,7 @@ impl ClientSocket {
     ///
     /// # Errors
     ///
-    /// The connection ends first, or the answer is not HTTP.
+    /// The connection closes early, or the response is not valid HTTP.
     pub async fn read_head(&mut self) -> Result<Response> {
         let head = self.read_until(b"\r\n\r\n").await?;
         parse_head(&head)
@@ -100,7 +100,7 @@ impl ClientSocket {
     ///
     /// # Errors
     ///
-    /// The connection ends first, or the answer is not HTTP.
+    /// The connection closes early, or the response is not valid HTTP.
     pub async fn read_body(&mut self, head: Response, method: &str) -> Result<Response> {
         let mut response = head;
         let without_body = method == "HEAD" || matches!(response.status, 100..=199 | 204 | 304);
@@ -111,7 +111,10 @@ impl ClientSocket {
         response.body = if chunked {
             let (body, trailers) = self.read_chunks().await?;
             let announced = response.header("trailer").is_some();
-            ensure!(announced || trailers.is_empty(), "trailers {trailers:?}");
+            ensure!(
+                announced || trailers.is_empty(),
+                "unannounced trailers {trailers:?}"
+            );
             response.headers.extend(trailers);
             body
         } else if let Some(length) = response.header("content-length") {
@@ -159,7 +162,10 @@ impl ClientSocket {
                 return Ok((body, self.read_trailers().await?));
             }
             body.extend(self.read_exactly(size).await?);
-            ensure!(self.read_exactly(2).await? == b"\r\n", "end of chunk");
+            ensure!(
+                self.read_exactly(2).await? == b"\r\n",
+                "no CRLF after a chunk"
+            );
         }
     }
 
@@ -187,7 +193,7 @@ impl ClientSocket {
             }
             ensure!(
                 self.unread.len() < HEAD_BYTES,
-                "head above {HEAD_BYTES} bytes"
+                "headers exceed {HEAD_BYTES} bytes"
             );
             searched = self.unread.len().saturating_sub(end.len() - 1);
             self.fill().await?;
@@ -205,7 +211,7 @@ impl ClientSocket {
     async fn read_to_end(&mut self) -> Result<Vec<u8>> {
         match self.stream.read_to_end(&mut self.unread).await {
             Ok(_) => {}
-            // Treat a reset, and the end of TLS without a closing message, like EOF.
+            // Treat a connection reset, or a TLS close without `close_notify`, as EOF.
             Err(error)
                 if matches!(
                     error.kind(),

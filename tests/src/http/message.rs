@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde_json::Value;
 
-/// One request. The client adds `Host` and `Content-Length` and nothing else.
+/// An HTTP request. The client adds only `Host`, `Content-Length` and, for a secured node,
+/// `Authorization`.
 #[derive(Debug, Clone)]
 pub struct Request {
     pub method: String,
@@ -71,8 +72,8 @@ impl Request {
         self.header("Authorization", &format!("{scheme}{token}"))
     }
 
-    /// Returns the bytes to send to `host`. A secured node gets the harness's token, unless the request sets
-    /// `Authorization` itself. An empty `Authorization` is left out.
+    /// Returns the bytes to send to `host`. A secured node gets the harness's token, unless the
+    /// request sets `Authorization` itself. An empty `Authorization` is left out.
     #[must_use]
     pub fn render(&self, host: &str) -> Vec<u8> {
         let mut head = format!(
@@ -105,7 +106,7 @@ impl fmt::Display for Request {
     }
 }
 
-/// One response.
+/// An HTTP response.
 #[derive(Clone)]
 pub struct Response {
     pub status: u16,
@@ -125,7 +126,7 @@ impl Response {
         named.map(|(_, value)| value.as_str())
     }
 
-    /// Returns a header that must be there.
+    /// Returns the value of a required header.
     ///
     /// # Panics
     ///
@@ -135,7 +136,7 @@ impl Response {
             .unwrap_or_else(|| panic!("no header `{name}` in {self:?}"))
     }
 
-    /// Returns a header that must be there and be a number.
+    /// Returns the value of a required numeric header.
     ///
     /// # Panics
     ///
@@ -143,7 +144,7 @@ impl Response {
     pub fn expect_number(&self, name: &str) -> u64 {
         let text = self.expect_header(name);
         text.parse()
-            .unwrap_or_else(|_| panic!("header `{name}: {text}` is no number"))
+            .unwrap_or_else(|_| panic!("header `{name}: {text}` is not a number"))
     }
 
     /// Returns the body as text.

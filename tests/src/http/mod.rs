@@ -1,7 +1,8 @@
 //! A small HTTP/1.1 client that exposes status, headers and body exactly as received.
 //!
-//! The client reuses its connection, never retries, and follows redirects only on request, so a test knows what the
-//! server received. Errors indicate whether the request may have reached the server.
+//! The client reuses its connection, never retries, and follows redirects only on request, so a
+//! test knows what the server received. Errors indicate whether the request may have reached the
+//! server.
 
 pub(crate) mod body;
 mod chunks;
@@ -21,7 +22,7 @@ pub use problem::{assert_is_problem, assert_problem};
 
 /// Default response timeout; [`Client::with_timeout`] overrides it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
-/// Redirects followed by [`Client::send_following`].
+/// Maximum number of redirects followed by [`Client::send_following`].
 const REDIRECTS: usize = 5;
 
 /// Why a request got no response.
@@ -105,7 +106,7 @@ impl Client {
         Ok(response)
     }
 
-    /// Like [`Self::send`], and follows redirects to other servers with method and body kept.
+    /// Like [`Self::send`], but follows 307 and 308 redirects, keeping the method and body.
     ///
     /// # Errors
     ///
@@ -120,7 +121,7 @@ impl Client {
             let location = response.header("location").unwrap_or_default().to_owned();
             let Some((address, target)) = split_url(&location) else {
                 return Err(SendFailure::Unknown(anyhow::anyhow!(
-                    "redirect to `{location}`"
+                    "invalid redirect location `{location}`"
                 )));
             };
             request.target = target;

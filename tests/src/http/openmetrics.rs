@@ -1,8 +1,9 @@
-//! A strict parser for the `OpenMetrics` 1.0 text format. It panics on anything that could break a scraper.
+//! A strict parser for the `OpenMetrics` 1.0 text format. It panics on anything that could break a
+//! scraper.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A page of metrics. A sample is named as the page names it, with its labels in alphabetical order:
+/// A parsed metrics response. Samples are keyed by name and alphabetically sorted labels, such as
 /// `a_total{b="1",c="2"}`.
 #[derive(Debug, Clone)]
 pub struct MetricsPage {
@@ -21,7 +22,7 @@ struct FamilyMeta {
 }
 
 impl MetricsPage {
-    /// Reads a page.
+    /// Parses and validates a metrics response.
     ///
     /// # Panics
     ///
@@ -52,24 +53,21 @@ impl MetricsPage {
         let (keyword, name, text) = (word(), word(), word().to_owned());
         if family.name != name {
             family.assert_complete();
-            assert!(is_name(name), "`{name}` is no name: {line}");
-            assert!(
-                self.families.insert(name.to_owned()),
-                "a second time: {line}"
-            );
+            assert!(is_name(name), "invalid metric name `{name}`: {line}");
+            assert!(self.families.insert(name.to_owned()), "duplicate: {line}");
             *family = FamilyMeta {
                 name: name.to_owned(),
                 ..FamilyMeta::default()
             };
         }
-        assert!(!family.has_samples, "after its samples: {line}");
+        assert!(!family.has_samples, "metadata after samples: {line}");
         let place = match keyword {
             "HELP" => &mut family.help,
             "TYPE" => &mut family.kind,
             "UNIT" => &mut family.unit,
-            _ => panic!("`{keyword}` in {line}"),
+            _ => panic!("unknown keyword `{keyword}`: {line}"),
         };
-        assert!(place.replace(text).is_none(), "a second time: {line}");
+        assert!(place.replace(text).is_none(), "duplicate: {line}");
     }
 
     fn take_sample(&mut self, family: &FamilyMeta, line: &str) {
@@ -82,7 +80,8 @@ impl MetricsPage {
             }
         };
         let suffix = name.strip_prefix(&family.name);
-        let suffix = suffix.unwrap_or_else(|| panic!("not of `{}`: {line}", family.name));
+        let suffix =
+            suffix.unwrap_or_else(|| panic!("sample outside family `{}`: {line}", family.name));
         let allowed: &[&str] = match family.kind.as_deref() {
             Some("counter") => &["_total"],
             Some("gauge") => &[""],
@@ -90,7 +89,10 @@ impl MetricsPage {
             Some("info") => &["_info"],
             kind => panic!("type {kind:?}: {line}"),
         };
-        assert!(allowed.contains(&suffix), "`{suffix}` of a sample: {line}");
+        assert!(
+            allowed.contains(&suffix),
+            "invalid suffix `{suffix}`: {line}"
+        );
         let value: f64 = value
             .parse()
             .unwrap_or_else(|error| panic!("{error}: {line}"));
@@ -105,7 +107,7 @@ impl MetricsPage {
         };
         assert!(
             self.samples.insert(key, value).is_none(),
-            "a second time: {line}"
+            "duplicate: {line}"
         );
     }
 
@@ -152,12 +154,13 @@ impl MetricsPage {
         self.samples.keys().map(String::as_str)
     }
 
-    /// Returns the names of all families, those without samples too.
+    /// Returns the names of all metric families, including those without samples.
     pub fn families(&self) -> impl Iterator<Item = &str> {
         self.families.iter().map(String::as_str)
     }
 
-    /// Returns the increase since `earlier` of each sample that starts with `prefix` and has grown.
+    /// Returns the change since `earlier` of each sample whose name starts with `prefix`. Omits
+    /// unchanged samples.
     #[must_use]
     pub fn grown(&self, earlier: &Self, prefix: &str) -> BTreeMap<String, f64> {
         let grown = self.samples.iter().map(|(name, value)| {

@@ -2,7 +2,7 @@
 
 use crate::Response;
 
-/// Checks that an answer is `application/problem+json` with the status and the stable code.
+/// Asserts that a response is `application/problem+json` with the given status and error code.
 ///
 /// # Panics
 ///
@@ -13,7 +13,7 @@ pub fn assert_problem(response: &Response, status: u16, code: &str) {
     assert_eq!(response.json()["code"], code, "{response:?}");
 }
 
-/// Checks the shape of an error answer, whatever its status and code.
+/// Asserts that an error response is well-formed, whatever its status and code.
 ///
 /// # Panics
 ///

@@ -1,5 +1,5 @@
-//! Precompiles later steps at the lowest priority while the cluster tests wait. Those steps rerun
-//! the same commands, so cargo reuses the results and repeats the diagnostics.
+//! Precompiles later steps of `cargo xtask test` in the background, at the lowest priority. Those
+//! steps rerun the same commands, so cargo reuses the results and repeats the diagnostics.
 
 use std::process::{Command, Stdio};
 use std::thread::{self, JoinHandle};

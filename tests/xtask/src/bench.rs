@@ -1,4 +1,4 @@
-//! The benchmark against etcd, and the report of it.
+//! Runs the benchmarks, including the comparison with etcd, and writes their report.
 
 use std::{
     fmt::Write as _,

@@ -20,22 +20,23 @@ use crate::{
 const FILES_AT_ONCE: &str = "--test-concurrency=2";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
-/// One file at a time.
+/// Runs one test file at a time, for retries.
 const ALONE: &str = "--test-concurrency=1";
-/// Runs all browser tests against the dev server binary and its embedded dashboard.
+/// Runs all browser tests against the dev server's embedded dashboard, then a smoke test against
+/// the committed dashboard build.
 ///
 /// # Errors
 ///
-/// When Chromium or the npm packages cannot be installed; a failed test is a count, not an error.
+/// When Chromium or the npm packages cannot be installed. Failed tests go in the tally instead.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     let mut tally = run_tests(workspace, &[], Pages::OfTheServer)?;
-    println!("    the dashboard that is part of the source:");
+    println!("    smoke test of the committed dashboard build:");
     tally.add(run_tests(workspace, &[SMOKE.to_owned()], Pages::Kept)?);
     Ok(tally)
 }
 
-/// Builds what the tests need and runs those whose file names contain one of `names`, or all. The
-/// dashboard is not built when the environment says where its files are.
+/// Builds the server and runs the test files whose names contain one of `names` (all if empty).
+/// Also builds the dashboard unless `CONCLAVE_UI_DIST` is set.
 ///
 /// # Errors
 ///
@@ -92,14 +93,14 @@ fn node(workspace: &Workspace) -> Result<Command> {
     Ok(node)
 }
 
-/// Runs the tests, then retries failed files one at a time, because a loaded machine can miss deadlines. A test
-/// that passes on retry counts as passed and is reported as flaky.
+/// Runs the tests, then retries failed files one at a time, because a loaded machine can miss
+/// deadlines. A test that passes on retry counts as passed and is reported as flaky.
 fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Tally> {
     let mut files = test_files(&folder(workspace))?;
     files.retain(|file| names.is_empty() || names.iter().any(|name| file.contains(name.as_str())));
     if files.is_empty() {
         bail!(
-            "no test file of tests/browser is named like {}",
+            "no test file name in tests/browser contains {}",
             names.join(" or ")
         );
     }
@@ -107,7 +108,7 @@ fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Ta
     if first.tally.failed == 0 || first.files.is_empty() {
         return Ok(first.tally);
     }
-    println!("    once more, alone: {}", first.files.join(" "));
+    println!("    retrying one at a time: {}", first.files.join(" "));
     let again = run_files(pages.node(workspace)?, workspace, ALONE, &first.files)?;
     if again.tally.failed > 0 {
         return Ok(first.tally);
@@ -118,7 +119,7 @@ fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Ta
         skipped,
     } = first.tally;
     println!(
-        "    UNSTEADY: {failed} failed above and passed alone, in {}",
+        "    UNSTEADY: {failed} failed but passed on retry, in {}",
         first.files.join(" ")
     );
     Ok(Tally {
@@ -128,15 +129,15 @@ fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Ta
     })
 }
 
-/// The file of tests that the committed dashboard must pass, too.
+/// Selects the smoke tests, which also run against the committed dashboard build.
 const SMOKE: &str = "shell";
 
-/// Where the pages of a test come from.
+/// Where a test run loads the dashboard from.
 #[derive(Clone, Copy)]
 enum Pages {
     /// From the server binary.
     OfTheServer,
-    /// From the folder that the environment names, if it names one.
+    /// From `CONCLAVE_UI_DIST` if it is set, otherwise from the server binary.
     OfTheEnvironment,
     /// From the committed build.
     Kept,
@@ -220,7 +221,7 @@ fn packages(workspace: &Workspace, folder: &Path) -> Result<()> {
     run(npm)
 }
 
-/// Returns the test files by name: `node --test` on a folder differs between versions of node.
+/// Lists the test files, because Node.js versions differ in how `--test` treats a directory.
 fn test_files(folder: &Path) -> Result<Vec<String>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).context("tests/browser")? {

@@ -1,8 +1,8 @@
-//! Builds and compresses the dashboard into `ui/dist` and checks its size budget. A build is committed in
-//! `server/dashboard`, so that plain `cargo build` includes the dashboard.
+//! Builds and compresses the dashboard into `ui/dist` and checks its size budget. A build is
+//! committed in `server/dashboard`, so that plain `cargo build` includes the dashboard.
 //!
-//! The stamp in `ui/dist` is a digest of the sources, used to skip rebuilds. The stamp in `server/dashboard` is a
-//! digest of the API.
+//! The stamp in `ui/dist` is a digest of the sources, used to skip rebuilds. The stamp in
+//! `server/dashboard` is a digest of the API.
 
 use std::{
     collections::BTreeMap,
@@ -33,10 +33,10 @@ const KEPT: &str = "server/dashboard";
 /// Environment variable that overrides the dashboard folder embedded by the
 /// server build and used by browser tests.
 pub(crate) const EMBEDDED: &str = "CONCLAVE_UI_DIST";
-/// Digest of the API that the committed build was made for.
+/// The file that holds the digest of the API for which the committed dashboard was built.
 const STAMP: &str = "STAMP";
 const API: &str = "shared/src";
-/// The page, which the server's build reads as text.
+/// Also committed uncompressed, because the server's build reads this file as text.
 const PAGE: &str = "index.html";
 /// The inputs of the dashboard build.
 const SOURCES: [&str; 7] = [
@@ -84,7 +84,8 @@ pub(crate) fn kept(workspace: &Workspace) -> PathBuf {
     workspace.root().join(KEPT)
 }
 
-/// Replaces the committed build with the current build, using each file's compressed copies where they exist.
+/// Replaces the committed build with the current build, using each file's compressed copies where
+/// they exist.
 ///
 /// # Errors
 ///
@@ -104,7 +105,7 @@ pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
         fs::copy(path, &copy).with_context(|| name.clone())?;
     }
     fs::write(folder.join(STAMP), api(workspace)?).context(STAMP)?;
-    println!("==> {KEPT} has this build");
+    println!("==> copied the build to {KEPT}");
     Ok(())
 }
 
@@ -118,10 +119,10 @@ pub(crate) fn check_kept(workspace: &Workspace) -> Result<()> {
     if fs::read_to_string(stamp).is_ok_and(|stamp| stamp == api(workspace).unwrap_or_default()) {
         return Ok(());
     }
-    bail!("{KEPT} was built for another API than {API} has: run `cargo xtask dashboard`");
+    bail!("{KEPT} is out of date with the API in {API}: run `cargo xtask dashboard`");
 }
 
-/// Digests the types of the API: FNV-1a, which stays the same in every version of Rust.
+/// Hashes the API's source files with FNV-1a, which is stable across Rust versions.
 fn api(workspace: &Workspace) -> Result<String> {
     let mut digest = 0xcbf2_9ce4_8422_2325_u64;
     for (name, path) in files_below(workspace.root(), Path::new(API))? {
@@ -138,14 +139,14 @@ fn api(workspace: &Workspace) -> Result<String> {
 ///
 /// # Errors
 ///
-/// When a file is missing its compressed copy or the sizes exceed the budget.
+/// When the build is missing or unreadable, or exceeds the budget.
 pub(crate) fn check_size(workspace: &Workspace) -> Result<()> {
     let dist = workspace.root().join(BUILT);
     let files = files_below(&dist, Path::new(""))?;
     let page = fs::read_to_string(dist.join("index.html")).context("ui/dist/index.html")?;
     let (mut wasm, mut total, mut later) = (0, 0, Vec::new());
     for (name, path) in &files {
-        // Licences are not part of a page load, copies are counted with their originals.
+        // Licences are not part of a page load. Compressed copies are counted with their originals.
         if matches!(extension(path), "br" | "gz" | "txt") {
             continue;
         }
@@ -174,16 +175,17 @@ pub(crate) fn check_size(workspace: &Workspace) -> Result<()> {
     );
     let is_over = later.iter().chain([&wasm]).any(|sent| *sent > WASM_BUDGET);
     if wasm == 0 || is_over || total > TOTAL_BUDGET {
-        bail!("the dashboard is missing or over its size");
+        bail!("the dashboard is missing or exceeds its size budget");
     }
     Ok(())
 }
 
-/// Builds the static assets without wasm. Trunk looks for a crate next to the page, so it gets a copy elsewhere.
+/// Builds the static assets without wasm. Trunk would build a crate next to `index.html`, so it is
+/// given a copy of the page in another directory.
 fn trunk(workspace: &Workspace, tools: &Tools) -> Result<()> {
     let page = fs::read_to_string(workspace.root().join(INDEX)).context(INDEX)?;
     let bare = workspace.root().join("assets/.index-without-program.html");
-    fs::write(&bare, without_program(&page)?).context("writing a page without program")?;
+    fs::write(&bare, without_program(&page)?).context("writing the temporary index page")?;
     let mut trunk = workspace.command("trunk");
     trunk
         .args(["build", "--release", "--locked=true"])
@@ -192,15 +194,17 @@ fn trunk(workspace: &Workspace, tools: &Tools) -> Result<()> {
     // Some CI systems set NO_COLOR=1, which Trunk 0.21 takes for a malformed flag.
     trunk.env_remove("NO_COLOR");
     let built = run(trunk);
-    fs::remove_file(&bare).context("removing the page without program")?;
+    fs::remove_file(&bare).context("removing the temporary index page")?;
     built
 }
 
 /// Returns the page without the element that makes Trunk build the wasm.
 fn without_program(page: &str) -> Result<String> {
     let cut = page.split_once("<link data-trunk rel=\"rust\"");
-    let (before, after) = cut.context("the page names no program")?;
-    let (_, after) = after.split_once("/>").context("the page's program")?;
+    let (before, after) = cut.context("index.html has no Trunk link to the Rust crate")?;
+    let (_, after) = after
+        .split_once("/>")
+        .context("unclosed Trunk link in index.html")?;
     Ok(format!("{before}{after}"))
 }
 

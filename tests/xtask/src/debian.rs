@@ -50,7 +50,7 @@ fn check_may_install(workspace: &Workspace, package: &str) -> Result<()> {
 ///
 /// # Errors
 ///
-/// As [`install`], and when the policy of services cannot be set.
+/// As [`install`], and when `policy-rc.d` cannot be written.
 pub(crate) fn install_without_services(workspace: &Workspace, package: &str) -> Result<()> {
     check_may_install(workspace, package)?;
     let _policy = NoServices::set()?;
@@ -61,7 +61,8 @@ pub(crate) fn install_without_services(workspace: &Workspace, package: &str) -> 
 struct NoServices;
 
 impl NoServices {
-    /// Installs the policy. Returns `None` if the machine already has a policy, which stays in effect.
+    /// Installs the policy. Returns `None` if the machine already has a policy, which stays in
+    /// effect.
     fn set() -> Result<Option<Self>> {
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(0o755);
@@ -79,7 +80,7 @@ impl NoServices {
 impl Drop for NoServices {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_file(POLICY) {
-            println!("    {POLICY} is left: {error}");
+            println!("    cannot remove {POLICY}: {error}");
         }
     }
 }

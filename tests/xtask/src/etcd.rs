@@ -31,7 +31,7 @@ pub(crate) fn judge(workspace: &Workspace) -> Result<()> {
         results += usize::from(line.starts_with(RESULT));
     })?;
     if results == 0 {
-        bail!("no test of etcd has run");
+        bail!("no etcd test ran");
     }
     Ok(())
 }

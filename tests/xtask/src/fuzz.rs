@@ -14,7 +14,7 @@ use crate::{
 const TARGETS: [&str; 4] = ["log_entry", "snapshot", "peer_frame", "http"];
 /// Default run time per target.
 pub(crate) const SECONDS: u64 = 60;
-/// Longest time that one input may take, seconds.
+/// Timeout for one fuzz input.
 const INPUT_SECONDS: u64 = 10;
 
 /// Runs the targets in `wanted`, or all, for `seconds` each. A failing target
@@ -22,10 +22,13 @@ const INPUT_SECONDS: u64 = 10;
 ///
 /// # Errors
 ///
-/// When there is no such target or no compiler of C++, the fuzzer cannot be installed, or a target fails.
+/// When a target is unknown or fails, there is no C++ compiler, or cargo-fuzz cannot be installed.
 pub(crate) fn run_targets(workspace: &Workspace, wanted: &[String], seconds: u64) -> Result<()> {
     if let Some(unknown) = wanted.iter().find(|name| !TARGETS.contains(&name.as_str())) {
-        bail!("no target `{unknown}`; there are {}", TARGETS.join(", "));
+        bail!(
+            "unknown target `{unknown}`; choose from {}",
+            TARGETS.join(", ")
+        );
     }
     if which("c++").is_none() {
         bail!(
@@ -48,17 +51,18 @@ pub(crate) fn run_targets(workspace: &Workspace, wanted: &[String], seconds: u64
         let failed = failed.join(", ");
         bail!("failed: {failed}; the inputs are in tests/fuzz/artifacts");
     }
-    println!("\nnothing was found");
+    println!("\nno failures found");
     Ok(())
 }
 
-/// Runs one target. No sanitizer: these need an unstable compiler, and unsafe code is forbidden here.
+/// Runs one target without sanitizers: they need nightly Rust, and the workspace forbids unsafe
+/// code.
 fn fuzz(workspace: &Workspace, tools: &Path, target: &str, seconds: u64) -> Result<()> {
     let project = workspace.root().join("tests/fuzz");
     let folder = workspace.target().join("fuzz");
     // The corpus is kept for the next run.
     let corpus = folder.join("corpus").join(target);
-    fs::create_dir_all(&corpus).context("a folder for the corpus")?;
+    fs::create_dir_all(&corpus).context("creating a folder for the corpus")?;
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let mut cargo = workspace.cargo(&["fuzz", "run", "--dev", "--sanitizer", "none", "--fuzz-dir"]);
     cargo.arg(&project).arg("--target-dir").arg(&folder);

@@ -1,8 +1,8 @@
-//! The gates: what `cargo xtask test` and CI check.
+//! The steps of `cargo xtask test`, which CI also runs.
 //!
-//! Steps overlap. The simulation compiles while the dashboard links on one core. Later steps compile at the lowest
-//! priority while the cluster tests wait. Browser tests are CPU-heavy, so they run last. A failed step does not
-//! stop the next, so one run reports every failure.
+//! Steps overlap. The simulation compiles while the dashboard links on one core. Later steps
+//! compile at the lowest priority while the cluster tests wait. Browser tests are CPU-heavy, so
+//! they run last. A failed step does not stop the next, so one run reports every failure.
 
 use std::{fs, process::Command, thread, time::Instant};
 
@@ -20,7 +20,7 @@ use crate::{
     workspace::Workspace,
 };
 
-/// A step: its name for `--only`, what it checks, and how.
+/// A step: its name for `--only`, its title, and the function that runs it.
 type GateStep = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
 
 /// The steps. The dashboard comes before everything that compiles the server, which embeds it.
@@ -30,17 +30,17 @@ const STEPS: [GateStep; 13] = [
     ("deny", "licences and sources of dependencies", deny),
     (DASHBOARD, "dashboard: build and size", build_dashboard),
     ("build", "build and lints of server and tests", build),
-    (CLUSTERS, "tests of clusters, and the house rules", test),
+    (CLUSTERS, "cluster tests and style rules", test),
     ("packaging", "packaging and manual pages", packaging),
     ("unit", "unit tests and lints", unit),
-    ("simulation", "simulated clusters, by seed", simulation),
+    ("simulation", "deterministic simulation", simulation),
     ("clippy-ui", "lints of the dashboard", clippy_ui),
     ("doc", "documentation", doc),
     ("doc-ui", "documentation of the dashboard", doc_ui),
     ("browser", "browser tests", browser::test),
 ];
 
-/// Names of the first compile-heavy step and of the cluster test step.
+/// The two steps during which later steps compile in the background.
 const DASHBOARD: &str = "dashboard";
 const CLUSTERS: &str = "test";
 
@@ -48,12 +48,13 @@ const CLUSTERS: &str = "test";
 ///
 /// # Errors
 ///
-/// When `only` names an unknown step or `Cargo.lock` is unreadable. Failed steps go in the report instead.
+/// When `only` names an unknown step or `Cargo.lock` is unreadable. Failed steps go in the report
+/// instead.
 pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
     let has = |wanted: &String| STEPS.iter().any(|(name, ..)| name == wanted);
     if let Some(unknown) = only.iter().find(|name| !has(name)) {
         let names: Vec<_> = STEPS.iter().map(|(name, ..)| *name).collect();
-        bail!("no step `{unknown}`; there are {}", names.join(", "));
+        bail!("unknown step `{unknown}`; choose from {}", names.join(", "));
     }
     let whole = Instant::now();
     let mut report = StepReport::default();
@@ -133,8 +134,8 @@ fn clippy_ui(workspace: &Workspace) -> Result<Tally> {
     pass(lints_ui(workspace))
 }
 
-/// A host build contains only the dashboard's logic. Linting its pages needs
-/// the wasm target and the release feature.
+/// A native build contains only the dashboard's logic. Linting its pages needs the wasm target and
+/// the `split` feature.
 fn lints_ui(workspace: &Workspace) -> Command {
     let mut cargo = workspace.cargo(&["clippy", "--locked", "--features", "split"]);
     cargo.args(PAGES).args(["--", "-Dwarnings"]);
@@ -165,8 +166,8 @@ fn test(workspace: &Workspace) -> Result<Tally> {
     test_beside(workspace, || ())
 }
 
-/// Runs the cluster tests, then retries failed ones alone, because a loaded machine can miss deadlines. A test that
-/// passes on retry is reported as flaky.
+/// Runs the cluster tests, then retries failed ones alone, because a loaded machine can miss
+/// deadlines. A test that passes on retry is reported as flaky.
 ///
 /// `begun` is called once cargo has finished compiling and released its build lock.
 fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
@@ -179,7 +180,7 @@ fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
         return Ok(first);
     }
     let names = failed.join(" ");
-    println!("    once more, alone: {names}");
+    println!("    retrying one at a time: {names}");
     let mut cargo = tests(workspace);
     cargo.args(WITH_NODES);
     cargo
@@ -189,7 +190,7 @@ fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
     if again.failed > 0 || again.passed == 0 {
         return Ok(first);
     }
-    println!("    UNSTEADY: failed above and passed alone: {names}");
+    println!("    UNSTEADY: failed but passed on retry: {names}");
     Ok(Tally {
         passed: first.passed + first.failed,
         failed: 0,
@@ -228,8 +229,8 @@ fn tests(workspace: &Workspace) -> Command {
     cargo
 }
 
-/// Cargo arguments for the simulation. Its feature needs a separate server build, but dependencies are shared
-/// with the workspace. The server is optimised because that makes the runs much faster.
+/// Cargo arguments for the simulation. Its feature needs a separate server build, but dependencies
+/// are shared with the workspace. The server is optimised because that makes the runs much faster.
 pub(crate) const SIMULATION: [&str; 8] = [
     "--config",
     "profile.dev.package.conclave-server.opt-level=1",
@@ -254,12 +255,13 @@ fn simulated_clusters(workspace: &Workspace) -> Command {
     cargo
 }
 
-/// Runs tests and counts them by what they print.
+/// Runs tests and parses the result counts from their output.
 fn count_tests(cargo: Command) -> Tally {
     count_and_name(cargo, || ()).0
 }
 
-/// Runs tests and returns their counts and the failed tests' names. Calls `begun` before the first test.
+/// Runs tests and returns their counts and the failed tests' names. Calls `begun` before the first
+/// test.
 fn count_and_name(cargo: Command, begun: impl FnOnce()) -> (Tally, Vec<String>) {
     let mut begun = Some(begun);
     let mut names = Vec::new();
@@ -309,7 +311,8 @@ fn doc_of(workspace: &Workspace, packages: &[&str]) -> Command {
     cargo
 }
 
-/// Checks `Cargo.lock`. The other steps use `--locked`; this step names the file when a package is missing.
+/// Checks `Cargo.lock`. The other steps use `--locked`; this step names the file when a package is
+/// missing.
 fn lock(workspace: &Workspace) -> Result<Tally> {
     let path = workspace.root().join("Cargo.lock");
     let before = fs::read(&path).context("Cargo.lock")?;

@@ -10,8 +10,8 @@ use crate::dashboard;
 use crate::process::read_lines;
 use crate::workspace::Workspace;
 
-/// Returns a cargo command that compiles and lints. All steps that compile the same crates must use it: cargo
-/// compiles them anew for another driver.
+/// Returns a cargo command that compiles and lints. All steps that compile the same crates must use
+/// it, because cargo recompiles when the compiler wrapper changes.
 pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Command {
     let mut cargo = workspace.cargo(arguments);
     let driver = Path::new(cargo.get_program()).with_file_name("clippy-driver");
@@ -22,7 +22,8 @@ pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Comman
     cargo
 }
 
-/// Runs a linting cargo command, which must only compile.
+/// Runs a `linting_cargo` command and fails on warnings. The command runs twice, so it must only
+/// compile.
 ///
 /// # Errors
 ///
@@ -30,7 +31,8 @@ pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Comman
 pub(crate) fn compile(mut cargo: Command) -> Result<()> {
     let status = cargo.status().context("cannot start cargo")?;
     ensure!(status.success(), "the build failed: see above");
-    // Cargo prints diagnostics either for people or as JSON. The second run only replays them.
+    // Cargo prints diagnostics as text or JSON, not both. Replay them as JSON to count the
+    // warnings.
     cargo.args(["--quiet", "--message-format=json"]);
     let mut warnings = 0;
     read_lines(cargo, |line| warnings += u64::from(is_warning(line)))?;

@@ -7,7 +7,7 @@ use crate::{process::output_of, workspace::Workspace};
 /// Generated reports, which do not count as changes to the measured source.
 const REPORTS: [&str; 2] = ["docs/reliability.md", "docs/benchmarks.md"];
 
-/// Returns a list of date, commit and machine.
+/// Returns the date, commit and hardware as a Markdown list.
 pub(crate) fn describe(workspace: &Workspace) -> String {
     format!(
         "- date: {}\n- commit: {}\n- {}\n",
@@ -17,7 +17,7 @@ pub(crate) fn describe(workspace: &Workspace) -> String {
     )
 }
 
-/// Returns the time, to the minute.
+/// Returns the current UTC date and time, to the minute.
 pub(crate) fn date(workspace: &Workspace) -> String {
     ask(workspace, "date", &["-u", "+%Y-%m-%d %H:%M UTC"])
 }
@@ -40,7 +40,7 @@ pub(crate) fn hardware(workspace: &Workspace) -> String {
     parts(workspace).join("; ")
 }
 
-/// Returns the profile of a program in a target directory and the beginning of its SHA-256.
+/// Identifies a binary by its cargo profile and the first 12 digits of its SHA-256.
 pub(crate) fn build(workspace: &Workspace, program: &Path) -> String {
     let profile = program.parent().and_then(Path::file_name);
     let profile = profile.unwrap_or_default().to_string_lossy();

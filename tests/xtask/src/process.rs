@@ -79,7 +79,9 @@ pub(crate) enum ExitKind {
 pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -> Result<ExitKind> {
     println!("    $ {} > {}", shown(&command), output.display());
     let file = File::create(output).with_context(|| output.display().to_string())?;
-    let copy = file.try_clone().context("a second handle of a file")?;
+    let copy = file
+        .try_clone()
+        .context("duplicating the log file handle")?;
     let mut child = command
         .stdin(Stdio::null())
         .stdout(file)
@@ -108,7 +110,7 @@ pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -
     }
 }
 
-/// Returns what a program prints, or nothing when it cannot be started or fails.
+/// Returns a program's trimmed stdout, or `None` if the program cannot be started or fails.
 pub(crate) fn output_of(mut command: Command) -> Option<String> {
     let output = command
         .stdin(Stdio::null())
@@ -121,7 +123,8 @@ pub(crate) fn output_of(mut command: Command) -> Option<String> {
         .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Replaces this process with `command`, which then receives signals directly. Returns only on error.
+/// Replaces this process with `command`, which then receives signals directly. Returns only on
+/// error.
 pub(crate) fn become_it(mut command: Command) -> Error {
     println!("    $ {}", shown(&command));
     Error::new(command.exec()).context(format!("cannot start {}", shown(&command)))
@@ -143,7 +146,7 @@ pub(crate) fn which(program: &str) -> Option<PathBuf> {
 pub(crate) fn path_with(folders: &[PathBuf]) -> Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
     let all = folders.iter().cloned().chain(env::split_paths(&path));
-    env::join_paths(all).context("a folder that PATH cannot hold")
+    env::join_paths(all).context("a directory name is not valid in PATH")
 }
 
 pub(crate) fn shown(command: &Command) -> String {

@@ -49,10 +49,10 @@ const FEATURES: [&str; 6] = [
 pub(crate) fn add(workspace: &Workspace, tools: &Tools, dist: &Path) -> Result<()> {
     let work = workspace.target().join("dashboard");
     if work.exists() {
-        fs::remove_dir_all(&work).context("clearing the last program")?;
+        fs::remove_dir_all(&work).context("removing the previous wasm build")?;
     }
     let pieces = work.join("pieces");
-    fs::create_dir_all(&pieces).context("a folder for the program")?;
+    fs::create_dir_all(&pieces).context("creating the wasm build directory")?;
     link(workspace)?;
     split(workspace, tools, &pieces)?;
     bind(workspace, tools, &pieces)?;
@@ -99,7 +99,8 @@ fn split(workspace: &Workspace, tools: &Tools, pieces: &Path) -> Result<()> {
     run(splitter)
 }
 
-/// Generates the JavaScript bindings. The other modules call the browser through the main one and need none.
+/// Generates the JavaScript bindings. The other modules call the browser through the main one and
+/// need none.
 fn bind(workspace: &Workspace, tools: &Tools, pieces: &Path) -> Result<()> {
     let mut bindgen = workspace.command("wasm-bindgen");
     bindgen
@@ -133,8 +134,8 @@ fn script(pieces: &Path) -> Result<String> {
 /// Returns the sorted names of the lazily loaded modules.
 fn split_points(pieces: &Path) -> Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(pieces).context("reading the pieces")? {
-        let name = entry.context("reading the pieces")?.file_name();
+    for entry in fs::read_dir(pieces).context("listing the wasm modules")? {
+        let name = entry.context("listing the wasm modules")?.file_name();
         let name = name.to_string_lossy();
         if let Some(name) = name
             .strip_prefix(SPLIT)
@@ -142,8 +143,9 @@ fn split_points(pieces: &Path) -> Result<Vec<String>> {
         {
             names.push(name.to_owned());
         } else if name.ends_with(".wasm") && name != format!("{MAIN}.wasm") {
-            // For example a chunk shared by several split points, which is loaded under a different name.
-            bail!("the program has a piece {name} that nothing here expects");
+            // For example a chunk shared by several split points, which is loaded under a different
+            // name.
+            bail!("wasm-split produced the unexpected module {name}");
         }
     }
     names.sort();
@@ -184,10 +186,11 @@ fn start_from_page(page: &Path, starter: &str, program: &str) -> Result<()> {
     fs::write(page, replaced(&text, "</head>", &start)?).context("writing the page")
 }
 
-/// Replaces text that must occur exactly once. Any other count means that a tool's output format has changed.
+/// Replaces text that must occur exactly once. Any other count means that a tool's output format
+/// has changed.
 fn replaced(text: &str, from: &str, to: &str) -> Result<String> {
     if text.matches(from).count() != 1 {
-        bail!("expected once in what a tool wrote: {from}");
+        bail!("expected exactly one match in a generated file: {from}");
     }
     Ok(text.replace(from, to))
 }

@@ -1,8 +1,8 @@
-//! What the gates found: counts of tests and steps, read from the runners' own summary lines.
+//! The summary of `cargo xtask test`: counts per step, parsed from the test runners' output.
 
 use std::{fmt, time::Duration};
 
-/// Checks that passed and checks that failed.
+/// Counts of passed, failed and skipped checks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
     pub(crate) passed: u64,
@@ -129,7 +129,7 @@ impl fmt::Display for StepReport {
         let total = self.total();
         writeln!(
             f,
-            "\nall of it in {:.1} min",
+            "\ntotal time: {:.1} min",
             self.whole.as_secs_f64() / 60.0
         )?;
         write!(

@@ -17,7 +17,7 @@ const TESTS: &str = "rolling::";
 /// The line that each test prints when it finishes.
 const RESULT: &str = "measured: rolling restart from the earlier server";
 
-/// Builds the server of a commit, unless that was done before, and runs the tests with it.
+/// Builds the server at `commit`, unless it is cached, and runs the rolling restart tests from it.
 ///
 /// # Errors
 ///
@@ -48,13 +48,13 @@ fn server_of(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
     git.args(["rev-parse", "--verify", "--quiet", "--end-of-options"])
         .arg(revision);
     let id =
-        output_of(git).with_context(|| format!("`{commit}` is no commit of this repository"))?;
+        output_of(git).with_context(|| format!("`{commit}` is not a commit in this repository"))?;
     let folder = workspace.target().join("rolling");
     let server = folder.join(format!("conclave-{id}"));
     if server.is_file() {
         return Ok(server);
     }
-    fs::create_dir_all(&folder).context("a folder for the earlier server")?;
+    fs::create_dir_all(&folder).context("creating a folder for the earlier server")?;
     let checkout = Checkout::of(workspace, &id, folder.join(&id))?;
     let target = folder.join("target");
     let mut cargo = workspace.cargo(&["build", "--locked", "--package", "conclave-server"]);
@@ -66,7 +66,7 @@ fn server_of(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
     // Copy, then rename, so that a partial copy is never used.
     let copy = folder.join("unfinished");
     fs::copy(target.join("debug/conclave"), &copy).context("copying the earlier server")?;
-    fs::rename(&copy, &server).context("naming the earlier server")?;
+    fs::rename(&copy, &server).context("renaming the earlier server binary")?;
     Ok(server)
 }
 
@@ -93,7 +93,7 @@ impl Drop for Checkout<'_> {
     fn drop(&mut self) {
         remove(self.workspace, &self.folder);
         if self.folder.exists() {
-            println!("    {} is left", self.folder.display());
+            println!("    cannot remove {}", self.folder.display());
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Installs the tools for the dashboard, fuzzing, packages and dependency checks into a per-user cache outside `target/`.
+//! Installs the tools for the dashboard, fuzzing, packages and dependency checks into a per-user
+//! cache outside `target/`.
 //!
 //! All tools are put on Trunk's PATH so that it downloads nothing. Each tool
 //! version has its own folder, so upgrades do not affect older checkouts.
@@ -23,10 +24,10 @@ const TRUNK: &str = "0.21.14";
 const BINARYEN: &str = "132.0.0";
 /// The splitter version. Supports `wasm_split_helpers` up to the same version.
 const WASM_SPLIT: &str = "0.2.4";
-/// The target that browsers run.
+/// The Rust target of the dashboard.
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
-/// The tools of this checkout.
+/// The installed tools for building the dashboard.
 #[derive(Debug)]
 pub(crate) struct Tools {
     /// Folders to prepend to PATH.
@@ -41,10 +42,11 @@ pub(crate) struct Tools {
 ///
 /// # Errors
 ///
-/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing `wasm-opt` only warns.
+/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing
+/// `wasm-opt` only warns.
 pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
     wasm_target(workspace).context(
-        "the dashboard cannot be built here; `cargo run` starts a node without a dashboard",
+        "the dashboard cannot be built here; `cargo run` still works and uses the committed build",
     )?;
     let cache = cache()?;
     let bindgen = workspace.locked_version("wasm-bindgen")?;
@@ -66,7 +68,8 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
         (&trunk_root, &scratch),
     )
     .and_then(|()| {
-        // This crate's lock file may pin unavailable releases; newer releases work too.
+        // No `--locked`: the tool's lock file may pin unavailable releases, and newer ones work
+        // too.
         let package = Crate {
             name: "wasm-bindgen-cli",
             binary: "wasm-bindgen",
@@ -107,7 +110,7 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
 ///
 /// # Errors
 ///
-/// When it cannot be installed.
+/// When the installation fails.
 pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-fuzz", CARGO_FUZZ)
 }
@@ -116,7 +119,7 @@ pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
 ///
 /// # Errors
 ///
-/// When it cannot be installed.
+/// When the installation fails.
 pub(crate) fn ensure_cargo_deb(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-deb", CARGO_DEB)
 }
@@ -125,7 +128,7 @@ pub(crate) fn ensure_cargo_deb(workspace: &Workspace) -> Result<PathBuf> {
 ///
 /// # Errors
 ///
-/// When it cannot be installed, or a check fails.
+/// When cargo-deny cannot be installed, or a check fails.
 pub(crate) fn cargo_deny(workspace: &Workspace, checks: &[&str]) -> Result<()> {
     let mut deny =
         workspace.command(ensure_one(workspace, "cargo-deny", CARGO_DENY)?.join("cargo-deny"));
@@ -188,7 +191,8 @@ fn install_crate(
     run(command).with_context(|| format!("cannot install {name} {version}"))
 }
 
-/// Installs `wasm-opt` from npm: distributions have versions that cannot read what rustc writes.
+/// Installs `wasm-opt` from npm, because the versions in Linux distributions cannot read rustc's
+/// output. Returns whether `wasm-opt` is available.
 fn install_binaryen(workspace: &Workspace, root: &Path) -> bool {
     if root.join("node_modules/.bin/wasm-opt").exists() {
         return true;

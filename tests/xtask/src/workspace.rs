@@ -27,9 +27,10 @@ impl Workspace {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let root = root
             .canonicalize()
-            .context("the repository of this program is gone")?;
-        // The executable is `debug/xtask` in the target directory, however that directory is configured.
-        let exe = env::current_exe().context("own path")?;
+            .context("cannot find the repository that xtask was built from")?;
+        // The executable is `debug/xtask` in the target directory, however that directory is
+        // configured.
+        let exe = env::current_exe().context("cannot locate the xtask executable")?;
         let target = exe
             .ancestors()
             .nth(2)
@@ -60,7 +61,8 @@ impl Workspace {
         self.target.join("release/conclave")
     }
 
-    /// Returns a command that runs in the repository's root, without the package variables set by `cargo run`.
+    /// Returns a command that runs in the repository's root, without the package variables set by
+    /// `cargo run`.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command
@@ -86,7 +88,7 @@ impl Workspace {
     ///
     /// # Errors
     ///
-    /// When the lock cannot be read or does not name the package.
+    /// When `Cargo.lock` cannot be read or does not list the package.
     pub(crate) fn locked_version(&self, package: &str) -> Result<String> {
         let lock = fs::read_to_string(self.root.join("Cargo.lock")).context("Cargo.lock")?;
         let name = format!("name = \"{package}\"");

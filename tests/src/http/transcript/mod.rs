@@ -1,4 +1,5 @@
-//! Golden transcripts: `curl` commands from the projects behind the compatibility APIs, with their expected output.
+//! Golden transcripts: `curl` commands from the projects behind the compatibility APIs, with their
+//! expected output.
 //!
 //! ```text
 //! # a comment
@@ -8,13 +9,15 @@
 //! {"foo":"bar"}
 //! ```
 //!
-//! A command is followed by the status and the body, up to an empty line or the next command. In a command, `{name}` is
-//! an address supplied by the test, and `{any}` is a random one. In a body, `{number}` matches digits, and the line
-//! `...` matches any body. The body's last line break is not compared.
+//! A command is followed by the status and the body, up to an empty line or the next command. In a
+//! command, `{name}` is an address supplied by the test, and `{any}` is a random one. In a body,
+//! `{number}` matches digits, and the line `...` matches any body. The body's last line break is
+//! not compared.
 //!
-//! `~ curl …` reads an event stream in the background. Below its status are the events expected by the end of the
-//! section, each starting with its `id:` line. `data:` is JSON and may have extra fields. Commands run with real `curl`
-//! or with the harness client, which supports only the flags that those projects use.
+//! `~ curl …` reads an event stream in the background. Below its status are the events expected by
+//! the end of the section, each starting with its `id:` line. `data:` is JSON and may have extra
+//! fields. Commands run with real `curl` or with the harness client, which supports only the flags
+//! that those projects use.
 
 mod streaming;
 
@@ -40,7 +43,7 @@ pub enum Engine {
 }
 
 impl Engine {
-    /// Returns the engines that this machine has.
+    /// Returns the harness client, and `curl` if it is installed.
     #[must_use]
     pub fn available() -> Vec<Self> {
         let curl = std::process::Command::new("curl")
@@ -98,7 +101,7 @@ impl Transcript {
     ///
     /// # Panics
     ///
-    /// An answer is not the expected one, or the section has no command.
+    /// A response differs from the transcript, or the section has no command.
     pub async fn play(&self, section: &str, places: &[(&str, String)], engine: Engine) {
         let steps: Vec<_> = self
             .steps
@@ -188,7 +191,7 @@ fn command_of(line: &str) -> Option<(CommandKind, &str)> {
     stream.or_else(|| Some((CommandKind::ByItself, line.strip_prefix("$ ")?)))
 }
 
-/// Replaces the names of nodes by their addresses, and `{any}` by one of them.
+/// Replaces each `{name}` with its address in `places`, and `{any}` with a random address.
 #[must_use]
 pub fn fill(command: &str, places: &[(&str, String)]) -> String {
     let mut command = command.to_owned();
@@ -231,7 +234,7 @@ async fn run(command: &str, engine: Engine) -> Result<(u16, String)> {
     let words = words(command)?;
     ensure!(
         words.first().is_some_and(|word| word == "curl"),
-        "only curl is known"
+        "only curl commands are supported"
     );
     match engine {
         Engine::Own => run_own(&words[1..]).await,
@@ -239,11 +242,11 @@ async fn run(command: &str, engine: Engine) -> Result<(u16, String)> {
     }
 }
 
-/// A `curl` command line as the harness' own client understands it.
+/// A `curl` command line, parsed for the harness client.
 struct CurlCommand {
     address: String,
     request: Request,
-    /// `-L`
+    /// Whether to follow redirects (`-L`).
     follow: bool,
 }
 
@@ -308,7 +311,7 @@ async fn run_curl(args: &[String]) -> Result<(u16, String)> {
         .kill_on_drop(true);
     let output = timeout(ANSWER_WITHIN, command.output())
         .await
-        .context("curl hangs")??;
+        .context("curl timed out")??;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(
         output.status.success(),
@@ -320,7 +323,7 @@ async fn run_curl(args: &[String]) -> Result<(u16, String)> {
     if args.iter().any(|arg| arg == "-i") {
         // Each response in a redirect chain prints its own headers.
         while body.starts_with("HTTP/") {
-            body = body.split_once("\r\n\r\n").context("end of the head")?.1;
+            body = body.split_once("\r\n\r\n").context("incomplete headers")?.1;
         }
     }
     Ok((status.parse().context("status")?, body.to_owned()))

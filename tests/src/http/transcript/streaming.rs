@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{ANSWER_WITHIN, Engine, matches_body, parse_curl, words};
 use crate::sse::{Event, EventParser, EventStream, SseItem, SseResponse};
 
-/// Longest wait for an event that must come.
+/// Timeout for an expected event.
 const EVENT_WITHIN: Duration = Duration::from_secs(20);
 
 /// A running command.
@@ -97,13 +97,13 @@ impl Streaming {
         }
     }
 
-    /// Returns the status of the answer.
+    /// Returns the HTTP status of the response.
     #[must_use]
     pub const fn status(&self) -> u16 {
         self.status
     }
 
-    /// Waits for the next event; `None` when none comes, or the stream is over.
+    /// Waits up to `bound` for the next event; `None` on timeout or at the end of the stream.
     pub async fn next(&mut self, bound: Duration) -> Option<Event> {
         match &mut self.source {
             StreamSource::Own(stream) => match stream.next(bound).await {
@@ -125,7 +125,7 @@ impl Streaming {
         }
     }
 
-    /// Checks that the next events are those of a transcript.
+    /// Asserts that the next events match `lines`. `line` is the command's line number.
     ///
     /// # Panics
     ///

@@ -1,7 +1,7 @@
 //! Mutation testing: checks that the tests detect deliberate defects in the server.
 //!
-//! A mutant is caught when its check fails in time with the expected message, and passes on the same binary without
-//! the defect. A check that misses the defect is retried until the time limit.
+//! A mutant is caught when its check fails in time with the expected message, and passes on the
+//! same binary without the defect. A check that misses the defect is retried until the time limit.
 
 mod table;
 
@@ -39,7 +39,10 @@ pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>)
         .iter()
         .find(|id| MUTANTS.iter().all(|mutant| mutant.id != **id))
     {
-        bail!("no mutant `{unknown}`: there are M1 to M{}", MUTANTS.len());
+        bail!(
+            "unknown mutant `{unknown}`: tests/xtask/src/mutants/table.rs lists all {}",
+            MUTANTS.len()
+        );
     }
     let range = Range::build(workspace)?;
     let wanted = |mutant: &&MutantSpec| ids.is_empty() || ids.iter().any(|id| id == mutant.id);
@@ -77,7 +80,7 @@ pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>)
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MutantVerdict {
     Caught,
-    /// The check has not failed.
+    /// The check passed.
     Missed,
     /// The check failed without the expected message.
     OtherWords,
@@ -101,7 +104,7 @@ impl MutantVerdict {
     }
 }
 
-/// The binaries, and where their output goes.
+/// The server built with mutants, and the directories for the checks' output.
 struct Range<'a> {
     workspace: &'a Workspace,
     server: PathBuf,
@@ -129,7 +132,7 @@ impl<'a> Range<'a> {
             "--no-run",
         ]))?;
         let logs = target.join("logs");
-        fs::create_dir_all(&logs).context("a folder for the logs")?;
+        fs::create_dir_all(&logs).context("creating a folder for the logs")?;
         Ok(Self {
             workspace,
             server: target.join("debug/conclave"),
@@ -177,7 +180,7 @@ impl<'a> Range<'a> {
             .env(CHOICE, choice);
         let with = if choice.is_empty() { "without" } else { "with" };
         let log = self.logs.join(format!("{}-{with}.log", mutant.id));
-        fs::create_dir_all(&self.scratch).context("a folder for the nodes")?;
+        fs::create_dir_all(&self.scratch).context("creating a folder for the nodes")?;
         let ended = run_within(cargo, &log, limit)?;
         // Removal may fail if a killed test left disks mounted.
         drop(fs::remove_dir_all(&self.scratch));

@@ -1,6 +1,6 @@
 //! The mutants: each defect, the test that detects it, and the expected failure message.
 
-/// A defect of `server/src/mutants.rs`.
+/// A deliberate defect defined in `server/src/mutants.rs`.
 #[derive(Debug)]
 pub(crate) struct MutantSpec {
     pub(crate) id: &'static str,
@@ -124,7 +124,7 @@ pub(crate) const MUTANTS: [MutantSpec; 19] = [
         id: "M16",
         what: "a wiped node gets its old id again",
         check: "startup::a_wiped_node_rejoins_under_its_name_with_a_new_id",
-        // The leader finds that a follower has forgotten what it had acknowledged.
+        // The leader detects that a follower has lost log entries that it had acknowledged.
         words: "this node cannot continue",
         budget: 90,
     },

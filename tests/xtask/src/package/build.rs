@@ -10,11 +10,12 @@ use crate::workspace::Workspace;
 /// musl resolves names without the host's NSS modules, so a static binary works anywhere.
 const MUSL: &str = "x86_64-unknown-linux-musl";
 const GLIBC: &str = "x86_64-unknown-linux-gnu";
-/// Nothing is loaded at run time, and random numbers come from the kernel without a file in `/dev`.
+/// Links statically and uses the `getrandom` system call, so the binary needs neither shared
+/// libraries nor `/dev/urandom`.
 const STATIC: &str = r#"-Ctarget-feature=+crt-static --cfg getrandom_backend="linux_getrandom""#;
 const BUILD: [&str; 5] = ["build", "--release", "--locked", "--bin", "conclave"];
 
-/// Builds the server for this machine's C library and returns where it is.
+/// Builds a server that links dynamically to this machine's C library, and returns its path.
 ///
 /// # Errors
 ///
@@ -45,9 +46,9 @@ fn has_musl(workspace: &Workspace) -> bool {
     let has_musl = has_target && which("musl-gcc").is_some();
     if !has_musl {
         println!(
-            "    without musl the static program has this machine's glibc in it, which finds hosts by \
-             /etc/hosts and DNS only where /etc/nsswitch.conf names nothing else; `rustup target add {MUSL}` \
-             and Debian's musl-tools give one for every machine"
+            "    musl is missing, so glibc is linked statically. Host names then resolve only if \
+             /etc/nsswitch.conf lists just `files` and `dns`. For a portable binary, run \
+             `rustup target add {MUSL}` and install Debian's musl-tools"
         );
     }
     has_musl

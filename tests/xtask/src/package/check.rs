@@ -14,7 +14,7 @@ use crate::debian;
 use crate::process::{output_of, run, shown, which};
 use crate::workspace::Workspace;
 
-/// Longest time from the start of nodes to a response.
+/// Timeout for a started node to become ready and serve the dashboard.
 const READY: Duration = Duration::from_secs(20);
 /// A string that appears in the dashboard page but not in an error response.
 const PROGRAM: &str = "application/wasm";
@@ -31,7 +31,7 @@ pub(super) fn all(workspace: &Workspace, made: &[(Package, PathBuf)]) -> Result<
         if folder.exists() {
             fs::remove_dir_all(&folder).context("clearing the last check")?;
         }
-        fs::create_dir_all(&folder).context("a folder for the check")?;
+        fs::create_dir_all(&folder).context("creating a folder for the check")?;
         match package {
             Package::Tar => tar(workspace, path, &folder)?,
             Package::Deb => deb(workspace, path, &folder)?,
@@ -54,7 +54,8 @@ fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     PackagedNode::start(chroot)?.has_dashboard(workspace, &ports)
 }
 
-/// The package must pass Debian's linter, install and uninstall, and form a cluster from its example configuration.
+/// The package must pass Debian's linter, install and uninstall, and form a cluster from its
+/// example configuration.
 fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     if which("lintian").is_none() {
         debian::install(workspace, "lintian")?;
@@ -74,12 +75,12 @@ fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     dpkg.args(["--purge", "conclave"]);
     run(dpkg)?;
     if Path::new("/usr/bin/conclave").exists() {
-        bail!("the program is left after `dpkg --purge`");
+        bail!("the binary still exists after `dpkg --purge`");
     }
     checked
 }
 
-/// Starts three nodes with the example configuration, which names three machines.
+/// Starts three nodes from the example configuration, with its hosts replaced by `localhost`.
 fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     let example = "/etc/conclave/conclave.toml.example";
     let example = fs::read_to_string(example).context(example)?;
@@ -123,9 +124,10 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     for (node, ports) in nodes.iter_mut().zip(&all) {
         node.has_dashboard(workspace, ports)?;
         needs_token(workspace, ports)?;
-        let members = curl(workspace, ports, "/api/cluster", Some(&token)).context("no answer")?;
+        let members = curl(workspace, ports, "/api/cluster", Some(&token))
+            .context("GET /api/cluster failed")?;
         if (1..=3).any(|number| !members.contains(&format!("\"node{number}\""))) {
-            bail!("no cluster of three: {members}");
+            bail!("the cluster does not list all three nodes: {members}");
         }
     }
     Ok(())
@@ -134,8 +136,8 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
 /// The server must run as the image's user with only the image's files.
 fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let (layers, root) = (folder.join("layers"), folder.join("root"));
-    fs::create_dir(&layers).context("a folder for the layers")?;
-    fs::create_dir(&root).context("a folder for the files")?;
+    fs::create_dir(&layers).context("creating a folder for the layers")?;
+    fs::create_dir(&root).context("creating a folder for the files")?;
     unpack(workspace, path, &layers, &[])?;
     let mut files = fs::read_dir(&layers).context("the layers")?;
     while let Some(file) = files.next().transpose().context("a layer")? {
@@ -179,7 +181,6 @@ fn unpack(workspace: &Workspace, path: &Path, folder: &Path, more: &[&str]) -> R
     run(tar)
 }
 
-/// The ports of a node.
 struct PackagePorts {
     http: u16,
     raft: u16,

@@ -50,7 +50,7 @@ pub(super) fn strip(workspace: &Workspace, program: &Path, copy: &Path) -> Resul
     run(strip)
 }
 
-/// Writes the manual pages and the completions of shells into a folder. `cargo` is a command without arguments.
+/// Writes the manual pages and shell completions to `folder`. `cargo` must have no arguments yet.
 ///
 /// # Errors
 ///

@@ -14,14 +14,14 @@ use crate::workspace::Workspace;
 /// This validator bundles the Kubernetes schemas.
 const KUBERNETES: &str = "kubernetes-validate==1.35.0";
 
-/// Checks the service's unit, the alert rules, the Kubernetes manifest and the manual pages.
+/// Checks the systemd unit, the alert rules, the Kubernetes manifest and the manual pages.
 ///
 /// # Errors
 ///
 /// When a tool cannot be installed or finds something wrong.
 pub(crate) fn packaging(workspace: &Workspace) -> Result<()> {
     let folder = workspace.target().join("package/lint");
-    fs::create_dir_all(&folder).context("a folder for the checks")?;
+    fs::create_dir_all(&folder).context("creating a folder for the checks")?;
     unit(workspace, &folder)?;
     let mut promtool = debian_tool(workspace, "promtool", "prometheus")?;
     promtool.args(["check", "rules", "packaging/alerts.yml"]);
@@ -30,7 +30,7 @@ pub(crate) fn packaging(workspace: &Workspace) -> Result<()> {
     manual(workspace, &folder.join("manual"))
 }
 
-/// Returns a command of a Debian package, which is installed when it is missing.
+/// Returns a command for the tool `name`. Installs the Debian `package` if the tool is missing.
 fn debian_tool(workspace: &Workspace, name: &str, package: &str) -> Result<std::process::Command> {
     if which(name).is_none() {
         debian::install_without_services(workspace, package)?;
@@ -68,7 +68,7 @@ fn manifest(workspace: &Workspace, folder: &Path) -> Result<()> {
 }
 
 fn manual(workspace: &Workspace, folder: &Path) -> Result<()> {
-    // The server is compiled for the tests already.
+    // `linting_cargo` reuses the server that was already compiled for the tests.
     files::manual(linting_cargo(workspace, &[]), folder)?;
     let files = fs::read_dir(folder).context("the manual")?;
     let paths = files.map(|file| anyhow::Ok(file?.path()));

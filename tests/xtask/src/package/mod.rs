@@ -1,5 +1,6 @@
-//! Packages of the server in `target/package/`: a tar ball with a static program, a Debian package, and a
-//! container image. All of them have the same manual pages, completions and example configuration.
+//! Builds the server's packages in `target/package/`: a tarball with a static binary, a Debian
+//! package and a container image. The tarball and the Debian package include manual pages, shell
+//! completions and an example configuration.
 
 mod build;
 mod check;
@@ -39,7 +40,7 @@ impl Package {
             "tar" => Ok(Self::Tar),
             "deb" => Ok(Self::Deb),
             "image" => Ok(Self::Image),
-            _ => bail!("no package `{name}`: there are tar, deb and image"),
+            _ => bail!("unknown package `{name}`; choose from tar, deb, image"),
         }
     }
 }
@@ -58,7 +59,7 @@ pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
         wanted.extend(Package::ALL);
     }
     let folder = workspace.target().join("package");
-    fs::create_dir_all(&folder).context("a folder for the packages")?;
+    fs::create_dir_all(&folder).context("creating a folder for the packages")?;
     let has_static = wanted.iter().any(|package| *package != Package::Deb);
     let program = has_static
         .then(|| build::static_program(workspace))
@@ -144,7 +145,7 @@ fn image(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf
     if path.exists() {
         fs::remove_file(&path).context("removing the last image")?;
     }
-    // Needs no daemon and no overlay file system, so it works wherever cargo does.
+    // Buildah with `vfs` needs no daemon or overlay file system, so it works wherever cargo does.
     let storage = folder.join("buildah");
     let buildah = || {
         let mut buildah = workspace.command("buildah");

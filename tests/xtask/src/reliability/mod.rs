@@ -1,8 +1,9 @@
 //! Measures the reliability guarantees and writes the report.
 //!
-//! Each test runs alone at full length and prints its figures on `measured: ` lines. A row is "met" when its tests
-//! pass and the figures reach the thresholds. It is "not met" when only a threshold is missed, and "failed" when a
-//! test fails. The report keeps earlier results with their date and build, and lists what was not run.
+//! Each test runs alone at full length and prints its figures on `measured: ` lines. A row is "met"
+//! when its tests pass and the figures reach the thresholds. It is "not met" when only a threshold
+//! is missed, and "failed" when a test fails. The report keeps earlier results with their date and
+//! build, and lists what was not run.
 
 mod figures;
 mod findings;
@@ -35,9 +36,9 @@ use table::{CHAOS, CHECKS, Check, Program, ROWS, is_figure};
 const CAMPAIGN: u64 = 60;
 /// Maximum length of a failure message in the report.
 const REASON: usize = 400;
-/// The test of the simulation that runs seeds.
+/// The test that runs the simulation with many random seeds.
 const SEEDS: &str = "every_promise_holds_for_every_seed";
-/// Selects no checks, so the report is only regenerated from its record.
+/// The argument that runs no checks and only regenerates the report from its stored results.
 const NONE: &str = "none";
 
 /// Command-line options.
@@ -47,7 +48,7 @@ pub(crate) struct RunOptions {
     pub(crate) rows: Vec<String>,
     /// Report path; defaults to `docs/reliability.md`.
     pub(crate) report: Option<PathBuf>,
-    /// Minutes of the campaign.
+    /// Duration of the chaos campaign, in minutes.
     pub(crate) minutes: Option<u64>,
     /// The file written by `cargo xtask mutants --report`.
     pub(crate) mutants: Option<PathBuf>,
@@ -71,7 +72,7 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool
     record.checks.retain(|name, _| {
         let is_known = is_known(name);
         if !is_known {
-            println!("the report has figures of `{name}`, which is no check any more: left out");
+            println!("dropping the results of `{name}`: that check no longer exists");
         }
         is_known
     });
@@ -98,7 +99,7 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool
     }
     let report = ReliabilityReport::of(&record);
     println!("\n{}", report.summary()?);
-    println!("the report is {}", file.display());
+    println!("report written to {}", file.display());
     let mut rows = ROWS.iter().filter(|row| is_asked(&wanted.rows, row.id));
     Ok(all_pass && rows.all(|row| report.verdict(row) == CheckVerdict::Met))
 }
@@ -107,7 +108,7 @@ pub(crate) fn measure(workspace: &Workspace, wanted: &RunOptions) -> Result<bool
 ///
 /// # Errors
 ///
-/// There is no such row and no such check.
+/// An argument matches neither a row nor a check.
 fn chosen(words: &[String]) -> Result<Vec<&'static Check>> {
     let is_row = |word: &str| ROWS.iter().any(|row| row.id == word);
     let is_check = |word: &str| CHECKS.iter().any(|check| check.name == word);
@@ -116,7 +117,7 @@ fn chosen(words: &[String]) -> Result<Vec<&'static Check>> {
         let rows: Vec<_> = ROWS.iter().map(|row| row.id).collect();
         let checks: Vec<_> = CHECKS.iter().map(|check| check.name).collect();
         bail!(
-            "no row and no check `{unknown}`; there are the rows {} and the checks {}",
+            "unknown row or check `{unknown}`; rows: {}; checks: {}",
             rows.join(", "),
             checks.join(", ")
         );
@@ -132,7 +133,7 @@ fn is_asked(words: &[String], word: &str) -> bool {
     words.is_empty() || words.iter().any(|asked| asked == word)
 }
 
-/// Returns the lines of what `cargo xtask mutants --report` has written, without its heading.
+/// Reads a report of `cargo xtask mutants` and returns its lines without the heading.
 fn table_of_mutants(file: &Path) -> Result<Vec<String>> {
     let text = fs::read_to_string(file).with_context(|| file.display().to_string())?;
     let table = text.trim_start_matches("# Mutants").trim();
@@ -172,13 +173,13 @@ impl CheckVerdict {
     }
 }
 
-/// What the checks need.
+/// The server binary, log directory and settings that all checks share.
 struct Laboratory<'a> {
     workspace: &'a Workspace,
     /// The server binary under test.
     server: PathBuf,
     logs: PathBuf,
-    /// Minutes of the campaign.
+    /// Duration of the chaos campaign, in minutes.
     campaign: u64,
 }
 
@@ -205,7 +206,7 @@ impl<'a> Laboratory<'a> {
         run(workspace.cargo(&tests))?;
         debian::try_libfaketime(workspace);
         let logs = workspace.target().join("reliability");
-        fs::create_dir_all(&logs).context("a folder for the logs")?;
+        fs::create_dir_all(&logs).context("creating a folder for the logs")?;
         Ok(Self {
             workspace,
             server,
@@ -255,7 +256,8 @@ impl<'a> Laboratory<'a> {
         })
     }
 
-    /// Returns what a check runs, and the server that it measures. The bench is built first.
+    /// Returns a check's command and the server binary that it measures. Builds the bench if
+    /// needed.
     fn program(&self, check: &Check) -> Result<(Command, PathBuf)> {
         match check.program {
             Program::Test(name) => {

@@ -35,12 +35,12 @@ pub(super) struct Provenance {
     pub(super) command: String,
     pub(super) date: String,
     pub(super) commit: String,
-    /// The build of the server.
+    /// The server binary's cargo profile and hash.
     pub(super) server: String,
     pub(super) machine: String,
 }
 
-/// All that was measured so far.
+/// The latest result of every check, accumulated across runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Measurements {
     /// Results, keyed by check name.
@@ -62,7 +62,7 @@ impl Measurements {
         };
         Self::parse(&text).with_context(|| {
             format!(
-                "{} cannot be gone on with: move it away, or name another one with --report",
+                "cannot update {}: move it away, or choose another file with --report",
                 file.display()
             )
         })
@@ -83,16 +83,16 @@ impl Measurements {
 
     fn parse(text: &str) -> Result<Self> {
         let Some((above, sum)) = text.rsplit_once(SUM.0) else {
-            bail!("it has no checksum, so that this command has not written it");
+            bail!("the report has no checksum, so this command has not written it");
         };
         if sum.trim_end().strip_suffix(SUM.1) != Some(&checksum(above)) {
-            bail!("its checksum is another one: it was changed after it was written");
+            bail!("checksum mismatch: the report was changed after it was written");
         }
         let lines = above.rsplit_once(START).map(|(_, lines)| lines);
         let lines = lines.and_then(|lines| lines.strip_suffix(END));
         let mut record = Self::default();
         let mut check: Option<(String, CheckResult)> = None;
-        for line in lines.context("it has no record")?.lines() {
+        for line in lines.context("the report has no Record section")?.lines() {
             let (field, value) = line.split_once(' ').unwrap_or((line, ""));
             match field {
                 "check" => {
@@ -102,10 +102,10 @@ impl Measurements {
                 "mutants" => record.mutants.push(value.to_owned()),
                 _ => {
                     let measured = check.as_mut().map(|(_, measured)| measured);
-                    let measured = measured.context("a figure of no check");
+                    let measured = measured.context("field before the first `check` line");
                     measured
                         .and_then(|measured| measured.set(field, value))
-                        .with_context(|| format!("its record has the line `{line}`"))?;
+                        .with_context(|| format!("invalid record line `{line}`"))?;
                 }
             }
         }

@@ -24,7 +24,7 @@ each figure says of which day, which commit and which build of the server it is.
 
 ";
 
-/// The report of a record.
+/// Renders stored measurements as Markdown.
 pub(super) struct ReliabilityReport<'a> {
     record: &'a Measurements,
 }
@@ -51,7 +51,7 @@ impl<'a> ReliabilityReport<'a> {
         Ok(text)
     }
 
-    /// Returns the table.
+    /// Returns the summary table, with one row per guarantee.
     pub(super) fn summary(&self) -> Result<String> {
         let mut text =
             String::from("| # | promise | aim | s | measured | |\n|---|---|---|---:|---|---|\n");
@@ -106,7 +106,8 @@ impl<'a> ReliabilityReport<'a> {
             .filter_map(move |(name, _)| checks.get(*name))
     }
 
-    /// Returns a check's output lines for a row, or all its lines if they are not figures.
+    /// Returns the check's output lines that contain one of `words`, or all lines if it did not
+    /// pass.
     fn lines(&self, check: &str, words: &[&str]) -> Vec<&'a str> {
         let Some(measured) = self.record.checks.get(check) else {
             return Vec::new();

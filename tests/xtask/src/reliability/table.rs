@@ -2,7 +2,7 @@
 //!
 //! Guarantees that this command does not measure are in [`ELSEWHERE`].
 
-/// A program that measures something.
+/// A test or benchmark run that supplies figures for the report.
 #[derive(Debug)]
 pub(crate) struct Check {
     /// The name that rows use to refer to this check.
@@ -19,7 +19,7 @@ pub(crate) struct Check {
 pub(crate) enum Program {
     /// A test of `tests/it`, by its full name.
     Test(&'static str),
-    /// The simulation.
+    /// The deterministic cluster simulation.
     Simulation,
     /// The bench, with these arguments.
     Bench(&'static [&'static str]),
@@ -34,7 +34,7 @@ pub(crate) struct PromiseRow {
     pub(crate) aim: &'static str,
     /// The checks for this row, each with keywords that select its relevant output lines.
     pub(crate) figures: &'static [(&'static str, &'static [&'static str])],
-    /// Thresholds that these lines must meet.
+    /// Thresholds for the numbers in the selected output lines.
     pub(crate) bars: &'static [Bar],
 }
 
@@ -62,7 +62,8 @@ pub(crate) enum Bar {
 
 /// The environment setting that runs tests at full length.
 const FULL: (&str, &str) = ("CONCLAVE_TEST_FULL", "1");
-/// Variable for the chaos campaign's duration in seconds. The command overrides its value.
+/// Environment variable for the chaos campaign's duration. `--minutes` or its default replaces the
+/// value in `CHECKS`.
 pub(crate) const CHAOS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
 
 /// All checks, in the order in which they run.
