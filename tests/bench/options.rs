@@ -106,7 +106,7 @@ impl Options {
                 "--url" => options.urls = addresses(&value()?)?,
                 "--seconds" => seconds = Some(number(&value()?)?.max(1)),
                 "--keys" => options.keys = usize::try_from(number(&value()?)?)?.max(1),
-                "--value" => options.value_bytes = usize::try_from(number(&value()?)?)?.max(8),
+                "--value" => options.value_bytes = usize::try_from(number(&value()?)?)?.max(12),
                 "--only" => options.only = value()?,
                 "--inmem" => options.node_args.push("-inmem".to_owned()),
                 "--etcd" => options.etcd = Some(value()?.into()),

@@ -15,7 +15,7 @@ for flags in "-join $IP:11000" "-cluster $IP:11000" '-discover mdns' -inmem; do
   needs_secret -id b "${b[@]}" $flags b
 done
 exits 1 'cannot read the secret `gone`' conclave -secret gone b
-start b -secure "${b[@]}" -join $IP:11000 -secret a/secret
+start b -secure "${b[@]}" -join https://$IP:11000 -secret a/secret
 ready $IP:11001
 stop b
 CONCLAVE_INSECURE=1 exits 78 '-insecure cannot be used with the secret `b/secret`' conclave b

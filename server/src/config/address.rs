@@ -117,7 +117,7 @@ mod tests {
             "a:70000",
             "::1:80",
             "a b:80",
-            "https://a:80",
+            "ftp://a:80",
         ] {
             assert!(text.parse::<HostPort>().is_err(), "{text}");
         }

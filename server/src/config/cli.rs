@@ -2,7 +2,7 @@
 //! variable and the default. Its key in the configuration file is the flag's name. [`resolve`]
 //! turns them into a [`Config`].
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
@@ -13,6 +13,7 @@ use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{dead_after, duration, host_name, refuse_secret_text, round_trip, size};
 use super::{Config, ConfigError, HistoryOptions, HostPort, LogFormat};
 use crate::raft::RaftOptions;
+use crate::security::SECRET_FILE;
 use crate::storage::IDENTITY_FILE;
 
 /// Distributed key-value and lock store.
@@ -241,7 +242,6 @@ pub(super) fn default_directory(name: &str) -> PathBuf {
 
 /// Validates the flags and builds the configuration.
 pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Config, ConfigError> {
-    check_security(&flags)?;
     let (http, raft) = advertised(&flags, compat_env)?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
@@ -253,6 +253,7 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     }
     let data_dir = flags.data_directory(Some(default_directory(&name)));
     let data_dir = data_dir.filter(|_| !flags.inmem);
+    check_security(&flags, compat_env, data_dir.as_deref())?;
     let (mut join, forming) = forming::resolve(&flags.bootstrap(), compat_env, [&http, &raft])?;
     // Drop this node's own address from -join, so that all nodes can share one list, as in a
     // Compose file.
@@ -299,8 +300,30 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     })
 }
 
-fn check_security(flags: &Flags) -> Result<(), ConfigError> {
+fn check_security(
+    flags: &Flags,
+    compat_env: &CompatEnvironment,
+    data_dir: Option<&Path>,
+) -> Result<(), ConfigError> {
     refuse_secret_text(&flags.secret)?;
+    let has_secret =
+        flags.secret.is_some() || data_dir.is_some_and(|path| path.join(SECRET_FILE).exists());
+    let addresses = [
+        ("-haddr", flags.haddr.as_slice()),
+        ("-join", &flags.join),
+        ("-cluster", &flags.cluster),
+        ("CLUSTER", compat_env.cluster.as_slice()),
+    ];
+    for (flag, texts) in addresses
+        .into_iter()
+        .filter(|_| !has_secret && !flags.secure)
+    {
+        if let Some(url) = texts.iter().find(|text| text.contains("https://")) {
+            return Err(ConfigError::Usage(format!(
+                "{flag}: `{url}` needs TLS, and this node has no secret; add -secret FILE"
+            )));
+        }
+    }
     match (flags.insecure, flags.secure, &flags.secret) {
         (true, true, _) => Err(ConfigError::Both("-insecure", "-secure")),
         (true, _, Some(_)) => Err(ConfigError::Both("-insecure", "-secret")),

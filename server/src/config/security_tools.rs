@@ -73,7 +73,7 @@ pub enum TokenCommand {
     /// Prints a new token. No node has to run.
     #[command(after_help = TOKEN_HELP)]
     Create {
-        /// The name that history and logs show: 1 to 32 of the characters a-z 0-9 . - _
+        /// The name that history and logs show: 1 to 32 characters from a-z 0-9 . - _
         #[arg(value_parser = token_name)]
         name: String,
         /// What the token allows; at most 32 entries.

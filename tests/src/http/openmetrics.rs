@@ -43,6 +43,7 @@ impl MetricsPage {
                 page.take_sample(&family, line);
             }
         }
+        family.assert_complete();
         page.check_histograms();
         page
     }

@@ -43,7 +43,8 @@ pub enum Engine {
 }
 
 impl Engine {
-    /// Returns the harness client, and `curl` if it is installed.
+    /// Returns the harness client, and `curl` if it is installed. The transcripts' commands have no
+    /// token, so only the harness client can run them against secured nodes.
     #[must_use]
     pub fn available() -> Vec<Self> {
         let curl = std::process::Command::new("curl")
@@ -52,7 +53,7 @@ impl Engine {
             .stderr(Stdio::null())
             .status();
         let mut engines = vec![Self::Own];
-        if curl.is_ok_and(|status| status.success()) {
+        if curl.is_ok_and(|status| status.success()) && crate::settings::secret().is_none() {
             engines.push(Self::Curl);
         }
         engines
