@@ -36,9 +36,9 @@ export const FAULTS = [
  * Starts the browser. With CONCLAVE_UI_DIST the pages of every context come from that folder (see
  * `dist.mjs`), except of a `plain` one, in which nothing stands between the browser and the node.
  */
-export async function launch() {
+export async function launch(flags = []) {
   const executablePath = process.env.CONCLAVE_CHROMIUM ?? '/usr/bin/chromium';
-  const args = [...FLAGS, `--host-resolver-rules=MAP ${ELSEWHERE} 127.0.0.1`];
+  const args = [...FLAGS, ...flags, `--host-resolver-rules=MAP ${ELSEWHERE} 127.0.0.1`];
   const browser = await chromium.launch({ executablePath, headless: true, args });
   const folder = process.env.CONCLAVE_UI_DIST;
   const newContext = browser.newContext.bind(browser);

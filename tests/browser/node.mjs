@@ -52,13 +52,13 @@ export async function startNode(id, flags = []) {
 
 /**
  * Returns a node that does not run yet. `ports` are `http`, `raft`, and `listen` when something else
- * has the port `raft`.
+ * has the port `raft`. `raftHost` is the host that the node advertises to its peers.
  */
 export function makeNode(id, ports, flags = []) {
   const binary = process.env.CONCLAVE_BIN;
   if (!binary) throw new Error('CONCLAVE_BIN must name the server binary');
   const directory = mkdtempSync(join(tmpdir(), 'conclave-browser-'));
-  const args = ['-id', id, '-haddr', `localhost:${ports.http}`, '-raddr', `localhost:${ports.raft}`];
+  const args = ['-id', id, '-haddr', `localhost:${ports.http}`, '-raddr', `${ports.raftHost ?? 'localhost'}:${ports.raft}`];
   if (ports.listen) args.push('-rlisten', `localhost:${ports.listen}`);
   args.push(...flags, directory);
   let child;
@@ -86,6 +86,7 @@ export function makeNode(id, ports, flags = []) {
 
   const node = {
     id,
+    directory,
     port: ports.http,
     url: `http://localhost:${ports.http}`,
     /** What it has printed. */

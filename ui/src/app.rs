@@ -5,10 +5,10 @@ use leptos::prelude::{Get, Owner, With, document};
 use web_sys::Element;
 
 use crate::{
-    api::{Claims, Feed, HistorySignal, Live},
-    dom::{View, effect, el},
+    api::{Claims, Feed, HistorySignal, Live, Login},
+    dom::{View, effect, el, spawn_apart},
     pages,
-    parts::{Toasts, bar, lost_claims, status_line},
+    parts::{Toasts, bar, exposed_bar, lost_claims, status_line},
     route::Route,
     shell, stopped,
 };
@@ -21,23 +21,31 @@ pub fn mount() {
     stopped::watch();
     // Fails only if an executor is already set.
     drop(any_spawner::Executor::init_wasm_bindgen());
-    host.set_inner_html("");
-    let owner = Owner::new();
-    owner.with(|| dashboard().mount(&host));
-    pages::fetch_ahead();
-    // Leak the root scope: dropping it would stop all effects of the page.
-    Box::leak(Box::new(owner));
+    spawn_apart(async move {
+        Login::restore().await;
+        host.set_inner_html("");
+        let owner = Owner::new();
+        owner.with(|| dashboard().mount(&host));
+        pages::fetch_ahead();
+        // Leak the root scope: dropping it would stop all effects of the page.
+        Box::leak(Box::new(owner));
+    });
 }
 
 fn dashboard() -> View {
     Route::start();
+    Login::of_tab().follow_other_tabs();
     let live = Live::start();
     Feed::start(live);
     Claims::start(live);
     HistorySignal::start(live);
     let toasts = Toasts::start();
     effect(move || mark_body(live));
-    let bars = el("div").class("bars").child(bar()).child(lost_claims());
+    let bars = el("div")
+        .class("bars")
+        .child(exposed_bar(live))
+        .child(bar())
+        .child(lost_claims());
     View::from(vec![shell::frame(status_line(), bars.into()), toasts])
 }
 

@@ -9,7 +9,6 @@ use leptos::prelude::{
     GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, StoredValue, Update, With,
     WithUntracked, document, provide_context, use_context, window,
 };
-use wasm_bindgen::{JsCast, JsValue};
 
 use super::{
     Live,
@@ -200,16 +199,8 @@ impl Claims {
             }
         });
         for (name, session) in released {
-            let init = js_sys::Object::new();
-            for (name, value) in [
-                ("method", JsValue::from_str("DELETE")),
-                ("keepalive", JsValue::TRUE),
-            ] {
-                // Fails for a frozen object only.
-                drop(js_sys::Reflect::set(&init, &name.into(), &value));
-            }
             // The page cannot wait for the response; the TTL is the fallback.
-            drop(window().fetch_with_str_and_init(&target(&name, &session), init.unchecked_ref()));
+            FetchRequest::new(Method::DELETE, target(&name, &session)).send_while_leaving();
         }
     }
 

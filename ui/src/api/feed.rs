@@ -9,7 +9,7 @@ use leptos::prelude::{
 };
 use web_sys::AbortController;
 
-use super::{Live, http::FetchRequest, stream};
+use super::{Live, Login, http::FetchRequest, stream};
 use crate::{
     dom::{effect, monotonic_ms, spawn_apart},
     model::{
@@ -94,6 +94,7 @@ impl Feed {
 
     /// Backfills the events that were missed while a different filter was active.
     async fn backfill(self, live: Live, interest: Interest, missed: MissedSpan, until: u64) {
+        let interest = Login::of_tab().narrow(interest);
         let mut target = format!("/api/events?values=false&since={}", missed.after);
         for prefix in &interest.prefixes {
             target.push_str("&prefix=");

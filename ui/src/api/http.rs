@@ -1,18 +1,42 @@
-//! Requests to a node: the serving one, or another member by its address.
+//! Requests to a node: the serving one, or another member by its address. Only this module
+//! sends the token.
 
 use std::pin::Pin;
 
 use conclave_shared::Problem;
 use gloo_net::http::{Headers, Method, RequestBuilder, Response};
+use leptos::prelude::{GetUntracked, window};
 use serde::de::DeserializeOwned;
-use wasm_bindgen::JsValue;
+use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{AbortController, AbortSignal};
 
-use crate::model::failure::ApiError;
+use super::Login;
+use crate::model::{
+    access::{BrowserToken, is_private},
+    failure::ApiError,
+};
 
 /// Default request timeout. A node completes or fails a write within one election timeout plus one
 /// lease.
 const TIMEOUT_MS: u32 = 10_000;
+
+/// HTTP status of a request without a valid token.
+pub(super) const UNAUTHORIZED: u16 = 401;
+
+/// The scheme, host and port of the serving node.
+pub(crate) fn page_origin() -> String {
+    window().location().origin().unwrap_or_default()
+}
+
+pub(crate) fn is_https() -> bool {
+    page_origin().starts_with("https:")
+}
+
+/// The origin of the member at this HTTP address, with the page's scheme.
+pub(crate) fn member_origin(address: &str) -> String {
+    let scheme = if is_https() { "https" } else { "http" };
+    format!("{scheme}://{address}")
+}
 
 /// A pending response. Boxed to keep the callers' futures small.
 pub(crate) type PendingReply = Pin<Box<dyn Future<Output = Result<HttpReply, ApiError>>>>;
@@ -21,6 +45,11 @@ pub(crate) type PendingReply = Pin<Box<dyn Future<Output = Result<HttpReply, Api
 pub(crate) struct FetchRequest {
     method: Method,
     url: String,
+    /// The origin of another member; `None` for the serving node.
+    member: Option<String>,
+    token: Option<String>,
+    /// The request tests a token, and its caller handles a refusal.
+    is_trial: bool,
     headers: Vec<(&'static str, String)>,
     body: Option<JsValue>,
     timeout_ms: u32,
@@ -33,6 +62,12 @@ impl FetchRequest {
         Self {
             method,
             url: target.into(),
+            member: None,
+            token: Login::of_tab()
+                .token
+                .get_untracked()
+                .map(|token| token.text),
+            is_trial: false,
             headers: Vec::new(),
             body: None,
             timeout_ms: TIMEOUT_MS,
@@ -47,8 +82,41 @@ impl FetchRequest {
 
     /// Targets the member at this HTTP address. Other members accept only reads from this page.
     pub(crate) fn at(mut self, address: &str) -> Self {
-        self.url = format!("http://{address}{}", self.url);
+        let origin = member_origin(address);
+        self.url.insert_str(0, &origin);
+        self.member = Some(origin);
         self
+    }
+
+    /// Sends this token instead of the tab's, even while the log-in screen is shown.
+    pub(super) fn trying(mut self, token: Option<&BrowserToken>) -> Self {
+        self.token = token.map(|token| token.text.clone());
+        self.is_trial = true;
+        self
+    }
+
+    /// The `Authorization` header, unless the network could read it.
+    fn authorization(&self) -> Option<String> {
+        let token = self.token.as_ref()?;
+        let origin = self.member.clone().unwrap_or_else(page_origin);
+        is_private(&origin).then(|| format!("Bearer {token}"))
+    }
+
+    /// Sends only the method, URL and token, in a request that outlives the page.
+    pub(super) fn send_while_leaving(self) {
+        let (init, headers) = (js_sys::Object::new(), Headers::new());
+        if let Some(value) = self.authorization() {
+            headers.set("authorization", &value);
+        }
+        for (name, value) in [
+            ("method", JsValue::from_str(self.method.as_str())),
+            ("headers", headers.into_raw().into()),
+            ("keepalive", JsValue::TRUE),
+        ] {
+            // Fails for a frozen object only.
+            drop(js_sys::Reflect::set(&init, &name.into(), &value));
+        }
+        drop(window().fetch_with_str_and_init(&self.url, init.unchecked_ref()));
     }
 
     pub(crate) fn header(mut self, name: &'static str, value: impl Into<String>) -> Self {
@@ -101,6 +169,11 @@ impl FetchRequest {
     }
 
     async fn exchange_now(self) -> Result<HttpReply, ApiError> {
+        if !self.is_trial && Login::of_tab().is_needed() {
+            return Err(ApiError::NotAllowed(
+                "Not sent: you were logged out.".to_owned(),
+            ));
+        }
         let timeout_ms = self.timeout_ms;
         let clock = AbortSignal::timeout_with_u32(timeout_ms);
         let signal = match &self.abort {
@@ -135,17 +208,24 @@ impl FetchRequest {
     }
 
     /// Sends the request and returns once the headers arrive, so that the body can be streamed.
-    pub(crate) async fn start(self, signal: &AbortSignal) -> Result<Response, gloo_net::Error> {
+    pub(crate) async fn start(mut self, signal: &AbortSignal) -> Result<Response, gloo_net::Error> {
+        if let Some(value) = self.authorization() {
+            self.headers.push(("authorization", value));
+        }
         let mut builder = RequestBuilder::new(&self.url)
             .method(self.method)
             .abort_signal(Some(signal));
         for (name, value) in &self.headers {
             builder = builder.header(name, value);
         }
-        match self.body {
+        let response = match self.body {
             Some(body) => builder.body(body)?.send().await,
             None => builder.send().await,
+        }?;
+        if response.status() == UNAUTHORIZED && self.member.is_none() && !self.is_trial {
+            Login::of_tab().recheck();
         }
+        Ok(response)
     }
 }
 

@@ -1,7 +1,9 @@
 //! Key listing requests.
 
-use super::http::FetchRequest;
-use crate::model::{address::escape, failure::ApiError, keys::tree::PageRequest};
+use super::{Login, http::FetchRequest};
+use crate::model::{
+    access::ListedNames, address::escape, failure::ApiError, keys::tree::PageRequest,
+};
 use conclave_shared::KeyPage;
 
 /// Size of a folder's first page: fills any viewport and loads quickly.
@@ -12,6 +14,7 @@ const ENTRIES: usize = 1_000;
 /// Reads one page of a folder from the serving node's local state. That state is consistent with
 /// the node's event stream and needs no leader.
 pub(crate) async fn page(page_request: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
+    Login::of_tab().check_listing(ListedNames::Keys, &page_request.level)?;
     let limit = if page_request.is_first {
         FIRST_ENTRIES
     } else {
@@ -37,6 +40,7 @@ pub(crate) async fn first(
     delimiter: &str,
     limit: usize,
 ) -> Result<KeyPage, ApiError> {
+    Login::of_tab().check_listing(ListedNames::Keys, prefix)?;
     FetchRequest::get(format!(
         "/api/keys?stale&keys=true&count=true&prefix={}&delimiter={}&limit={limit}",
         escape(prefix),

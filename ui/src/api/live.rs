@@ -2,16 +2,20 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
-use conclave_shared::{ClusterStatus, NodeStatus, api::events::LeaderChange};
+use conclave_shared::{
+    ClusterStatus, NodeStatus,
+    api::{access::SecurityMode, events::LeaderChange},
+};
 use leptos::prelude::{
-    GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, StoredValue, With, WithUntracked,
-    document, on_cleanup, provide_context, request_animation_frame, untrack, use_context, window,
+    GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, StoredValue, Track, With,
+    WithUntracked, document, on_cleanup, provide_context, request_animation_frame, untrack,
+    use_context, window,
 };
 use web_sys::{AbortController, Event};
 
-use super::{http::FetchRequest, stream};
+use super::{Login, http::FetchRequest, stream};
 use crate::{
-    dom::{PageScope, every, listen, monotonic_ms, pause, spawn_apart},
+    dom::{PageScope, effect, every, listen, monotonic_ms, pause, spawn_apart},
     model::{
         connection::StreamStatus,
         live::{
@@ -71,6 +75,21 @@ struct LiveInner {
     interests: BTreeMap<u64, Interest>,
 }
 
+impl LiveInner {
+    /// Subscribes to as much of the current filter as the token allows. Returns the whole filter.
+    fn subscribe(&mut self) -> Interest {
+        let interest = self
+            .interests
+            .values()
+            .next_back()
+            .cloned()
+            .unwrap_or_default();
+        self.resume
+            .want(monotonic_ms(), Login::of_tab().narrow(interest.clone()));
+        interest
+    }
+}
+
 impl Live {
     /// Connects to the serving node; called once, by the shell.
     pub(crate) fn start() -> Self {
@@ -101,10 +120,8 @@ impl Live {
         };
         provide_context(live);
         live.follow_the_browser();
-        // The first screen sets its event filter before the stream opens, which avoids a reconnect.
-        live.reconsider();
+        effect(move || live.connect_with_token());
         every(TICK_MS, move || live.tick());
-        spawn_apart(live.fetch_status());
         live
     }
 
@@ -171,6 +188,18 @@ impl Live {
 
     fn with_inner<T>(self, use_it: impl FnOnce(&mut LiveInner) -> T) -> T {
         use_it(&mut self.inner.get_value().borrow_mut())
+    }
+
+    /// Connects at the start, and again whenever the token changes.
+    fn connect_with_token(self) {
+        Login::of_tab().token.track();
+        self.with_inner(|inner| {
+            inner.subscribe();
+            inner.resume.retry(monotonic_ms());
+        });
+        // The screen sets its event filter before the stream opens, which avoids a reconnect.
+        self.reconsider();
+        spawn_apart(self.fetch_status());
     }
 
     /// Fetches the status once, so the page need not wait for the first heartbeat.
@@ -267,9 +296,7 @@ impl Live {
         spawn_apart(async move {
             pause(0).await;
             let updated = self.with_inner(|inner| {
-                let interest = inner.interests.values().next_back().cloned();
-                let interest = interest.unwrap_or_default();
-                inner.resume.want(monotonic_ms(), interest.clone());
+                let interest = inner.subscribe();
                 (interest, inner.resume.cursor().unwrap_or(0))
             });
             self.subscription.set(updated);
@@ -298,6 +325,13 @@ impl Live {
     }
 
     fn set_status(self, status: NodeStatus) {
+        let token = Login::of_tab().token;
+        if matches!(status.security, None | Some(SecurityMode::Open))
+            && token.with_untracked(Option::is_some)
+        {
+            // The node was restarted without its secret.
+            token.set(None);
+        }
         let clock = as_f64(status.now_ms);
         let offset = clock - monotonic_ms();
         self.with_inner(|inner| {

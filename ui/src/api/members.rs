@@ -154,6 +154,10 @@ fn to(request: FetchRequest, address: Option<&str>) -> FetchRequest {
 fn silence(failure: &ApiError) -> String {
     match failure {
         ApiError::TimedOut(_) => "No response in 2 s".to_owned(),
+        ApiError::Refused { status: 401, .. } => "Token refused".to_owned(),
+        _ if failure.code() == Some(conclave_shared::ErrorCode::TlsRequired) => {
+            "Needs HTTPS".to_owned()
+        }
         ApiError::Refused { status, .. } => format!("HTTP {status}"),
         ApiError::Malformed(_) => "Invalid response".to_owned(),
         _ => "Unreachable".to_owned(),

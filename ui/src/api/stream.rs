@@ -6,7 +6,10 @@ use gloo_net::http::Response;
 use wasm_bindgen::JsCast;
 use web_sys::{AbortSignal, ReadableStreamDefaultReader};
 
-use super::{Live, http::FetchRequest};
+use super::{
+    Live, Login,
+    http::{FetchRequest, UNAUTHORIZED},
+};
 use crate::model::live::{
     resume::Hangup,
     sse::{SseMessage, SseParser},
@@ -14,9 +17,13 @@ use crate::model::live::{
 
 /// HTTP status returned for a resume point that is too old.
 pub(super) const GONE: u16 = 410;
+const FORBIDDEN: u16 = 403;
 
 /// Opens the stream at `target` and reads until the stream ends or is aborted.
 pub(crate) async fn listen(live: Live, number: u64, target: String, signal: AbortSignal) {
+    if Login::of_tab().is_needed() {
+        return live.ended(number, Hangup::Refused(UNAUTHORIZED));
+    }
     let request = FetchRequest::get(target).header("accept", "text/event-stream");
     let end = match request.start(&signal).await {
         Ok(response) if is_stream(&response) => {
@@ -31,6 +38,11 @@ pub(crate) async fn listen(live: Live, number: u64, target: String, signal: Abor
             let body = response.binary().await.unwrap_or_default();
             let problem = serde_json::from_slice::<Problem>(&body);
             Hangup::Gone(problem.ok().and_then(|problem| problem.oldest))
+        }
+        Ok(response) if response.status() == FORBIDDEN => {
+            // The node may have been secured since this page was loaded over plain HTTP.
+            Login::of_tab().recheck();
+            Hangup::Refused(FORBIDDEN)
         }
         Ok(response) => Hangup::Refused(response.status()),
         Err(_) => Hangup::Broken,

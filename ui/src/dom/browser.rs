@@ -163,6 +163,13 @@ pub(crate) fn store(name: &str, value: &str) {
     }
 }
 
+/// Deletes a value from local storage.
+pub(crate) fn forget(name: &str) {
+    if let Ok(Some(storage)) = window().local_storage() {
+        drop(storage.remove_item(name));
+    }
+}
+
 /// Copies text to the clipboard, even over plain HTTP, where the Clipboard API is unavailable.
 /// Returns false if the browser refuses.
 pub(crate) fn copy(text: &str) -> bool {
@@ -176,7 +183,11 @@ pub(crate) fn copy(text: &str) -> bool {
     let Some(body) = document().body() else {
         return false;
     };
-    drop(body.append_child(&area));
+    // Nothing outside a modal dialog can be selected.
+    let dialog = focused
+        .as_ref()
+        .and_then(|element| element.closest("dialog").ok()?);
+    drop(dialog.unwrap_or_else(|| body.into()).append_child(&area));
     area.select();
     let document: web_sys::HtmlDocument = document().unchecked_into();
     let is_copied = document.exec_command("copy").unwrap_or(false);

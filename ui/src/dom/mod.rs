@@ -26,7 +26,7 @@ use wasm_bindgen::{JsCast, JsValue, closure::Closure};
 use web_sys::{Element, Event, HtmlElement, Node};
 
 pub(crate) use browser::{
-    after, all, checked, chosen_file, copy, download, every, focus, key_of, listen_here,
+    after, all, checked, chosen_file, copy, download, every, focus, forget, key_of, listen_here,
     monotonic_ms, now_ms, pause, store, stored, target_value, width_of,
 };
 pub(crate) use list::each;

@@ -25,6 +25,8 @@ pub enum ApiError {
     Unknown(String),
     /// A part of the dashboard itself could not be loaded from the node.
     NotLoaded,
+    /// The request was not sent, because the tab has no token that allows it. Holds the message.
+    NotAllowed(String),
 }
 
 impl ApiError {
@@ -59,7 +61,7 @@ impl ApiError {
             Self::Unreachable(_) | Self::TimedOut(_) | Self::Malformed(_) | Self::Unknown(_) => {
                 true
             }
-            Self::Withdrawn | Self::NotLoaded => false,
+            Self::Withdrawn | Self::NotLoaded | Self::NotAllowed(_) => false,
         }
     }
 
@@ -99,6 +101,7 @@ impl ApiError {
                 Some(problem) => refusal(problem),
                 None => format!("The node returned HTTP {status}: {}", first_line(body)),
             },
+            Self::NotAllowed(message) => message.clone(),
             Self::Unreachable(why) => format!("The node is unreachable ({why})."),
             Self::TimedOut(ms) => format!("No response within {} s.", f64::from(*ms) / 1_000.0),
             Self::Malformed(why) => format!("Invalid response from the node: {why}"),
@@ -153,6 +156,9 @@ const fn is_of_any_request(code: ErrorCode) -> bool {
 /// Explains an error code; `None` if the node's own message is sufficient.
 const fn meaning(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
+        ErrorCode::Unauthenticated => "Token refused",
+        ErrorCode::Forbidden => "Not allowed",
+        ErrorCode::TlsRequired => "HTTPS is required",
         ErrorCode::CrossSite => "Cross-site writes are refused",
         ErrorCode::ReadOnly => "This node is read-only (write to another node)",
         ErrorCode::PreconditionFailed => "Conflict with another write",

@@ -1,5 +1,6 @@
 //! Pure logic of the pages.
 
+pub mod access;
 pub mod address;
 pub mod connection;
 pub mod events;

@@ -1,5 +1,6 @@
 //! The screens. Overview is in the main wasm file; the others are loaded lazily.
 
+mod access;
 mod events;
 mod keys;
 mod lab;
@@ -15,8 +16,8 @@ pub(crate) use later::fetch_ahead;
 
 /// Shows a screen.
 pub(crate) fn show(screen: Screen) -> View {
-    match screen {
+    access::guard(screen, |screen| match screen {
         Screen::Overview => overview::page(),
         other => later::show(other),
-    }
+    })
 }

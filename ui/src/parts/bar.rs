@@ -12,9 +12,13 @@ use leptos::prelude::{
     use_context, window,
 };
 
+use super::certificate_hint;
 use crate::model::order::sort;
 use crate::{
-    api::{Live, http::FetchRequest},
+    api::{
+        Live,
+        http::{FetchRequest, member_origin},
+    },
     dom::{View, button, each, effect, el, icon, monotonic_ms, pause, spawn_apart, when},
     model::{
         connection::StreamStatus,
@@ -227,7 +231,7 @@ impl BarState {
             let is_reached = move || probe.with(|probe| probe.status.is_some());
             let address = move || {
                 let page = self.route.address().href();
-                probe.with(|probe| format!("http://{}{page}", probe.http))
+                probe.with(|probe| format!("{}{page}", member_origin(&probe.http)))
             };
             let link = el("a")
                 .testid("bar-node")
@@ -244,11 +248,19 @@ impl BarState {
             )
         };
         let probes = self.probes;
+        let unreachable = move || {
+            let silent = probes
+                .get()
+                .into_iter()
+                .filter(|probe| probe.status.is_none());
+            silent.map(|probe| (probe.node, probe.http)).collect()
+        };
         el("div")
             .class("bar-nodes")
             .shown_if(move || probes.with(|probes| !probes.is_empty()))
             .child(el("span").class("quiet").text("From your browser:"))
             .child(el("ul").child(each(move || probes.get(), |probe| probe.node.clone(), row)))
+            .child(certificate_hint(Box::new(unreachable)))
             .into()
     }
 

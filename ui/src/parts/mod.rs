@@ -8,6 +8,7 @@ mod dialog;
 mod diff;
 mod mark;
 mod problem;
+mod security;
 mod spark;
 mod status_line;
 mod toast;
@@ -20,9 +21,10 @@ pub(crate) use dialog::dialog;
 pub(crate) use diff::{diff, pieces};
 pub(crate) use mark::mark;
 pub(crate) use problem::problem;
+pub(crate) use security::{certificate_hint, exposed_bar};
 pub(crate) use spark::spark;
 pub(crate) use status_line::status_line;
-pub(crate) use toast::{Toasts, toast};
+pub(crate) use toast::{Toasts, toast, toast_with_link};
 
 use crate::dom::{El, el};
 

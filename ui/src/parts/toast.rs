@@ -1,8 +1,12 @@
 //! Toasts: short-lived messages with the result of an action.
 
-use leptos::prelude::{Get, RwSignal, Update, provide_context, use_context};
+use leptos::prelude::{Get, GetUntracked, RwSignal, Update, provide_context, use_context};
 
-use crate::dom::{View, button, each, el, pause, spawn_apart};
+use crate::{
+    dom::{View, button, each, el, pause, spawn_apart},
+    model::address::Address,
+    route::link,
+};
 
 /// How long a toast is shown, milliseconds.
 const SHOWN_MS: u32 = 6_000;
@@ -13,6 +17,8 @@ const MOST: usize = 4;
 struct Toast {
     number: u64,
     text: String,
+    /// The label and target of a link after the text.
+    link: Option<(&'static str, Address)>,
 }
 
 /// The last toast number used, and the visible toasts.
@@ -30,6 +36,12 @@ impl Toasts {
                 .class("toast")
                 .testid("toast")
                 .child(el("span").text_of(move || toast.get().text))
+                .children(
+                    toast
+                        .get_untracked()
+                        .link
+                        .map(|(label, to)| link(move || to.clone()).text(label)),
+                )
                 .child(button("Close").class("quiet-button").on_click(close))
         };
         let items = move || toasts.0.get().1;
@@ -48,6 +60,15 @@ impl Toasts {
 
 /// Shows the result of an action as a toast.
 pub(crate) fn toast(text: impl Into<String>) {
+    show(text.into(), None);
+}
+
+/// Shows a toast with a link to the result.
+pub(crate) fn toast_with_link(text: String, label: &'static str, to: Address) {
+    show(text, Some((label, to)));
+}
+
+fn show(text: String, link: Option<(&'static str, Address)>) {
     let Some(toasts) = use_context::<Toasts>() else {
         return;
     };
@@ -57,7 +78,8 @@ pub(crate) fn toast(text: impl Into<String>) {
         given = *next;
         all.push(Toast {
             number: given,
-            text: text.into(),
+            text,
+            link,
         });
         let surplus = all.len().saturating_sub(MOST);
         all.drain(..surplus);

@@ -3,6 +3,7 @@
 mod commands;
 mod keyboard;
 mod layers;
+mod login;
 mod palette;
 mod rail;
 mod shortcuts;
@@ -57,6 +58,7 @@ pub(crate) fn frame(status: View, bar: View) -> View {
             .into(),
         palette::palette(layers),
         shortcuts::list(layers),
+        login::screen(),
     ])
 }
 

@@ -9,8 +9,12 @@ use super::{
     theme::Theme,
 };
 use crate::{
-    dom::{El, View, el, focus, icon, key_of, svg},
-    model::address::{Address, Screen},
+    api::Login,
+    dom::{El, View, el, focus, icon, key_of, svg, switch},
+    model::{
+        access::BrowserToken,
+        address::{Address, Screen},
+    },
     route::{Route, link},
 };
 
@@ -120,6 +124,26 @@ fn tools(layers: Overlays) -> El {
                 .on_click(move || layers.open_shortcuts()),
         )
         .child(choice)
+        .child(log_out())
+}
+
+/// The "Log out" button with the token's name, on a secured node.
+fn log_out() -> View {
+    let login = Login::of_tab();
+    switch(
+        move || login.name(),
+        move |name| {
+            let Some(name) = name else {
+                return View::none();
+            };
+            item(el("button").attr("type", "button"), "person")
+                .testid("log-out")
+                .attr_of("title", move || login.read(BrowserToken::summary))
+                .child(word(&format!("Log out ({name})")).class("rail-word token-name"))
+                .on_click(move || login.log_out())
+                .into()
+        },
+    )
 }
 
 /// A navigation item; `picture` names its icon, if any.

@@ -155,15 +155,19 @@ fn is_transient(failure: &ApiError) -> bool {
 /// Returns whether the node refused the request before it reached the log, regardless of its
 /// content.
 fn is_before_the_log(failure: &ApiError) -> bool {
-    matches!(
-        failure.code(),
-        Some(
-            ErrorCode::DiskFull
-                | ErrorCode::NodeRemoved
-                | ErrorCode::ReadOnly
-                | ErrorCode::BodyTimeout
+    matches!(failure, ApiError::NotAllowed(_))
+        || matches!(
+            failure.code(),
+            Some(
+                ErrorCode::DiskFull
+                    | ErrorCode::NodeRemoved
+                    | ErrorCode::ReadOnly
+                    | ErrorCode::BodyTimeout
+                    | ErrorCode::Unauthenticated
+                    | ErrorCode::Forbidden
+                    | ErrorCode::TlsRequired
+            )
         )
-    )
 }
 
 #[cfg(test)]

@@ -37,9 +37,9 @@ pub fn lost(name: &str, lost: &LostClaim) -> (String, String) {
 
 /// Writes a command that changes a key only while the lock is held under this token.
 #[must_use]
-pub fn command(origin: &str, lock: &str, token: u64) -> String {
+pub fn command(curl: &str, origin: &str, lock: &str, token: u64) -> String {
     format!(
-        "curl -X PUT {origin}/api/keys/your-key \\\n  -H 'Conclave-Lock: {};token={token}' \\\n  \
+        "{curl} -X PUT {origin}/api/keys/your-key \\\n  -H 'Conclave-Lock: {};token={token}' \\\n  \
          --data-binary 'your value'",
         escape(lock)
     )
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_command_is_safe_in_a_shell_whatever_the_lock_is_called() {
-        let command = command("http://h:1", "it's; rm -rf /\n", 7);
+        let command = command("curl", "http://h:1", "it's; rm -rf /\n", 7);
         assert!(command.contains("Conclave-Lock: it%27s%3B%20rm%20-rf%20%2F%0A;token=7'"));
     }
 }

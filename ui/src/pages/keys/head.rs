@@ -1,11 +1,12 @@
 //! The key list's header, search field and empty state.
 
+use conclave_shared::api::access::Permission;
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, untrack};
 use web_sys::Element;
 
 use super::state::{Keys, scope};
 use crate::{
-    api::Live,
+    api::{Live, Login},
     dom::{El, View, after, button, effect, el, icon, key_of, switch, target_value},
     model::{
         keys::{erase::counted, tree::Tree},
@@ -184,6 +185,9 @@ fn sentence(keys: Keys) -> El {
 
 /// Describes the loading progress of the open folders.
 fn loaded(tree: &Tree) -> String {
+    if !Login::of_tab().allows(Permission::Read(tree.root())) {
+        return "not allowed with this token".to_owned();
+    }
     let Some(count) = tree.top().and_then(|top| top.count()) else {
         return "loading keys".to_owned();
     };

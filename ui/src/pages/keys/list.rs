@@ -272,7 +272,8 @@ fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> S
         None => "Loading keys".to_owned(),
     };
     match failure {
-        Some(why) => format!("{loaded}. {why} Retrying…"),
+        Some(why) if of.is_none() => why.to_owned(),
+        Some(why) => format!("{loaded}. {why}"),
         None if is_held => format!("{loaded}. Load more"),
         None => loaded,
     }

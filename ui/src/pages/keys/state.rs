@@ -6,14 +6,15 @@ mod viewport;
 use std::{cell::RefCell, rc::Rc};
 
 use leptos::prelude::{
-    Get, GetUntracked, GetValue, LocalStorage, Memo, Owner, RwSignal, Set, StoredValue,
+    Get, GetUntracked, GetValue, LocalStorage, Memo, Owner, RwSignal, Set, StoredValue, Track,
 };
 use web_sys::HtmlElement;
 
 use crate::{
-    api::{self, Live},
+    api::{self, Live, Login},
     dom::{after, effect, every, monotonic_ms, pause, spawn},
     model::{
+        access::ListedNames,
         address::Address,
         keys::{
             KeyUpdate,
@@ -87,9 +88,11 @@ pub(super) struct Keys {
     pub(super) erasing: RwSignal<Option<String>>,
 }
 
-/// Returns the URL's prefix and delimiter; the delimiter is empty for a flat list.
+/// Returns the URL's prefix, completed to one that the token allows, and its delimiter, which is
+/// empty for a flat list.
 pub(super) fn scope(address: &Address) -> (String, String) {
-    let prefix = address.get("prefix").unwrap_or_default().to_owned();
+    let prefix =
+        Login::of_tab().listed_prefix(ListedNames::Keys, address.get("prefix"), address.get("key"));
     let delimiter = if address.get("view") == Some("flat") {
         ""
     } else {
@@ -134,6 +137,10 @@ impl Keys {
         live.on_news(move |news| keys.apply_events(news));
         effect(move || keys.list_anew(&route.address()));
         effect(move || keys.reveal(keys.selected.get()));
+        effect(move || {
+            Login::of_tab().token.track();
+            keys.change(|inner| inner.tree.retry());
+        });
         every(500, move || keys.fade());
         keys
     }
@@ -182,8 +189,14 @@ impl Keys {
                 self.change(|inner| inner.tree.put_page(&request.level, request.number, page));
             }
             Err(why) => {
-                let why = why.sentence();
+                let is_final = Login::of_tab()
+                    .check_listing(ListedNames::Keys, &request.level)
+                    .is_err();
+                let why = why.sentence() + if is_final { "" } else { " Retrying…" };
                 self.change(|inner| inner.tree.fail(&request.level, request.number, why));
+                if is_final {
+                    return;
+                }
                 pause(RETRY_MS).await;
                 self.change(|inner| inner.tree.retry());
             }

@@ -4,7 +4,7 @@
 mod grid;
 mod run;
 
-use conclave_shared::ReadLevel;
+use conclave_shared::{ReadLevel, api::access::Permission};
 use leptos::prelude::{
     Get, GetUntracked, Memo, Owner, RwSignal, Set, Update, With, WithUntracked, untrack,
 };
@@ -12,14 +12,15 @@ use web_sys::AbortController;
 
 use crate::model::order::sort;
 use crate::{
-    api::{HistorySignal, Live, replicas::Replica, write::ApiWrite},
+    api::{HistorySignal, Live, Login, replicas::Replica, write::ApiWrite},
     dom::{El, LocalTask, View, all, button, effect, el, icon, spawn, target_value, when, within},
     model::{
+        access::ListedNames,
         address::{Address, Screen},
         lab::{Cell, MemberReads, PROBE_KEY, next_counter, verdict},
         text::grouped,
     },
-    parts::{age_of, title, writing_button},
+    parts::{age_of, certificate_hint, title, writing_button},
     route::{Route, link},
 };
 
@@ -74,6 +75,24 @@ impl Lab {
             sort(&mut members, Ord::cmp);
             members.dedup_by(|one, other| one.0 == other.0);
             members
+        })
+    }
+
+    /// The names and addresses of the other members that did not respond.
+    fn unreachable(self) -> Vec<(String, String)> {
+        let is_silent = |line: &&MemberReads| {
+            !line.http.is_empty()
+                && matches!(
+                    line.cells[level_index(ReadLevel::Stale)],
+                    Cell::OutOfReach { .. }
+                )
+        };
+        self.lines.with(|lines| {
+            lines
+                .iter()
+                .filter(is_silent)
+                .map(|line| (line.node.clone(), line.http.clone()))
+                .collect()
         })
     }
 
@@ -220,7 +239,12 @@ pub(crate) fn page() -> View {
         ))
         .child(tools(lab))
         .child(when(has_key, move || {
-            View::from(vec![outcome(lab).into(), grid::grid(lab), run::strips(lab)])
+            View::from(vec![
+                outcome(lab).into(),
+                grid::grid(lab),
+                certificate_hint(Box::new(move || lab.unreachable())),
+                run::strips(lab),
+            ])
         }))
         .child(when(
             move || !has_key(),
@@ -234,10 +258,10 @@ pub(crate) fn page() -> View {
                          the read was served.",
                     ))
                     .child(
-                        link(|| Address::of(Screen::Lab).with("key", Some(PROBE_KEY)))
+                        link(|| Address::of(Screen::Lab).with("key", Some(&probe_key())))
                             .class("button primary")
                             .testid("lab-begin")
-                            .text("Use the key lab/probe"),
+                            .text_of(|| format!("Use the key {}", probe_key())),
                     )
                     .into()
             },
@@ -367,4 +391,19 @@ fn of_line<T: Default>(lab: Lab, node: &str, of: impl FnOnce(&MemberReads) -> T)
 /// Returns all members' results, untracked.
 fn lines_now(lab: Lab) -> Vec<MemberReads> {
     lab.lines.with_untracked(Clone::clone)
+}
+
+/// The suggested key, under a prefix that the token may write, or at least read.
+fn probe_key() -> String {
+    let login = Login::of_tab();
+    let prefixes = login
+        .read(|token| token.prefixes(ListedNames::Keys))
+        .unwrap_or_default();
+    let writable = prefixes
+        .iter()
+        .find(|prefix| login.allows(Permission::Write(prefix)));
+    match writable.or(prefixes.first()) {
+        Some(prefix) if !PROBE_KEY.starts_with(prefix.as_str()) => format!("{prefix}{PROBE_KEY}"),
+        _ => PROBE_KEY.to_owned(),
+    }
 }

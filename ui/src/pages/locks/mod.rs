@@ -14,9 +14,14 @@ use leptos::prelude::{
 };
 
 use crate::{
-    api::{Claims, Live, http::FetchRequest},
+    api::{Claims, Live, Login, http::FetchRequest},
     dom::{View, effect, el, every, pause, spawn, switch, target_value},
-    model::{address::escape, locks::list::LockTable, news::LiveEvent},
+    model::{
+        access::{BrowserToken, ListedNames},
+        address::escape,
+        locks::list::LockTable,
+        news::{Interest, LiveEvent},
+    },
     parts::title,
     route::Route,
 };
@@ -52,7 +57,15 @@ pub(crate) fn page() -> View {
         failure: RwSignal::new(None),
         now: RwSignal::new(Claims::from_context().clock()),
         selected: route.query("lock"),
-        prefix: route.query("prefix"),
+        prefix: Memo::new(move |_| {
+            let address = route.address();
+            let prefix = Login::of_tab().listed_prefix(
+                ListedNames::Locks,
+                address.get("prefix"),
+                address.get("lock"),
+            );
+            Some(prefix).filter(|prefix| !prefix.is_empty())
+        }),
         force: RwSignal::new(None),
         beside: RwSignal::new(None),
     };
@@ -113,6 +126,14 @@ impl LocksScreen {
     fn follow(self) {
         let live = Live::from_context();
         let claims = Claims::from_context();
+        effect(move || {
+            if Login::of_tab().read(BrowserToken::has_separate_locks) == Some(true) {
+                live.want(Interest {
+                    prefixes: Vec::new(),
+                    types: vec!["lock".to_owned()],
+                });
+            }
+        });
         every(500, move || self.now.set(claims.clock()));
         every(READ_MS, move || {
             if !document().hidden() {
@@ -145,6 +166,9 @@ impl LocksScreen {
 
     async fn read(self) {
         let prefix = self.prefix.get_untracked().unwrap_or_default();
+        if let Err(why) = Login::of_tab().check_listing(ListedNames::Locks, &prefix) {
+            return self.failure.set(Some(why.sentence()));
+        }
         let target = format!(
             "/api/locks?level=stale&limit={MOST}&prefix={}",
             escape(&prefix)
@@ -172,6 +196,9 @@ impl LocksScreen {
         let Some(name) = name else {
             return self.beside.set(None);
         };
+        if let Err(why) = Login::of_tab().check_listing(ListedNames::Locks, &name) {
+            return self.failure.set(Some(why.sentence()));
+        }
         let target = format!("/api/locks?level=stale&name={}", escape(&name));
         let read = FetchRequest::get(target).header("accept", "application/json");
         if let Ok(lock) = read.timeout(3_000).json::<LockInfo>().await {

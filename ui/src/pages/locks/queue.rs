@@ -5,6 +5,7 @@ use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With, window};
 
 use super::LocksScreen;
 use crate::{
+    api::Login,
     dom::{El, View, button, copy, each, effect, el, icon, switch},
     model::{
         address::{Address, Screen},
@@ -178,7 +179,7 @@ fn how_to(name: String, lock: Memo<Option<LockInfo>>) -> El {
     let origin = window().location().origin().unwrap_or_default();
     let text = Memo::new(move |_| {
         let token = lock.with(|lock| lock.as_ref().and_then(|lock| lock.token));
-        words::command(&origin, &name, token.unwrap_or(0))
+        words::command(Login::of_tab().curl(), &origin, &name, token.unwrap_or(0))
     });
     let is_held = move || lock.with(|lock| lock.as_ref().is_some_and(|l| l.token.is_some()));
     el("div")

@@ -5,8 +5,10 @@ use leptos::prelude::{Get, RwSignal, With};
 
 use super::LocksScreen;
 use crate::{
+    api::Login,
     dom::{El, View, each, el, icon, switch},
     model::{
+        access::ListedNames,
         address::{Address, Screen},
         text::{age, grouped},
     },
@@ -68,12 +70,21 @@ fn none(page: LocksScreen) -> View {
     };
     el("div")
         .class("empty")
+        .shown_if(move || {
+            let prefix = page.prefix.get().unwrap_or_default();
+            Login::of_tab().read(|token| token.may_list(ListedNames::Locks, &prefix)) != Some(false)
+        })
         .child(icon("unlock"))
         .child(el("p").text_of(text))
         .into()
 }
 
 fn note(page: LocksScreen) -> String {
+    let prefix = page.prefix.get().unwrap_or_default();
+    let why = page.failure.get();
+    if let Err(why) = Login::of_tab().check_listing(ListedNames::Locks, &prefix) {
+        return why.sentence();
+    }
     let now = page.now.get();
     page.locks.with(|locks| {
         let old = locks.passed(now);
@@ -82,7 +93,6 @@ fn note(page: LocksScreen) -> String {
         } else {
             ""
         };
-        let why = page.failure.get();
         match why {
             Some(why) => format!("{cut}Updated {} ago. {why}", age(old)),
             None => cut.to_owned(),

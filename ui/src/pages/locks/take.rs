@@ -4,7 +4,7 @@ use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked};
 
 use super::LocksScreen;
 use crate::{
-    api::Claims,
+    api::{Claims, Login},
     dom::{El, effect, el, store, stored, target_value},
     model::locks::hold::TabClaim,
     parts::writing_button,
@@ -118,11 +118,15 @@ fn reason(name: &str, all: &[TabClaim]) -> Option<String> {
 
 /// Builds the owner name that other clients see, truncated to 256 bytes.
 fn owner(who: &str) -> String {
+    // The same form as the client label that a secured node records for writes.
+    let label = Login::of_tab()
+        .name()
+        .map_or_else(|| "dashboard".to_owned(), |name| name + "/dashboard");
     let who = who.trim();
     if who.is_empty() {
-        return "dashboard".to_owned();
+        return label;
     }
-    let mut owner = format!("dashboard - {who}");
+    let mut owner = format!("{label} - {who}");
     while owner.len() > LONGEST_NAME {
         owner.pop();
     }

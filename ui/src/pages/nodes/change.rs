@@ -6,7 +6,7 @@ use conclave_shared::{ErrorCode, api::cluster::MemberPlan};
 use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, untrack};
 
 use crate::{
-    api::members,
+    api::{Login, members},
     dom::{El, View, button, checked, el, icon, spawn, target_value, when, within},
     model::{
         failure::ApiError,
@@ -320,10 +320,14 @@ fn addition(state: DialogState) -> View {
 }
 
 fn frame(state: DialogState, heading: &str, meaning: &str) -> El {
+    let meaning = match Login::of_tab().name() {
+        Some(_) => meaning.replace("with -join", "with -join and -secret FILE"),
+        None => meaning.to_owned(),
+    };
     el("div")
         .class("nodes-dialog")
         .child(el("h2").text(heading))
-        .child(el("p").text(meaning))
+        .child(el("p").text(&meaning))
         .child(
             el("p")
                 .class("hint")

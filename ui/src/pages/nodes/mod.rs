@@ -16,7 +16,7 @@ use crate::{
         probe::EVERY_MS,
         row::{Sources, rows},
     },
-    parts::{title, writing_button},
+    parts::{certificate_hint, title, writing_button},
     route::Route,
 };
 
@@ -87,6 +87,16 @@ impl Nodes {
     /// The address to probe: `Some(None)` for the serving node, `None` for an unknown member.
     fn address(self, name: &str) -> Option<Option<String>> {
         self.row(name, |row| (!row.serving).then(|| row.http.clone()))
+    }
+
+    /// The names and addresses of the other members whose last probe got no status.
+    fn unreachable(self) -> Vec<(String, String)> {
+        self.probes.with(|probes| {
+            let silent = probes.iter().filter(|(_, probe)| probe.misses > 0);
+            silent
+                .filter_map(|(name, _)| Some((name.clone(), self.address(name)??)))
+                .collect()
+        })
     }
 
     /// Probes a member periodically while the page is visible, until its row is removed.
@@ -166,6 +176,7 @@ pub(crate) fn page() -> View {
              the old and the new voters.",
         ))
         .child(table::table(nodes))
+        .child(certificate_hint(Box::new(move || nodes.unreachable())))
         .child(detail)
         .child(change::dialogs(nodes))
         .into()

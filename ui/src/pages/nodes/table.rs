@@ -3,6 +3,7 @@
 use leptos::prelude::{Get, Memo, With};
 
 use crate::{
+    api::http::member_origin,
     dom::{El, View, each, el, icon, spawn, when},
     model::{
         address::{Address, Screen},
@@ -250,7 +251,11 @@ fn open_its_dashboard(nodes: Nodes, name: &str) -> El {
         .attr("aria-label", &label)
         .attr("title", &label)
         .attr_of("href", move || {
-            Some(format!("http://{}{}", address(), route.address().href()))
+            Some(format!(
+                "{}{}",
+                member_origin(&address()),
+                route.address().href()
+            ))
         })
         .child(icon("external"))
         .child(el("span").text("Open"))

@@ -1,12 +1,13 @@
 //! The getting-started hint for a cluster without keys.
 
+use conclave_shared::api::access::Permission;
 use leptos::prelude::{GetUntracked, RwSignal, Set, With, window};
 
 use crate::{
-    api::{Live, write::ApiWrite},
+    api::{Live, Login, write::ApiWrite},
     dom::{El, View, el, spawn, when},
     model::address::{Address, Screen},
-    parts::{copy_button, toast, writing_button},
+    parts::{copy_button, toast_with_link, writing_button},
     route::link,
 };
 
@@ -14,11 +15,12 @@ use crate::{
 const KEY: &str = "hello";
 const VALUE: &str = "Hello, conclave";
 
-/// The getting-started hint, shown while there are no keys.
+/// The getting-started hint, shown while there are no keys and the token may write the example.
 pub(super) fn hint(live: Live) -> View {
     let is_empty = move || {
         live.status
             .with(|status| status.as_ref().is_some_and(|status| status.keys == 0))
+            && Login::of_tab().allows(Permission::Write(KEY))
     };
     when(is_empty, move || lines().into())
 }
@@ -42,7 +44,7 @@ fn lines() -> El {
                 let done = write.send(|_| {}).await;
                 busy.set(false);
                 match done {
-                    Ok(_) => toast(format!("Key \"{KEY}\" created. View it under Keys.")),
+                    Ok(_) => announce(),
                     Err(why) => failure.set(why.sentence()),
                 }
             });
@@ -89,8 +91,14 @@ fn lines() -> El {
         )
 }
 
+fn announce() {
+    let key = Address::of(Screen::Keys).with("key", Some(KEY));
+    toast_with_link(format!("Key \"{KEY}\" created."), "View key", key);
+}
+
 /// Returns the `curl` command that writes the example key.
 fn curl() -> String {
     let origin = window().location().origin().unwrap_or_default();
-    format!("curl -X PUT --data-binary '{VALUE}' {origin}/api/keys/{KEY}")
+    let curl = Login::of_tab().curl();
+    format!("{curl} -X PUT --data-binary '{VALUE}' {origin}/api/keys/{KEY}")
 }

@@ -5,6 +5,7 @@ use leptos::prelude::{Get, RwSignal, With};
 
 use super::OverviewState;
 use crate::{
+    api::http::member_origin,
     dom::{El, each, el},
     model::{
         overview::{
@@ -110,7 +111,7 @@ fn row(shared: OverviewState, node_view: RwSignal<NodeView>) -> El {
                 el("a")
                     // No link while the table is visually hidden: its focus would be invisible.
                     .attr_of("href", move || {
-                        let href = node_view.with(|p| format!("http://{}/ui/", p.http));
+                        let href = node_view.with(|p| format!("{}/ui/", member_origin(&p.http)));
                         shared.is_table.get().then_some(href)
                     })
                     .text_of(move || node_view.with(|p| p.http.clone())),

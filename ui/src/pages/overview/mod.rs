@@ -11,7 +11,7 @@ use std::{cell::Cell, rc::Rc};
 use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, Update, With, WithUntracked};
 
 use crate::{
-    api::Live,
+    api::{Live, http::member_origin},
     dom::{El, View, button, effect, el, every, monotonic_ms, when},
     model::{
         headline::{Headline, Tone, of_cluster},
@@ -155,7 +155,7 @@ fn go_on(elsewhere: OutageInfo, route: Route) -> El {
         .shown_if(move || goal.with(Option::is_some))
         .attr_of("href", move || {
             let page = route.address().href();
-            goal.with(|goal| Some(format!("http://{}{page}", goal.as_ref()?.1)))
+            goal.with(|goal| Some(format!("{}{page}", member_origin(&goal.as_ref()?.1))))
         })
         .text_of(move || {
             goal.with(|goal| {

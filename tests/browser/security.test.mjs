@@ -1,0 +1,223 @@
+// The dashboard on a secured cluster, and the warning of an open node that others can reach. The
+// browser is told the keys of node0 and node1, but not that of node2, and ignores no other TLS error.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { createHash, X509Certificate } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { artefacts, axe, eachLook, ELSEWHERE, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { eventually, makeNode, startNode } from './node.mjs';
+import { freePort } from './ports.mjs';
+
+const folder = mkdtempSync(join(tmpdir(), 'conclave-secret-'));
+const secret = join(folder, 'secret');
+const nodes = [];
+let browser;
+let admin;
+
+const conclave = (...args) => execFileSync(process.env.CONCLAVE_BIN, args, { encoding: 'utf8', stdio: 'pipe' });
+const token = (...args) => conclave('token', 'create', ...args, '-secret', secret).trim();
+const https = (node) => `https://localhost:${node.port}`;
+const shows = (page, testid, hasText) => page.getByTestId(testid).filter({ hasText }).first().waitFor();
+const go = (page, screen) => page.getByTestId(`nav-${screen}`).click();
+const kept = (page) => page.evaluate(() => localStorage.getItem('conclave.token'));
+
+function keyDigest(node) {
+  const { publicKey } = new X509Certificate(readFileSync(join(node.directory, 'certificate')));
+  return createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' })).digest('base64');
+}
+
+before(async () => {
+  conclave('secret', 'create', secret);
+  writeFileSync(join(folder, 'ca.pem'), conclave('secret', 'certificate', secret));
+  admin = token('ada', 'admin');
+  for (const id of ['node0', 'node1', 'node2']) {
+    nodes.push(await startNode(id, ['-secret', secret, ...(nodes[0] ? ['-join', `localhost:${nodes[0].port}`] : [])]));
+  }
+  browser = await launch([`--ignore-certificate-errors-spki-list=${nodes.slice(0, 2).map(keyDigest)}`]);
+});
+
+after(async () => {
+  await browser?.close();
+  await Promise.all(nodes.map((node) => node.stop()));
+  rmSync(folder, { recursive: true, force: true });
+});
+
+async function api(method, path, body) {
+  const answer = await fetch(nodes[0].url + path, { method, body, headers: { authorization: `Bearer ${admin}` } });
+  const text = await answer.text();
+  assert.ok(answer.ok, text);
+  return text;
+}
+
+/** Opens a page and records its requests. Any 403 is a complaint. */
+async function visit(t, url, options) {
+  const allow = [/status of 40[14]/, /ERR_CERT_AUTHORITY_INVALID/];
+  const opened = await open(browser, 'about:blank', { plain: true, allow, ...options });
+  t.after(opened.close);
+  const requests = [];
+  opened.page.on('request', (request) => requests.push(request));
+  opened.page.setDefaultTimeout(15_000);
+  await opened.page.goto(url);
+  return { ...opened, requests };
+}
+
+async function paste(page, text) {
+  await page.getByTestId('login-token').fill(text);
+  await page.keyboard.press('Enter');
+}
+
+async function logIn(page, text) {
+  await paste(page, text);
+  await page.getByTestId('login').waitFor({ state: 'detached' });
+  await live(page);
+}
+
+async function save(page, key, value) {
+  await page.getByTestId('key-save').click();
+  await eventually(`${key} is saved`, async () => (await api('GET', `/api/keys/${key}`)) === value);
+}
+
+async function inspect(page, name) {
+  await eachLook(page, [[360, 740], [1280, 800]], async (look) => {
+    await noSidewaysScroll(page);
+    await page.screenshot({ path: join(artefacts, `security-${name}-${look}.png`), animations: 'disabled' });
+  });
+  assert.deepEqual(await axe(page), []);
+}
+
+/** Context options with a token that is already stored for an origin. */
+const storing = (origin, value) => ({
+  storageState: { cookies: [], origins: [{ origin, localStorage: [{ name: 'conclave.token', value }] }] },
+});
+
+test('the page asks for a token, writes, streams and asks another member, also after a restart', async (t) => {
+  const { page, complaints, allow, requests } = await visit(t, `${https(nodes[1])}/ui/`);
+  await shows(page, 'login', 'conclave token create');
+  await logIn(page, ` "Bearer ${admin.slice(0, 30)}\n  ${admin.slice(30)}"\n`);
+  await shows(page, 'log-out', 'ada');
+  const command = await page.getByTestId('curl').textContent();
+  assert.match(command, /^curl --cacert ca.pem -H "Authorization: Bearer \$TOKEN" /);
+  await page.getByTestId('first-key').click();
+  await page.getByRole('link', { name: 'View key' }).click();
+  const useAll = async (value) => {
+    await page.getByTestId('value-editor').fill(value);
+    await save(page, 'hello', value);
+    await api('PUT', `/api/keys/streamed-${value}`, 'x');
+    await shows(page, 'key-list', `streamed-${value}`);
+    await go(page, 'nodes');
+    await page.waitForSelector('[data-node="node0"][data-probe="true"]');
+    await page.waitForSelector(`[data-testid="certificate-hint"] a[href="${https(nodes[2])}/livez"]`);
+    assert.equal(await page.locator('a[href^="http:"]').count(), 0);
+    await page.goBack();
+  };
+  await useAll('before');
+  allow(...FAULTS);
+  await nodes[1].kill();
+  await page.waitForSelector(`[data-testid="bar-node"][href^="${https(nodes[0])}"]`);
+  await shows(page, 'certificate-hint', 'Open node2');
+  await nodes[1].start();
+  await live(page);
+  await useAll('after');
+  await page.reload();
+  await live(page);
+  execFileSync('sh', ['-c', `${command} --fail`], { cwd: folder, env: { PATH: process.env.PATH, TOKEN: admin }, stdio: 'pipe' });
+  assert.equal(await page.evaluate(() => document.cookie), '');
+  assert.ok(!requests.some((request) => request.url().includes('conclave_')));
+  assert.ok(!(await page.content()).includes(admin));
+  assert.deepEqual(complaints, []);
+});
+
+test('the log-in screen says why a token is refused, and a revocation keeps an unsaved edit', async (t) => {
+  const [brief, leaked] = [token('brief', 'status', '-ttl', '1s'), token('leaked', 'write:')];
+  const expiry = Date.now() + 2_000;
+  await api('PUT', '/api/keys/draft', 'old');
+  const { page } = await visit(t, `${https(nodes[0])}/ui/keys?key=draft`, { bypassCSP: true });
+  for (const [text, reason] of [['hello', 'not a token'], [admin.slice(0, -5), 'incomplete'], [admin.slice(0, -43) + 'A'.repeat(43), 'Token refused']]) {
+    await paste(page, text);
+    await shows(page, 'login-reason', reason);
+  }
+  assert.equal(await kept(page), null);
+  await logIn(page, leaked);
+  await page.getByTestId('value-editor').fill('unsaved');
+  conclave('token', 'revoke', 'leaked', '-at', `localhost:${nodes[0].port}`, '-secret', secret);
+  await shows(page, 'login-reason', 'token leaked was revoked');
+  await page.keyboard.press('Escape');
+  await page.keyboard.press('Escape');
+  await inspect(page, 'login');
+  await eventually('the token has expired', () => Date.now() > expiry);
+  await paste(page, brief);
+  await shows(page, 'login-reason', 'token brief expired');
+  await logIn(page, admin);
+  await save(page, 'draft', 'unsaved');
+});
+
+test('a token for some prefixes asks only for these; logging out releases locks and reaches all tabs', async (t) => {
+  await api('PUT', '/api/keys/docs/readme', 'x');
+  const { page, complaints } = await visit(t, `${https(nodes[0])}/ui/keys`);
+  await logIn(page, token('jobs', 'write:jobs/', 'read:docs/', 'lock:cron/'));
+  await shows(page, 'keys-empty', 'jobs/');
+  await api('PUT', '/api/keys/jobs/first', 'x');
+  await shows(page, 'key-list', 'first');
+  await page.getByTestId('key-search').fill('other');
+  await shows(page, 'key-list', 'needs read:other');
+  await page.screenshot({ path: join(artefacts, 'security-prefix.png') });
+  await go(page, 'locks');
+  await page.getByRole('link', { name: 'cron/' }).click();
+  await page.getByTestId('lock-name').fill('cron/a');
+  await page.getByTestId('lock-take').click();
+  await page.getByTestId('lock-release').waitFor();
+  assert.match(await api('GET', '/api/locks'), /jobs\/dashboard/);
+  await go(page, 'events');
+  await shows(page, 'event-row', 'jobs/first');
+  assert.deepEqual(complaints, []);
+
+  const other = await page.context().newPage();
+  await other.goto(`${https(nodes[0])}/ui/keys?key=docs/readme`);
+  await shows(other, 'key-list', 'readme');
+  await other.getByTestId('value-editor').fill('y');
+  await other.getByTestId('key-save').click();
+  await shows(other, 'value-pane', 'needs write:docs/readme');
+  await Promise.all([page.waitForEvent('load'), page.getByTestId('log-out').click()]);
+  for (const tab of [page, other]) await tab.getByTestId('login').waitFor();
+  assert.equal(await kept(page), null);
+  await eventually('the lock is released', async () => !(await api('GET', '/api/locks')).includes('jobs/dashboard'), 5_000);
+});
+
+for (const [permission, refused] of [['status', ['keys', 'locks', 'lab']], ['lock:', ['keys', 'lab']]]) {
+  test(`with only ${permission} the screens say what is not allowed`, async (t) => {
+    const { page, complaints } = await visit(t, `${https(nodes[0])}/ui/`);
+    await logIn(page, token('narrow', permission));
+    for (const screen of ['keys', 'locks', 'lab', 'events', 'metrics']) {
+      await go(page, screen);
+      await page.locator('main h1', { hasText: screen }).waitFor();
+      assert.equal(await page.getByTestId('not-allowed').count(), Number(refused.includes(screen)), screen);
+    }
+    await live(page);
+    assert.deepEqual(complaints, []);
+  });
+}
+
+test('over plain HTTP to a name that is not loopback, the page sends no token', async (t) => {
+  const origin = `http://${ELSEWHERE}:${nodes[0].port}`;
+  const { page, requests } = await visit(t, `${origin}/ui/`, storing(origin, admin));
+  await page.getByRole('link', { name: 'Continue with HTTPS' }).waitFor();
+  assert.equal(await page.getByTestId('login-token').count(), 0);
+  assert.ok(!requests.some((request) => request.headers().authorization));
+});
+
+test('an open node that others can reach shows the red bar, and gets no token', async (t) => {
+  const raft = await freePort();
+  const node = makeNode('open', { http: await freePort(), raft, listen: raft, raftHost: 'n0.test' });
+  t.after(node.stop);
+  await node.start();
+  const { page, requests, complaints } = await visit(t, `${node.url}/ui/`, { bypassCSP: true, ...storing(node.url, admin) });
+  await live(page);
+  await shows(page, 'exposed', /^Anyone who reaches n0\.test:\d+ can read, change and delete everything\. Start with -secure/);
+  await inspect(page, 'exposed');
+  assert.equal(await page.getByTestId('log-out').count(), 0);
+  assert.ok(!requests.some((request) => request.headers().authorization));
+  assert.deepEqual(complaints, []);
+});

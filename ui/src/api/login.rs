@@ -1,0 +1,195 @@
+//! The tab's token. It is used only after the node has asked for one, so an open node never gets it.
+
+use conclave_shared::{ErrorCode, api::access::Permission};
+use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked, window};
+
+use super::http::{FetchRequest, is_https, page_origin};
+use crate::{
+    dom::{forget, listen, spawn_apart, store, stored},
+    model::{
+        access::{BrowserToken, ListedNames, is_private},
+        failure::ApiError,
+        news::Interest,
+    },
+};
+
+/// Local storage key of the token.
+const KEPT: &str = "conclave.token";
+
+thread_local! {
+    // Not a context, because detached tasks send requests too.
+    static LOGIN: Login = Login {
+        token: RwSignal::new(None),
+        prompt: RwSignal::new(None),
+        is_checking: RwSignal::new(false),
+    };
+}
+
+/// The log-in state of the tab. Cheap to copy.
+#[derive(Clone, Copy)]
+pub(crate) struct Login {
+    /// The last token that the node accepted; `None` on an open node.
+    pub(crate) token: RwSignal<Option<BrowserToken>>,
+    /// `Some` while the log-in screen is shown, with the reason if there is one. Requests pause meanwhile.
+    pub(crate) prompt: RwSignal<Option<String>>,
+    is_checking: RwSignal<bool>,
+}
+
+impl Login {
+    pub(crate) fn of_tab() -> Self {
+        LOGIN.with(|login| *login)
+    }
+
+    /// Restores a stored token if the node needs one. Called once, outside any reactive scope,
+    /// before the first request.
+    pub(crate) async fn restore() {
+        let login = Self::of_tab();
+        if stored(KEPT).is_some() && verify(None).await.is_err_and(|why| needs_login(&why)) {
+            login.check().await;
+        }
+    }
+
+    /// Logs in and out together with the other tabs of this node.
+    pub(crate) fn follow_other_tabs(self) {
+        let changed = move |_| match (stored(KEPT), self.is_needed()) {
+            (Some(_), true) => self.recheck(),
+            (None, false) if self.token.with_untracked(Option::is_some) => self.log_out(),
+            _ => {}
+        };
+        listen(&window(), "storage", Box::new(changed));
+    }
+
+    /// Returns true while the log-in screen is shown, without reactive tracking.
+    pub(crate) fn is_needed(self) -> bool {
+        self.prompt.with_untracked(Option::is_some)
+    }
+
+    /// Handles a refusal by the serving node. The refused request may have had an earlier token,
+    /// so a new request decides.
+    pub(super) fn recheck(self) {
+        if !self.is_checking.get_untracked() {
+            self.is_checking.set(true);
+            spawn_apart(async move {
+                self.check().await;
+                self.is_checking.set(false);
+            });
+        }
+    }
+
+    async fn check(self) {
+        let (before, was_needed) = (self.token.get_untracked(), self.is_needed());
+        let kept = stored(KEPT).and_then(|text| BrowserToken::parse(&text).ok());
+        let token = kept
+            .or_else(|| before.clone().filter(|_| !was_needed))
+            .filter(|_| is_private(&page_origin()));
+        let result = verify(token.as_ref()).await;
+        // The user logged in or out meanwhile.
+        if self.token.get_untracked() != before || self.is_needed() != was_needed {
+            return;
+        }
+        match result {
+            Ok(()) if token != before || was_needed => self.accept(token),
+            Err(why) if needs_login(&why) => {
+                self.prompt
+                    .set(Some(token.map(|_| why.sentence()).unwrap_or_default()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Stores and uses a pasted token if the node accepts it.
+    ///
+    /// # Errors
+    ///
+    /// A message for the user.
+    pub(crate) async fn log_in(self, pasted: &str) -> Result<(), String> {
+        let token = BrowserToken::parse(pasted)?;
+        verify(Some(&token)).await.map_err(|why| why.sentence())?;
+        store(KEPT, &token.text);
+        self.accept(Some(token));
+        Ok(())
+    }
+
+    fn accept(self, token: Option<BrowserToken>) {
+        self.token.set(token);
+        self.prompt.set(None);
+    }
+
+    /// Deletes the stored token. The reload releases the tab's locks and drops all data it has read.
+    pub(crate) fn log_out(self) {
+        forget(KEPT);
+        // The user can cancel the reload to keep an unsaved edit.
+        self.prompt.set(Some(String::new()));
+        drop(window().location().reload());
+    }
+
+    /// Reads from the token with reactive tracking; `None` on an open node.
+    pub(crate) fn read<T>(self, read: impl FnOnce(&BrowserToken) -> T) -> Option<T> {
+        self.token.with(|token| token.as_ref().map(read))
+    }
+
+    pub(crate) fn name(self) -> Option<String> {
+        self.read(|token| token.claims.name.clone())
+    }
+
+    pub(crate) fn allows(self, needed: Permission<&str>) -> bool {
+        self.read(|token| token.claims.allows(needed))
+            .unwrap_or(true)
+    }
+
+    /// Checks a listing before it is requested, without reactive tracking.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError::NotAllowed`], with the missing permission.
+    pub(crate) fn check_listing(self, names: ListedNames, prefix: &str) -> Result<(), ApiError> {
+        match self.token.get_untracked() {
+            Some(token) if !token.may_list(names, prefix) => Err(ApiError::NotAllowed(format!(
+                "Not allowed: this needs read:{prefix}. {}",
+                token.summary()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// The prefix to list for a search; see [`BrowserToken::complete`].
+    pub(crate) fn listed_prefix(
+        self,
+        names: ListedNames,
+        search: Option<&str>,
+        selected: Option<&str>,
+    ) -> String {
+        let search = search.unwrap_or_default();
+        let prefix = self.read(|token| token.complete(names, search, selected.unwrap_or_default()));
+        prefix.flatten().unwrap_or_else(|| search.to_owned())
+    }
+
+    /// Reduces a subscription to what the token allows, without reactive tracking.
+    pub(super) fn narrow(self, interest: Interest) -> Interest {
+        match self.token.get_untracked() {
+            Some(token) => token.narrow(&interest),
+            None => interest,
+        }
+    }
+
+    /// The start of a `curl` command for this node. It never contains the real token.
+    pub(crate) fn curl(self) -> &'static str {
+        match (self.token.get(), is_https()) {
+            (None, _) => "curl",
+            (Some(_), false) => r#"curl -H "Authorization: Bearer $TOKEN""#,
+            (Some(_), true) => r#"curl --cacert ca.pem -H "Authorization: Bearer $TOKEN""#,
+        }
+    }
+}
+
+async fn verify(token: Option<&BrowserToken>) -> Result<(), ApiError> {
+    let request = FetchRequest::get("/api/status").header("accept", "application/json");
+    request.trying(token).send().await.map(drop)
+}
+
+fn needs_login(failure: &ApiError) -> bool {
+    matches!(
+        failure.code(),
+        Some(ErrorCode::Unauthenticated | ErrorCode::TlsRequired)
+    )
+}

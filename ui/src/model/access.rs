@@ -1,0 +1,281 @@
+//! Access tokens: reading a pasted one, where it may be sent, and what the pages may request with it.
+//!
+//! The node refuses a listing or stream as a whole if it names more than the token allows. The node
+//! enforces all permissions; the checks here only avoid requests that would be refused.
+
+use std::{fmt, net::Ipv4Addr};
+
+use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
+
+use super::{events::filter::KINDS, news::Interest};
+
+const BASE64URL: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+/// Length of an HMAC-SHA-256 in Base64.
+const SIGNATURE_CHARS: usize = 43;
+
+/// A token and its claims.
+#[derive(Clone, PartialEq, Eq)]
+pub struct BrowserToken {
+    pub text: String,
+    pub claims: TokenClaims,
+}
+
+// Leaves out the text, which must not end up in a message.
+impl fmt::Debug for BrowserToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.claims.fmt(f)
+    }
+}
+
+/// What a listing contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ListedNames {
+    Keys,
+    Locks,
+}
+
+impl BrowserToken {
+    /// Finds the token in pasted text, ignoring white space within it and anything around it.
+    ///
+    /// # Errors
+    ///
+    /// A message for the user if the text contains no complete token.
+    pub fn parse(pasted: &str) -> Result<Self, &'static str> {
+        let text: String = pasted.chars().filter(char::is_ascii_graphic).collect();
+        if !text.contains(TOKEN_PREFIX) {
+            return Err("This is not a token. A token starts with conclave_.");
+        }
+        text.match_indices(TOKEN_PREFIX)
+            .find_map(|(start, _)| Self::at_start(&text[start..]))
+            .ok_or("The token is incomplete or damaged. Copy all of it again.")
+    }
+
+    fn at_start(text: &str) -> Option<Self> {
+        let (payload, rest) = text.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
+        let signature = rest.get(..SIGNATURE_CHARS)?;
+        decode(signature)?;
+        Some(Self {
+            text: format!("{TOKEN_PREFIX}{payload}.{signature}"),
+            claims: serde_json::from_slice(&decode(payload)?).ok()?,
+        })
+    }
+
+    /// Names the token and its permissions, as a sentence.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let entries: Vec<String> = self.claims.allow.iter().map(ToString::to_string).collect();
+        let entries = if entries.is_empty() {
+            "status".to_owned()
+        } else {
+            entries.join(" and ")
+        };
+        format!("Token {} allows {entries}.", self.claims.name)
+    }
+
+    /// The prefixes that the token may list. None of them contains another.
+    #[must_use]
+    pub fn prefixes(&self, names: ListedNames) -> Vec<String> {
+        let mut all = Vec::<String>::new();
+        for entry in &self.claims.allow {
+            let prefix = match entry {
+                Permission::Admin => "",
+                Permission::Read(prefix) | Permission::Write(prefix) => prefix,
+                Permission::Lock(prefix) if names == ListedNames::Locks => prefix,
+                Permission::Lock(_) | Permission::Status => continue,
+            };
+            if !is_within(prefix, &all) {
+                all.retain(|other| !other.starts_with(prefix));
+                all.push(prefix.to_owned());
+            }
+        }
+        all
+    }
+
+    /// Returns true when the token may list everything that starts with `prefix`.
+    #[must_use]
+    pub fn may_list(&self, names: ListedNames, prefix: &str) -> bool {
+        is_within(prefix, &self.prefixes(names))
+    }
+
+    /// Returns true when the token may see locks outside the prefixes of its keys. One stream
+    /// cannot carry both these locks and key events.
+    #[must_use]
+    pub fn has_separate_locks(&self) -> bool {
+        let locks = self.prefixes(ListedNames::Locks);
+        !locks
+            .iter()
+            .all(|prefix| self.may_list(ListedNames::Keys, prefix))
+    }
+
+    /// Completes a search to an allowed prefix, preferably the one that contains `selected`.
+    #[must_use]
+    pub fn complete(&self, names: ListedNames, search: &str, selected: &str) -> Option<String> {
+        let mut all = self.prefixes(names);
+        all.retain(|prefix| prefix.starts_with(search));
+        let preferred = all
+            .iter()
+            .find(|prefix| selected.starts_with(prefix.as_str()));
+        preferred.or(all.first()).cloned()
+    }
+
+    /// Reduces a subscription to what the token allows. Key events take priority over separate locks.
+    #[must_use]
+    pub fn narrow(&self, interest: &Interest) -> Interest {
+        let has =
+            |kind: &str| interest.types.is_empty() || interest.types.iter().any(|one| one == kind);
+        let has_keys = KINDS
+            .into_iter()
+            .any(|kind| !matches!(kind, "lock" | "member" | "leader") && has(kind));
+        let keys = self.overlap(ListedNames::Keys, &interest.prefixes);
+        let locks = self.overlap(ListedNames::Locks, &interest.prefixes);
+        let (mut prefixes, types) = if has_keys && !keys.is_empty() {
+            (keys, interest.types.clone())
+        } else if has("lock") && !locks.is_empty() {
+            (locks, vec!["lock".to_owned(), "member".to_owned()])
+        } else {
+            (Vec::new(), vec!["member".to_owned()])
+        };
+        prefixes.retain(|prefix| !prefix.is_empty());
+        Interest { prefixes, types }
+    }
+
+    /// The prefixes that are both allowed and requested. No requested prefix means all.
+    fn overlap(&self, names: ListedNames, requested: &[String]) -> Vec<String> {
+        let mut both = Vec::new();
+        for allowed in self.prefixes(names) {
+            if requested.is_empty() || is_within(&allowed, requested) {
+                both.push(allowed);
+            } else {
+                both.extend(
+                    requested
+                        .iter()
+                        .filter(|prefix| prefix.starts_with(&allowed))
+                        .cloned(),
+                );
+            }
+        }
+        both
+    }
+}
+
+fn is_within(name: &str, prefixes: &[String]) -> bool {
+    prefixes
+        .iter()
+        .any(|prefix| name.starts_with(prefix.as_str()))
+}
+
+fn decode(text: &str) -> Option<Vec<u8>> {
+    let (mut bytes, mut buffer, mut bits) = (Vec::new(), 0_usize, 0);
+    for digit in text.chars() {
+        buffer = (buffer << 6 | BASE64URL.find(digit)?) & 0xffff;
+        bits += 6;
+        if bits >= 8 {
+            bits -= 8;
+            bytes.push((buffer >> bits).to_le_bytes()[0]);
+        }
+    }
+    Some(bytes)
+}
+
+/// Returns true when the network cannot read requests to `origin`: it is HTTPS or a loopback address.
+#[must_use]
+pub fn is_private(origin: &str) -> bool {
+    origin.starts_with("https://") || origin.strip_prefix("http://").is_some_and(is_loopback)
+}
+
+/// Returns true for `localhost` and loopback IP addresses, with or without a port.
+#[must_use]
+pub fn is_loopback(address: &str) -> bool {
+    let host = match address.rsplit_once(':') {
+        Some((host, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => host,
+        _ => address,
+    };
+    matches!(host, "localhost" | "[::1]") || host.parse().is_ok_and(|ip: Ipv4Addr| ip.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(allow: &str) -> BrowserToken {
+        let allow = allow
+            .split(' ')
+            .map(|entry| entry.parse().unwrap())
+            .collect();
+        let claims = TokenClaims {
+            name: "t".to_owned(),
+            allow,
+            expires: None,
+        };
+        BrowserToken {
+            text: String::new(),
+            claims,
+        }
+    }
+
+    #[test]
+    fn a_token_is_found_in_what_was_pasted() {
+        let text = format!(
+            "conclave_eyJuYW1lIjoiYSIsImFsbG93IjpbImFkbWluIl19.{}",
+            "A".repeat(43)
+        );
+        let (start, end) = text.split_at(30);
+        for pasted in [
+            format!("-H \"Authorization: Bearer {start}\r\n {end}\""),
+            format!("conclave_token=\u{201c}{text}\u{201d}"),
+            format!("{text}\nroot@n0:~#"),
+        ] {
+            let token = BrowserToken::parse(&pasted).unwrap();
+            assert_eq!(token.text, text);
+            assert_eq!(token.summary(), "Token a allows admin.");
+        }
+        for pasted in ["", "secret", start, &text[..text.len() - 1]] {
+            assert!(BrowserToken::parse(pasted).is_err(), "{pasted}");
+        }
+    }
+
+    #[test]
+    fn a_subscription_names_only_what_the_token_allows() {
+        let list = |text: &str| text.split_whitespace().map(str::to_owned).collect();
+        let interest = |(prefixes, types)| Interest {
+            prefixes: list(prefixes),
+            types: list(types),
+        };
+        for (allow, requested, sent) in [
+            ("read:a/ admin", ("", ""), ("", "")),
+            ("status", ("", ""), ("", "member")),
+            ("lock:", ("", ""), ("", "lock member")),
+            ("write:a/b read:a/ lock:l/", ("", ""), ("a/", "")),
+            ("read:a/ lock:l/", ("", "lock"), ("a/ l/", "lock member")),
+            ("read:a/ read:b/", ("a/x", "put"), ("a/x", "put")),
+            ("read:a/", ("b", ""), ("", "member")),
+        ] {
+            assert_eq!(
+                token(allow).narrow(&interest(requested)),
+                interest(sent),
+                "{allow}"
+            );
+        }
+    }
+
+    #[test]
+    fn plain_http_is_private_on_loopback_only() {
+        for origin in [
+            "https://n0:1",
+            "http://localhost",
+            "http://127.0.0.2:1",
+            "http://[::1]:1",
+            "http://[::1]",
+        ] {
+            assert!(is_private(origin), "{origin}");
+        }
+        for origin in [
+            "",
+            "http://n0:1",
+            "http://127.0.0.1.example:1",
+            "http://localhost:1@n0",
+        ] {
+            assert!(!is_private(origin), "{origin}");
+        }
+    }
+}
