@@ -80,7 +80,7 @@ test('KV-6 a value shows as JSON, text and bytes, with its stamps and the holder
   await says(page, 'value-size', new RegExp(`^${Buffer.byteLength(value)} B$`));
   await says(page, 'value-guess', /^JSON \(application\/json\)$/);
   await says(page, 'value-revision', new RegExp(`^${grouped(revision)}$`));
-  await says(page, 'value-created', new RegExp(`^${grouped(revision)}$`));
+  await says(page, 'value-created', new RegExp(`s ago \\(revision ${grouped(revision)}\\)$`));
   await says(page, 'value-version', /^1$/);
   const left = await says(page, 'value-ttl', /^in (1 h 0 m|59 m \d+ s)$/);
   await eventually('the time left ticks', async () => (await page.getByTestId('value-ttl').textContent()) !== left);

@@ -1,11 +1,11 @@
 //! A value's metadata.
 
-use leptos::prelude::{Get, With};
+use leptos::prelude::{Get, RwSignal, Set, With};
 
 use super::{editors::KeyEditor, write::clock};
 use crate::{
-    api::Live,
-    dom::{El, View, el, when},
+    api::{Live, values},
+    dom::{El, View, el, spawn, switch, when},
     model::{
         address::{Address, Screen},
         text::{age, grouped, size},
@@ -56,10 +56,12 @@ pub(super) fn facts(work: KeyEditor) -> View {
             "value-revision",
             of(|record| grouped(record.revision)),
         ))
-        .child(fact(
-            "Create revision",
-            "value-created",
-            of(|record| grouped(record.create_revision)),
+        .child(switch(
+            move || {
+                work.state
+                    .with(|state| state.opened().map_or(0, |record| record.create_revision))
+            },
+            move |revision| created(work, revision),
         ))
         .child(fact(
             "Version",
@@ -79,6 +81,31 @@ fn fact(name: &str, testid: &str, value: impl Fn() -> String + 'static) -> El {
         .class("value-fact")
         .child(el("dt").text(name))
         .child(el("dd").class("mono").testid(testid).text_of(value))
+}
+
+/// Shows when the key was created. The time is left out if the history no longer has that revision.
+fn created(work: KeyEditor, revision: u64) -> View {
+    let (live, time_ms) = (Live::from_context(), RwSignal::new(None));
+    if revision > 0 {
+        spawn(async move {
+            if let Ok(history) = values::history(&work.key(), Some(revision + 1), 1).await {
+                let creation = history
+                    .versions
+                    .first()
+                    .filter(|version| version.revision == revision);
+                time_ms.set(creation.map(|version| version.wall_time_ms));
+            }
+        });
+    }
+    let text = move || match time_ms.get() {
+        Some(time_ms) => format!(
+            "{} ago (revision {})",
+            age(live.now.get().saturating_sub(time_ms)),
+            grouped(revision)
+        ),
+        None => format!("revision {}", grouped(revision)),
+    };
+    fact("Created", "value-created", text).into()
 }
 
 fn content(record: &KeyRecord) -> String {
