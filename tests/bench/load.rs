@@ -103,14 +103,26 @@ pub(crate) struct LoadResult {
 ///
 /// The runtime cannot be created.
 pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
+    match load.protocol {
+        Protocol::Http => run_over::<Http>(load),
+        Protocol::Grpc => run_over::<Grpc>(load),
+    }
+}
+
+fn run_over<S: BenchSession + 'static>(load: &BenchLoad) -> io::Result<LoadResult> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let tasks = LocalSet::new();
     let outcome = Rc::new(RefCell::new(LoadResult::default()));
+    // The rows measure open connections, so TLS handshakes happen before the clock starts.
+    let addresses = load.addresses.iter().cycle().take(load.clients);
+    let sessions: Vec<_> = addresses
+        .map(|address| runtime.block_on(S::open(address)))
+        .collect();
     let cpu_before = usage::own_cpu_time();
     let started = Instant::now();
-    for number in 0..load.clients {
+    for (number, session) in sessions.into_iter().enumerate() {
         let client = BenchClient {
             number,
             random: Random::new(number as u64),
@@ -122,10 +134,7 @@ pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
         };
         let outcome = Rc::clone(&outcome);
         tasks.spawn_local(async move {
-            let own = match client.load.protocol {
-                Protocol::Http => client.run::<Http>().await,
-                Protocol::Grpc => client.run::<Grpc>().await,
-            };
+            let own = client.run(session).await;
             let mut all = outcome.borrow_mut();
             all.latencies.merge(&own.latencies);
             all.errors += own.errors;
@@ -150,10 +159,9 @@ struct BenchClient {
 }
 
 impl BenchClient {
-    async fn run<S: BenchSession>(mut self) -> LoadResult {
+    async fn run<S: BenchSession>(mut self, mut opened: io::Result<S>) -> LoadResult {
         while Instant::now() < self.end {
-            let address = &self.load.addresses[self.number % self.load.addresses.len()];
-            let failure = match S::open(address).await {
+            let failure = match opened {
                 Ok(mut session) => match self.requests(&mut session).await {
                     Ok(()) => break,
                     Err(error) => error,
@@ -163,6 +171,7 @@ impl BenchClient {
             self.fail(failure.to_string());
             // Back off briefly to avoid a busy loop while the server is down.
             tokio::time::sleep(Duration::from_millis(20)).await;
+            opened = S::open(&self.load.addresses[self.number % self.load.addresses.len()]).await;
         }
         self.outcome
     }
