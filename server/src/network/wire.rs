@@ -76,6 +76,7 @@ impl LocalNode {
 pub(super) enum Purpose {
     Append,
     Control,
+    /// Client requests that one member forwards to another, and other calls between members.
     Forward,
     Snapshot,
     Invite,
@@ -212,7 +213,8 @@ pub(super) enum SnapshotReply {
     Has(u64),
 }
 
-/// A numbered request on a forward connection.
+/// A request to another member, such as a write forwarded to the leader. The reply carries the same
+/// `number`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct CallFrame {
     pub(super) number: u64,

@@ -189,7 +189,8 @@ impl Query {
         let is_paged = self.limit.is_some() || self.cursor.is_some() || self.is_counted;
         if is_paged || self.delimiter.is_some() {
             return Err(Failure::invalid(
-                "an NDJSON listing supports `prefix`, `start` and `keys`, but not paging",
+                "an NDJSON listing does not support `limit`, `cursor`, `count` or `delimiter`; \
+                 remove them or request JSON",
             ));
         }
         Ok(())
