@@ -71,7 +71,7 @@ impl fmt::Debug for Edge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Edge")
             .field("http_address", &self.shared.http_address)
-            .field("attached", &self.shared.node.load().is_some())
+            .field("attached", &self.is_attached())
             .field("draining", &self.is_draining())
             .finish_non_exhaustive()
     }
@@ -251,6 +251,10 @@ impl Edge {
             .map(Multi::sync_status)
             .unwrap_or_default();
         (status.covered, status.members)
+    }
+
+    pub(crate) fn is_attached(&self) -> bool {
+        self.shared.node.load().is_some()
     }
 
     pub(crate) fn refusals(&self) -> &RefusalLog {

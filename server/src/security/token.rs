@@ -161,7 +161,7 @@ impl TokenCache {
     ) -> Result<Arc<VerifiedToken>, &'static str> {
         // Compare in constant time: behind a proxy, the cached token may belong to another client.
         if let Some((last, token)) = &self.0
-            && bool::from(last.0.as_bytes().ct_eq(text.as_bytes()))
+            && is_equal(last.0.as_bytes(), text.as_bytes())
         {
             return Ok(token.clone());
         }
@@ -175,4 +175,16 @@ impl TokenCache {
     pub fn last(&self) -> Option<Arc<VerifiedToken>> {
         self.0.as_ref().map(|(_, token)| token.clone())
     }
+}
+
+/// Compares in constant time. Blocks of 8 bytes are much faster than single bytes.
+fn is_equal(one: &[u8], other: &[u8]) -> bool {
+    let ((blocks, rest), (other_blocks, other_rest)) = (one.as_chunks(), other.as_chunks());
+    let all_equal = blocks
+        .iter()
+        .zip(other_blocks)
+        .fold(rest.ct_eq(other_rest), |equal, (a, b)| {
+            equal & u64::from_ne_bytes(*a).ct_eq(&u64::from_ne_bytes(*b))
+        });
+    one.len() == other.len() && bool::from(all_equal)
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use axum::extract::Request;
 use axum::response::Response;
 use conclave_shared::ErrorCode;
-use http::{HeaderValue, Method, Uri};
+use http::{HeaderName, HeaderValue, Method, Uri};
 use parking_lot::Mutex;
 
 use super::Caller;
@@ -18,6 +18,7 @@ use crate::clock;
 use crate::http::edge::Edge;
 use crate::text::escape_controls;
 
+static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 /// Minimum time between two log lines for the same token name, address and error code.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 /// Maximum number of different refusals logged within [`REPEAT_AFTER`]. The metric counts all
@@ -60,7 +61,7 @@ impl AuditEntry {
             edge,
             method: request.method().clone(),
             uri: request.uri().clone(),
-            forwarded_for: request.headers().get("x-forwarded-for").cloned(),
+            forwarded_for: request.headers().get(&FORWARDED_FOR).cloned(),
             status: None,
         }
     }

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::extract::Request;
@@ -43,6 +44,9 @@ pub(crate) struct Caller {
     pub(crate) token: Option<Arc<VerifiedToken>>,
     /// The action to record in the audit log when the request ends.
     pub(super) audited: Mutex<Option<String>>,
+    /// True until the first permission check of a GET whose token was just checked. Such a request
+    /// has not waited for a body or for the node, so the token needs no second check.
+    is_just_checked: AtomicBool,
 }
 
 impl SecuredClient {
@@ -63,6 +67,7 @@ impl SecuredClient {
     /// Identifies the caller by its token. Also returns an error if the token is missing or not
     /// accepted; the request may then use only routes that need no token.
     pub(crate) fn identify(&self, edge: &Edge, request: &Request) -> (Caller, Option<Failure>) {
+        let runs_at_once = request.method() == Method::GET && edge.is_attached();
         let mut cache = self.token.lock();
         let verified = match self.is_private() {
             true => bearer(request.headers()).and_then(|text| {
@@ -88,6 +93,7 @@ impl SecuredClient {
                 is_tls: self.is_tls,
                 token,
                 audited: Mutex::default(),
+                is_just_checked: AtomicBool::new(runs_at_once && refusal.is_none()),
             },
             refusal,
         )
@@ -123,7 +129,9 @@ impl Caller {
     /// waited a long time for its body or for the node to start.
     pub(crate) fn authorize(&self, edge: &Edge, need: Need<'_>) -> Result<(), Failure> {
         let token = self.token.as_ref().ok_or_else(no_token)?;
-        check_still_valid(edge, token)?;
+        if !self.is_just_checked.swap(false, Ordering::Relaxed) {
+            check_still_valid(edge, token)?;
+        }
         if let Some(action) = need.check(&token.claims)? {
             *self.audited.lock() = Some(action);
         }
