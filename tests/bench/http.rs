@@ -9,8 +9,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::load::{BenchReply, BenchRequest, BenchSession};
 
 /// An HTTP/1.1 connection to a node.
+/// It uses TLS to a secured node, unless `PLAIN` is set.
 #[derive(Debug)]
-pub(crate) struct Http {
+pub(crate) struct Http<const PLAIN: bool = false> {
     stream: NodeStream,
     /// The header lines that every request has.
     headers: String,
@@ -18,10 +19,13 @@ pub(crate) struct Http {
     answer: Vec<u8>,
 }
 
-impl BenchSession for Http {
+impl<const PLAIN: bool> BenchSession for Http<PLAIN> {
     async fn open(address: &str) -> io::Result<Self> {
         Ok(Self {
-            stream: connect(address).await?,
+            stream: match PLAIN {
+                true => NodeStream::Left(crate::load::connect(address).await?),
+                false => connect(address).await?,
+            },
             headers: format!("Host: {address}\r\n{}", authorization(address)),
             request: Vec::with_capacity(1024),
             answer: Vec::with_capacity(4096),
@@ -41,7 +45,7 @@ impl BenchSession for Http {
     }
 }
 
-impl Http {
+impl<const PLAIN: bool> Http<PLAIN> {
     fn render(&mut self, request: BenchRequest<'_>) -> io::Result<()> {
         let headers = &self.headers;
         let rendered = &mut self.request;

@@ -34,6 +34,8 @@ pub(crate) enum BenchOp {
 pub(crate) enum Protocol {
     /// Conclave's API.
     Http,
+    /// HTTP without TLS, even to a secured node.
+    PlainHttp,
     /// etcd's API.
     Grpc,
 }
@@ -105,6 +107,7 @@ pub(crate) struct LoadResult {
 pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
     match load.protocol {
         Protocol::Http => run_over::<Http>(load),
+        Protocol::PlainHttp => run_over::<Http<true>>(load),
         Protocol::Grpc => run_over::<Grpc>(load),
     }
 }

@@ -21,6 +21,7 @@ BINARY defaults to CONCLAVE_BIN, or else to `conclave` in this program's directo
   --only TEXT    run only the rows whose name contains TEXT; the initial data load always runs
   --secure       secure the nodes of BINARY; clients use HTTPS and a token. With --beside, the
                  required throughput ratio is 0.9 for puts and 0.75 for gets
+  --plain        with --secure: clients send their token without TLS, so only nodes use TLS
   --inmem        keep the nodes' data in memory only
   --etcd PATH    also start three members of this etcd binary, run each row against one system at
                  a time, and print the throughput ratios
@@ -62,6 +63,7 @@ pub(crate) struct Options {
     pub(crate) repeat: u64,
     pub(crate) goals: bool,
     pub(crate) secure: bool,
+    pub(crate) plain: bool,
     pub(crate) watch: Option<WatchMode>,
     pub(crate) rate: u64,
 }
@@ -95,6 +97,7 @@ impl Options {
             repeat: 1,
             goals: false,
             secure: false,
+            plain: false,
             watch: None,
             rate: 1_000,
         };
@@ -111,6 +114,7 @@ impl Options {
                 "--inmem" => options.node_args.push("-inmem".to_owned()),
                 "--etcd" => options.etcd = Some(value()?.into()),
                 "--beside" => options.beside = Some(value()?.into()),
+                "--plain" => options.plain = true,
                 "--secure" => options.secure = true,
                 "--goals" => options.goals = true,
                 "--watch" if options.watch.is_none() => {

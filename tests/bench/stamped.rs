@@ -123,7 +123,7 @@ impl TimedClient {
 
     async fn requests(&self, sent: &mut u64, failures: &mut Vec<String>) -> io::Result<()> {
         let addresses = &self.writing.addresses;
-        let mut session = Http::open(&addresses[self.number % addresses.len()]).await?;
+        let mut session = <Http>::open(&addresses[self.number % addresses.len()]).await?;
         let mut value = vec![b'v'; self.writing.value_bytes];
         loop {
             self.wait_for_turn(*sent).await;

@@ -81,7 +81,11 @@ impl Target {
         let cluster = nodes.start().await;
         let mut target = Self {
             name: "Conclave",
-            protocol: Protocol::Http,
+            protocol: if options.plain {
+                Protocol::PlainHttp
+            } else {
+                Protocol::Http
+            },
             addresses: cluster.addresses(),
             own: OwnedProcesses::Conclave(cluster),
         };
@@ -154,7 +158,9 @@ impl Target {
     async fn leads(&self, index: usize) -> bool {
         let address = &self.addresses[index];
         match self.protocol {
-            Protocol::Http => role(address).await.as_deref() == Some("leader"),
+            Protocol::Http | Protocol::PlainHttp => {
+                role(address).await.as_deref() == Some("leader")
+            }
             Protocol::Grpc => timeout(ANSWER_WITHIN, etcd::leads(address))
                 .await
                 .is_ok_and(|leads| leads.unwrap_or(false)),
