@@ -106,6 +106,33 @@ async fn a_member_that_missed_the_revocation_forwards_nothing_for_the_token() {
         .expect_status(201);
 }
 
+async fn status_once_started(node: &TestNode, request: Request) -> u16 {
+    let answered = async || match node.client().send(&request).await {
+        Ok(response) if response.status != 503 => Ok(response.status),
+        other => Err(format!("{other:?}")),
+    };
+    wait_closely_for("the node has started", READY_WITHIN, answered).await
+}
+
+#[tokio::test]
+async fn a_member_that_was_down_during_the_revocation_refuses_the_token_from_its_start() {
+    let mut cluster = Cluster::builder().secured().start().await;
+    let (address, down) = (
+        cluster[cluster.leader().await].http_address(),
+        cluster.followers().await[0],
+    );
+    let secret = secret_at(&address).unwrap();
+    let request = Request::put("/api/multi/keys/a", "").token(&secret.token("create gone admin"));
+    cluster[down].kill();
+    assert!(
+        secret
+            .token(&format!("revoke gone -at {address}"))
+            .ends_with(cluster[down].name())
+    );
+    cluster[down].spawn();
+    assert_eq!(status_once_started(&cluster[down], request).await, 401);
+}
+
 #[tokio::test]
 async fn a_revocation_holds_on_a_joining_node_and_after_a_restart_without_a_quorum() {
     let mut cluster = Cluster::builder().nodes(2).secured().prepare().await;
@@ -143,13 +170,6 @@ async fn a_revocation_holds_on_a_joining_node_and_after_a_restart_without_a_quor
     }
     cluster[0].resume();
     let multi_put = Request::put("/api/multi/keys/a", "");
-    let status_once_started = async |node: &TestNode, request: Request| {
-        let answered = async || match node.client().send(&request).await {
-            Ok(response) if response.status != 503 => Ok(response.status),
-            other => Err(format!("{other:?}")),
-        };
-        wait_closely_for("the node has started", READY_WITHIN, answered).await
-    };
     assert_eq!(
         status_once_started(&cluster[1], multi_put.clone().token(&early)).await,
         401

@@ -49,6 +49,9 @@ exits 0 'not a wildcard' conclave token create jobs 'read:jobs/*' -secret s1
 exits 0 'every member refuses it' conclave token revoke jobs -at $IP:11000 -secret s1
 answers 401 revoked -H "$H" $u/api/keys/jobs/1
 
+conclave token create own admin -secret s1 >own
+exits 0 'repeat this command with -secret' conclave token revoke own -at $u -token own -cacert ca.pem
+
 exits 69 'add -secret FILE' conclave backup --from $IP:11000 --out b.snap
 exits 0 saved conclave backup --from $IP:11000 -secret s1 --out b.snap
 exits 0 saved conclave backup --from $u -token token -cacert ca.pem --out c.snap

@@ -215,19 +215,13 @@ impl SimCluster {
         }
         drop(links.consensus.set(consensus.clone()));
         raft.run();
-        let node_options = NodeOptions {
-            cluster: ClusterId([7; 16]),
-            env: "sim".to_owned(),
-            member: member(id),
-            raft: options,
-            ui_build: "",
-            secret_id: None,
-            is_exposed: false,
-            read_only: false,
-            metrics: Metrics::default(),
-        };
         let peers = Arc::new(endpoint.clone());
-        let node = Node::new(node_options, consensus, peers, Contact::default());
+        let node = Node::new(
+            node_options(id, options),
+            consensus,
+            peers,
+            Contact::default(),
+        );
         let background_tasks = BackgroundTasks::start(&node, |_members| {});
         let mut machines = self.machines.lock();
         if let Some(machine) = machines.get_mut(&id).filter(|_| endpoint.is_alive()) {
@@ -292,5 +286,19 @@ impl SimCluster {
             process.is_some_and(|process| process.raft.is_leader())
         };
         self.ids.iter().copied().find(leads)
+    }
+}
+
+fn node_options(id: NodeId, raft: RaftOptions) -> NodeOptions {
+    NodeOptions {
+        cluster: ClusterId([7; 16]),
+        env: "sim".to_owned(),
+        member: member(id),
+        raft,
+        ui_build: "",
+        secret_id: None,
+        is_exposed: false,
+        read_only: false,
+        metrics: Metrics::default(),
     }
 }

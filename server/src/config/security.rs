@@ -27,7 +27,7 @@ pub enum SecretError {
     Missing,
     #[error(
         "-insecure cannot be used with the secret `{}`. Remove -insecure or CONCLAVE_INSECURE. \
-         To open the cluster, delete the secret on every node.", .0.display()
+         To open the cluster, delete the files `secret` and `certificate` on every node.", .0.display()
     )]
     Insecure(PathBuf),
     #[error("{0}")]

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 
-use super::{Node, ReadOptions, ServiceError};
-use crate::runtime;
+use super::{LEADER_PAUSE, Node, ReadOptions, ServiceError};
 use crate::state::Key;
+use crate::{clock, runtime};
 
 /// A node whose state may be older than this asks the leader about revocations.
 const MAX_STALE: Duration = Duration::from_secs(2);
 /// Timeout for asking the leader about a revocation, in requests that also work without a leader.
 const LEADER_ANSWER: Duration = Duration::from_secs(1);
+/// How long after the node's start such a request waits for the first heartbeat.
+const FIRST_CONTACT: Duration = Duration::from_secs(3);
 
 impl Node {
     /// Returns true when this node has applied the revocation `key`.
@@ -50,6 +52,13 @@ impl Node {
     pub async fn is_revoked_if_known(&self, key: &str) -> Result<bool, ServiceError> {
         if !self.facts().members.contains_key(&self.0.consensus.id()) {
             return self.is_revoked(key).await;
+        }
+        // A restarted member may have missed revocations, so it first gives the leader time to reach it.
+        while clock::since(self.0.started) < FIRST_CONTACT
+            && self.0.contact.since_last_contact().is_none()
+            && !self.is_fresh_within(MAX_STALE)
+        {
+            runtime::sleep(LEADER_PAUSE).await;
         }
         let hears_leader = self
             .0

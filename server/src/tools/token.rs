@@ -105,7 +105,7 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
         }
         tokio::time::sleep(POLL).await;
     };
-    let outcome = match wait(revision).await {
+    let mut outcome = match wait(revision).await {
         Ok(behind) if behind.is_empty() => "every member refuses it now".to_owned(),
         Ok(behind) => format!(
             "these members accept it until they catch up: {}",
@@ -115,7 +115,12 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
     };
     // A node saves its commit index only with the next log entry. Without this second write, a
     // member that restarts without a quorum would not apply the revocation again.
-    drop(wait(write().await.map_err(failed)?).await);
+    match write().await {
+        Ok(revision) => drop(wait(revision).await),
+        Err(_reason) => {
+            outcome += "\nrepeat this command with -secret, or a member that restarts without a quorum may forget the revocation"
+        }
+    }
     Ok(Report::new(format!(
         "revoked the name `{name}` (check the spelling: the cluster has no list of tokens); {outcome}"
     )))
