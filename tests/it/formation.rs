@@ -377,7 +377,7 @@ async fn flags_that_exclude_each_other_are_refused() {
             vec!["-cluster", ":1", "-discover", "mdns"],
             ["-cluster", "-discover"],
         ),
-        (vec!["-cluster", "https://a:1"], ["-cluster", "https://a:1"]),
+        (vec!["-cluster", "ftp://a:1"], ["-cluster", "ftp://a:1"]),
         (vec!["-discover", "mdns", "-expect", "8"], ["expect", "8"]),
     ] {
         let mut args = flags;

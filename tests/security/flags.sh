@@ -14,6 +14,7 @@ b=(-haddr $IP:11001 -raddr $IP:12001)
 for flags in "-join $IP:11000" "-cluster $IP:11000" '-discover mdns' -inmem; do
   needs_secret -id b "${b[@]}" $flags b
 done
+exits 64 'needs TLS, and this node has no secret' conclave -cluster https://$IP:11000 b
 exits 1 'cannot read the secret `gone`' conclave -secret gone b
 start b -secure "${b[@]}" -join https://$IP:11000 -secret a/secret
 ready $IP:11001
