@@ -199,6 +199,40 @@ async fn a_revocation_holds_on_a_joining_node_and_after_a_restart_without_a_quor
 }
 
 #[tokio::test]
+async fn a_revocation_written_over_http_survives_a_restart_without_a_quorum() {
+    let mut cluster = Cluster::builder().nodes(2).secured().start().await;
+    let secret = secret_at(&cluster[0].http_address()).unwrap();
+    let transaction = r#"{"if": [{"key": "absent", "exists": true}], "then": [],
+        "else": [{"op": "put", "key": "conclave/revoked/c", "value": ""}]}"#;
+    for (name, revocation) in [
+        ("a", Request::put("/api/keys/conclave/revoked/a", "")),
+        (
+            "b",
+            Request::post("/key", r#"{"b": "", "conclave/revoked/b": ""}"#),
+        ),
+        ("c", Request::post("/api/txn", transaction)),
+    ] {
+        let token = secret.token(&format!("create {name} read:"));
+        let read = Request::get("/api/keys?level=stale").token(&token);
+        cluster[0].send(&read).await.expect_status(200);
+        cluster[0].send(&revocation).await;
+        cluster.assert_converged().await;
+        cluster[0].send(&read).await.expect_status(401);
+
+        cluster.nodes_mut().iter_mut().for_each(TestNode::kill);
+        for node in cluster.nodes_mut() {
+            node.spawn();
+            assert_eq!(status_once_started(node, read.clone()).await, 401, "{name}");
+            node.kill();
+        }
+        cluster.nodes_mut().iter_mut().for_each(TestNode::spawn);
+        for node in cluster.nodes_mut() {
+            node.wait_ready().await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn history_names_the_token_and_a_write_can_be_repeated_under_another() {
     let cluster = Cluster::builder().nodes(1).secured().start().await;
     let node = &cluster[0];

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use conclave_shared::api::access::{ADMIN_KEYS, Permission, TOKEN_PREFIX, TokenClaims};
+use conclave_shared::api::access::{Permission, REVOCATION_KEYS, TOKEN_PREFIX, TokenClaims};
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
 
@@ -37,7 +37,7 @@ pub fn token_name(name: &str) -> Result<String, &'static str> {
 /// are refused.
 #[must_use]
 pub fn revocation_key(name: &str) -> String {
-    format!("{ADMIN_KEYS}revoked/{name}")
+    format!("{REVOCATION_KEYS}{name}")
 }
 
 /// A token as a client sends it. It prints as `***`.

@@ -14,7 +14,7 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::{TxnCommand, texts};
+use super::{TxnCommand, TxnOp, texts};
 
 /// A key: UTF-8, 1 to 1,024 bytes, no leading `/`.
 ///
@@ -315,6 +315,29 @@ impl Op {
             Self::RenewLock { lock, .. } | Self::ReleaseLock { lock, .. } => lock.len(),
             Self::KeepClaims { claims } => claims.iter().map(|(lock, _)| lock.len() + 1).sum(),
             Self::Tick => 0,
+        }
+    }
+
+    /// Returns true if the operation can write a key that starts with `prefix`.
+    #[must_use]
+    pub fn may_put_below(&self, prefix: &str) -> bool {
+        let is_below = |put: &Put| put.key.starts_with(prefix);
+        match self {
+            Self::Put { put, .. } => is_below(put),
+            Self::PutMany { puts } => puts.iter().any(is_below),
+            Self::Transaction(TxnCommand { then, or_else, .. }) => then
+                .iter()
+                .chain(or_else.iter().flatten())
+                .any(|op| matches!(op, TxnOp::Put { put, .. } if is_below(put))),
+            Self::Delete { .. }
+            | Self::DeletePrefix { .. }
+            | Self::AllocateNode { .. }
+            | Self::SettleRequest { .. }
+            | Self::AcquireLock { .. }
+            | Self::RenewLock { .. }
+            | Self::KeepClaims { .. }
+            | Self::ReleaseLock { .. }
+            | Self::Tick => false,
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) enum Notify {
         done: IOFlushed<TypeConfig>,
         _bytes: OwnedSemaphorePermit,
     },
-    /// A vote, a truncation or a purge.
+    /// A vote, a commit index, a truncation or a purge.
     State(oneshot::Sender<io::Result<()>>),
     /// The blocked thread that opens the log.
     Opening(mpsc::Sender<io::Result<()>>),

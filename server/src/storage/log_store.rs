@@ -181,7 +181,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         };
         match self {
-            Self::Durable(wal) => wal.save_committed(committed),
+            Self::Durable(wal) => wal.save_committed(committed).await,
             Self::Memory(memory) => {
                 memory.save_committed(committed);
                 Ok(())

@@ -120,14 +120,14 @@ pub(super) struct SnapshotHeader {
     log_time_ms: u64,
     wall_time_ms: u64,
     pub(super) keys: u64,
-    /// Number of stored request outcomes. Their records follow the keys, oldest first.
+    /// Number of request outcomes. The file stores them after the keys, oldest first.
     requests: u64,
     /// Log index of the newest request outcome that was evicted.
     forgotten: u64,
-    /// Number of locks. Their records follow the requests.
+    /// Number of locks. The file stores them after the request outcomes.
     pub(super) locks: u64,
-    /// Number of recent change sets, which let watchers resume on a new node. Their records follow
-    /// the locks, oldest first.
+    /// Number of recent change sets, which let watchers resume on a new node. The file stores them
+    /// after the locks, oldest first.
     changes: u64,
     /// Every change after this revision is included.
     floor: u64,

@@ -68,8 +68,12 @@ pub(super) fn id(term: u64, index: u64) -> LogId {
 }
 
 fn put(index: u64, bytes: usize) -> Payload {
+    put_key(&format!("key{index:06}"), index, bytes)
+}
+
+fn put_key(key: &str, index: u64, bytes: usize) -> Payload {
     let put = Put {
-        key: Key::try_from(format!("key{index:06}").as_str()).unwrap(),
+        key: Key::try_from(key).unwrap(),
         value: Bytes::from(vec![7; bytes]),
         content_type: "text/plain".into(),
         ttl_ms: None,
@@ -562,4 +566,34 @@ async fn a_founded_directory_begins_after_everything_of_the_old_log() {
     );
     let members: Vec<_> = again.members.into_iter().collect();
     assert_eq!(members, [(60, (member, true))]);
+}
+
+#[tokio::test]
+async fn the_commit_index_is_written_at_once_only_for_a_revocation() {
+    for is_restarted in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut log = reopen(directory.path()).unwrap();
+        let mut written = entries(1, 0..4, 8);
+        written[2].payload = put_key("conclave/revoked/jobs", 2, 8);
+        append(&mut log, written).await.unwrap();
+        if is_restarted {
+            drop(log);
+            log = reopen(directory.path()).unwrap();
+        }
+        for index in [2, 3] {
+            log.save_committed(Some(id(1, index))).await.unwrap();
+        }
+
+        // A copy of the open log's files is what a killed process leaves behind.
+        let copy = tempfile::tempdir().unwrap();
+        for file in files(directory.path(), "wal") {
+            fs::copy(&file, copy.path().join(file.file_name().unwrap())).unwrap();
+        }
+        let committed = reopen(copy.path()).unwrap().read_committed().await;
+        assert_eq!(
+            committed.unwrap(),
+            Some(id(1, 2)),
+            "restarted: {is_restarted}"
+        );
+    }
 }

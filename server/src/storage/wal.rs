@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
+use conclave_shared::api::access::REVOCATION_KEYS;
 use futures::FutureExt;
 use openraft::entry::RaftEntry;
 use openraft::storage::IOFlushed;
@@ -84,6 +85,8 @@ pub struct Wal {
     unsynced: Arc<Semaphore>,
     /// Counts truncations and purges, so that a sliced read can detect one between two slices.
     rewrites: Arc<AtomicU64>,
+    /// Index of the newest entry that may revoke a token, or 0. See [`Self::save_committed`].
+    last_revocation: Arc<AtomicU64>,
 }
 
 impl std::fmt::Debug for Wal {
@@ -128,6 +131,7 @@ impl Wal {
             (opened, _) => opened,
         };
         let log = opened.map_err(|error| torn_tail::name_file(directory, &error))?;
+        let last_revocation = last_uncommitted_revocation(&log)?;
         let log = Arc::new(RwLock::new(log));
         let (more, queue) = mpsc::channel();
         let shared = log.clone();
@@ -146,6 +150,7 @@ impl Wal {
             syncs,
             unsynced: Arc::new(Semaphore::new(UNSYNCED_BYTES)),
             rewrites: Arc::default(),
+            last_revocation: Arc::new(last_revocation.into()),
         })
     }
 
@@ -277,17 +282,26 @@ impl Wal {
         }
     }
 
-    /// Buffers the commit index as a hint. It is synced with the next group; nothing waits for it.
-    pub(super) fn save_committed(&self, committed: LogId) -> io::Result<()> {
+    /// Buffers the commit index, which is normally synced with the next group.
+    ///
+    /// A node that restarts without a quorum replays its log only up to the saved commit index. The
+    /// index is therefore synced before a revocation is applied, or the token would work again.
+    pub(super) async fn save_committed(&self, committed: LogId) -> io::Result<()> {
         let id = WalField(committed);
+        let mut must_sync = false;
         self.change(|log| {
             let state = log.log_state();
             // raft-log refuses a commit index that decreases or lies beyond the end of the log.
             if state.committed() < Some(&id) && Some(&id) <= state.last() {
+                must_sync = commit_index(log) < self.last_revocation.load(Ordering::Acquire);
                 log.commit(id)?;
             }
             Ok(())
-        })
+        })?;
+        if must_sync {
+            self.durably(|_| Ok(())).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn append(
@@ -299,6 +313,10 @@ impl Wal {
             .iter()
             .map(|entry| approximate_size(&entry.payload))
             .sum();
+        if let Some(entry) = entries.iter().rfind(|entry| may_revoke(&entry.payload)) {
+            self.last_revocation
+                .store(entry.log_id.index(), Ordering::Release);
+        }
         let records: Vec<_> = entries
             .into_iter()
             .map(|e| (WalField(e.log_id), WalField(e.payload)))
@@ -347,4 +365,25 @@ impl Wal {
             log.purge(WalField(upto)).map(drop)
         })
     }
+}
+
+fn commit_index(log: &RaftLog<WalTypes>) -> u64 {
+    log.log_state().committed().map_or(0, WalTypes::log_index)
+}
+
+fn may_revoke(payload: &Payload) -> bool {
+    matches!(payload, Payload::Normal(command) if command.op.may_put_below(REVOCATION_KEYS))
+}
+
+/// Returns the index of the newest entry after the commit index that may revoke a token, or 0.
+fn last_uncommitted_revocation(log: &RaftLog<WalTypes>) -> io::Result<u64> {
+    log.read(commit_index(log).saturating_add(1), u64::MAX)
+        .try_fold(0, |last, item| {
+            let (WalField(id), WalField(payload)) = item?;
+            Ok(if may_revoke(&payload) {
+                id.index()
+            } else {
+                last
+            })
+        })
 }

@@ -88,24 +88,18 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
     };
     let path = format!("/api/keys?key={}", revocation_key(name));
     let value = serde_json::json!({"revoked_ms": clock::wall_ms()});
-    let write = async || {
-        let response = client.send(node, &path, Some(&value), REQUEST).await;
-        let written: WriteResult = response
-            .map_err(|failure| failure.to_string())?
-            .json()
-            .await?;
-        Ok::<_, String>(written.revision)
-    };
-    let revision = write().await.map_err(failed)?;
+    let response = client.send(node, &path, Some(&value), REQUEST).await;
+    let response = response.map_err(|failure| failed(failure.to_string()))?;
+    let written: WriteResult = response.json().await.map_err(failed)?;
     let began = clock::now();
-    let wait = async |revision| loop {
-        let behind = members_behind(client, node, revision).await;
+    let behind = loop {
+        let behind = members_behind(client, node, written.revision).await;
         if behind.as_ref().is_ok_and(Vec::is_empty) || clock::since(began) >= APPLIED_WITHIN {
             break behind;
         }
         tokio::time::sleep(POLL).await;
     };
-    let mut outcome = match wait(revision).await {
+    let outcome = match behind {
         Ok(behind) if behind.is_empty() => "every member refuses it now".to_owned(),
         Ok(behind) => format!(
             "these members accept it until they catch up: {}",
@@ -113,14 +107,6 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
         ),
         Err(reason) => format!("the members could not be checked: {reason}"),
     };
-    // A node saves its commit index only with the next log entry. Without this second write, a
-    // member that restarts without a quorum would not apply the revocation again.
-    match write().await {
-        Ok(revision) => drop(wait(revision).await),
-        Err(_reason) => {
-            outcome += "\nrepeat this command with -secret, or a member that restarts without a quorum may forget the revocation"
-        }
-    }
     Ok(Report::new(format!(
         "revoked the name `{name}` (check the spelling: the cluster has no list of tokens); {outcome}"
     )))

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 pub const TOKEN_PREFIX: &str = "conclave_";
 /// Only `admin` may change keys with this prefix.
 pub const ADMIN_KEYS: &str = "conclave/";
+/// A token name is revoked while a key with this prefix and that name exists.
+pub const REVOCATION_KEYS: &str = "conclave/revoked/";
 
 /// One permission granted by a token. An empty prefix matches every key or lock name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
