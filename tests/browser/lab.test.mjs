@@ -84,9 +84,9 @@ test('LAB-5 below each column stands what docs/reads.md promises', async () => {
   const reads = readFileSync(new URL('../../docs/reads.md', import.meta.url), 'utf8');
   const { page, close } = await screen(leader, 'app/one');
   for (const level of LEVELS) {
-    const [, waits, servedBy, promise] = reads.match(new RegExp(`\\| \`${level}\` \\| (.*?) \\| (.*?) \\| (.*?) \\|`));
-    const shown = await page.locator(`[data-testid="lab-promise"][data-level="${level}"]`).textContent();
-    for (const words of [waits, servedBy, promise]) {
+    const [, waits, servedBy, guarantee] = reads.match(new RegExp(`\\| \`${level}\` \\| (.*?) \\| (.*?) \\| (.*?) \\|`));
+    const shown = await page.locator(`[data-testid="lab-guarantee"][data-level="${level}"]`).textContent();
+    for (const words of [waits, servedBy, guarantee]) {
       assert.ok(shown.toLowerCase().includes(words.replaceAll('`', '').toLowerCase()), `${words} in ${shown}`);
     }
   }

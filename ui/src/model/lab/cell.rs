@@ -14,18 +14,18 @@ const HUES: u32 = 8;
 
 /// Describes a read level's guarantee, as worded in `docs/reads.md`.
 #[must_use]
-pub const fn promise(level: ReadLevel) -> &'static str {
+pub const fn guarantee(level: ReadLevel) -> &'static str {
     match level {
         ReadLevel::Stale => {
-            "Waits for nothing. Served by any node, also without a leader. Promise: the node's own \
+            "Waits for nothing. Served by any node, also without a leader. Guarantee: the node's own \
              state; Conclave-Last-Contact bounds its age in ms."
         }
         ReadLevel::Default => {
             "Waits for a quorum's answer to the leader within half a lease. Served by the leader; a \
-             follower forwards. Promise: not older than one lease (0.8 s)."
+             follower forwards. Guarantee: not older than one lease (0.8 s)."
         }
         ReadLevel::Consistent => {
-            "Waits for a quorum round that began after the request came. Served by any node. Promise: \
+            "Waits for a quorum round that began after the request arrived. Served by any node. Guarantee: \
              linearizable."
         }
     }

@@ -4,7 +4,7 @@ pub mod cell;
 pub mod strip;
 pub mod verdict;
 
-pub use cell::{Cell, LabRead, promise};
+pub use cell::{Cell, LabRead, guarantee};
 pub use strip::Strip;
 pub use verdict::{MemberReads, verdict};
 

@@ -9,7 +9,7 @@ use crate::{
         lab::{
             Cell, LabRead,
             cell::{newest, refused},
-            promise,
+            guarantee,
         },
         text::grouped,
     },
@@ -24,12 +24,12 @@ pub(super) fn grid(lab: Lab) -> View {
             .attr("scope", "col")
             .child(el("code").text(level.as_str()))
     });
-    let promises = ReadLevel::ALL.map(|level| {
+    let guarantees = ReadLevel::ALL.map(|level| {
         el("td")
             .attr("data-label", level.as_str())
-            .testid("lab-promise")
+            .testid("lab-guarantee")
             .attr("data-level", level.as_str())
-            .text(promise(level))
+            .text(guarantee(level))
     });
     let row = move |name: leptos::prelude::RwSignal<String>| row(lab, &name.get_untracked());
     let table = el("table")
@@ -46,8 +46,8 @@ pub(super) fn grid(lab: Lab) -> View {
         .child(
             el("tfoot").child(
                 el("tr")
-                    .child(el("th").attr("scope", "row").text("Promise"))
-                    .children(promises),
+                    .child(el("th").attr("scope", "row").text("Guarantee"))
+                    .children(guarantees),
             ),
         );
     el("div")
