@@ -21,7 +21,8 @@ use crate::{
     workspace::Workspace,
 };
 
-use table::{MUTANTS, MutantSpec};
+pub(crate) use table::MUTANTS;
+use table::MutantSpec;
 
 /// Environment variable that selects the defect in a server built with mutants.
 const CHOICE: &str = "CONCLAVE_MUTANT";

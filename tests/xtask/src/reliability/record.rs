@@ -11,9 +11,10 @@ use anyhow::{Context, Result, bail};
 use super::CheckVerdict;
 
 /// The text that introduces the record in the report.
-const START: &str = "\n## Record\n\nThe figures of all runs, from which the rest is made. The command \
-                     reads them again and keeps what it\ndoes not measure; it refuses a file that \
-                     was changed by hand.\n\n```text\n";
+const START: &str = "\n## Record\n\nThe raw results from which this report is generated. Do not \
+                     edit this file: the command refuses\na report whose checksum does not match. \
+                     `cargo xtask reliability none` regenerates the report\nwithout running any \
+                     test.\n\n```text\n";
 const END: &str = "```\n\n";
 const SUM: (&str, &str) = ("<!-- checksum ", " -->");
 
@@ -196,6 +197,8 @@ fn checksum(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::reliability::render::ReliabilityReport;
+
     use super::*;
 
     fn record() -> Measurements {
@@ -230,6 +233,22 @@ mod tests {
                 "1 of 1".to_owned(),
             ],
         }
+    }
+
+    #[test]
+    fn the_committed_report_matches_the_generator() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reliability.md");
+        let committed = fs::read_to_string(file).unwrap();
+        let record = Measurements::parse(&committed).expect(
+            "docs/reliability.md is invalid: undo manual edits, then run \
+             `cargo xtask reliability none`",
+        );
+        let text = ReliabilityReport::of(&record).text().unwrap();
+        let is_current = record.print(&text).unwrap() == committed;
+        assert!(
+            is_current,
+            "docs/reliability.md is out of date: run `cargo xtask reliability none`"
+        );
     }
 
     #[test]

@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 use anyhow::Result;
 
+use crate::mutants::MUTANTS;
+
 use super::{
     CAMPAIGN, CheckVerdict,
     figures::reaches,
@@ -15,12 +17,14 @@ use super::{
 };
 
 const OPENING: &str = "\
-# What was measured
+# Reliability
 
-Written by `cargo xtask reliability`; every figure is what a test of `tests/it` or the bench said.
-A row is *met* when its tests passed and the figures reach what was aimed at, *not met* when the
-tests passed and the figures do not. What one run does not measure stays from the runs before;
-each figure says of which day, which commit and which build of the server it is.
+`cargo xtask reliability` generates this report. Every figure is output from a test in `tests/it`,
+the simulation or the benchmark.
+
+A guarantee is *met* when its tests pass and the figures reach the target. It is *not met* when the
+tests pass but the figures miss the target. A run replaces only the results that it measures, so
+each result lists its date, commit and server build.
 
 ";
 
@@ -42,9 +46,9 @@ impl<'a> ReliabilityReport<'a> {
         for row in &ROWS {
             self.details(row, &mut text)?;
         }
-        text.push_str("\n## Not measured by this command\n\n");
+        text.push_str("\n## Guarantees tested elsewhere\n\n");
         for (id, promise, place) in ELSEWHERE {
-            writeln!(text, "- {id}. {promise}: {place}")?;
+            writeln!(text, "- **{id}. {promise}.** {place}")?;
         }
         self.mutants(&mut text)?;
         findings(&mut text)?;
@@ -53,13 +57,14 @@ impl<'a> ReliabilityReport<'a> {
 
     /// Returns the summary table, with one row per guarantee.
     pub(super) fn summary(&self) -> Result<String> {
-        let mut text =
-            String::from("| # | promise | aim | s | measured | |\n|---|---|---|---:|---|---|\n");
+        let mut text = String::from(
+            "| # | Guarantee | Target | Seconds | Last run | Result |\n|---|---|---|---:|---|---|\n",
+        );
         for row in &ROWS {
             let took: Duration = self.measured(row).map(|check| check.took).sum();
             let mut origins: Vec<_> = self
                 .measured(row)
-                .map(|check| format!("{} of {}", check.origin.date, check.origin.commit))
+                .map(|check| format!("{}, commit {}", check.origin.date, check.origin.commit))
                 .collect();
             origins.sort();
             origins.dedup();
@@ -126,6 +131,9 @@ impl<'a> ReliabilityReport<'a> {
             let machine = measured.origin.machine.as_str();
             machines.entry(machine).or_default().push(name.as_str());
         }
+        if !machines.is_empty() {
+            text.push_str("Test machines:\n\n");
+        }
         for (machine, checks) in &machines {
             match machines.len() {
                 1 => writeln!(text, "- {machine}")?,
@@ -142,7 +150,7 @@ impl<'a> ReliabilityReport<'a> {
         let verdict = self.verdict(row).shown();
         write!(
             text,
-            "\n## {}. {}\n\nAim: {}. **{verdict}**\n",
+            "\n## {}. {}\n\nTarget: {}. Result: **{verdict}**\n",
             row.id, row.promise, row.aim
         )?;
         for (name, words) in row.figures {
@@ -178,22 +186,36 @@ impl<'a> ReliabilityReport<'a> {
     }
 
     fn mutants(&self, text: &mut String) -> Result<()> {
-        let table = match self.record.mutants.is_empty() {
-            true => "Not measured yet.".to_owned(),
-            false => self.record.mutants.join("\n"),
-        };
-        write!(
-            text,
-            "\n## Mutants\n\nServers with a defect each, and the tests that noticed it (`cargo xtask \
-             mutants`).\n\n{table}\n"
-        )?;
+        text.push_str(
+            "\n## Mutants\n\nA mutant is a server with one deliberate defect. `cargo xtask \
+             mutants` checks that a test\ncatches each mutant within a time limit.\n\n",
+        );
+        let mut missing: Vec<_> = MUTANTS.iter().map(|mutant| mutant.id).collect();
+        for line in &self.record.mutants {
+            let mut cells: Vec<_> = line.split(" | ").collect();
+            if let [first, what, ..] = cells.as_mut_slice()
+                && let Some(id) = first.strip_prefix("| ")
+                && let Some(mutant) = MUTANTS.iter().find(|mutant| mutant.id == id)
+            {
+                // Rewording a description must not require a new measurement.
+                *what = mutant.what;
+                missing.retain(|other| *other != id);
+            }
+            writeln!(text, "{}", cells.join(" | "))?;
+        }
+        if self.record.mutants.is_empty() {
+            text.push_str("Not measured yet.\n");
+        } else if !missing.is_empty() {
+            writeln!(text, "\nNot included in this run: {}.", missing.join(", "))?;
+        }
         Ok(())
     }
 }
 
 /// Appends the list of bugs found so far.
 fn findings(text: &mut String) -> Result<()> {
-    text.push_str("\n## Bugs found by this harness\n\n| what was wrong | found by | guarded by |\n|---|---|---|\n");
+    text.push_str("\n## Bugs found and fixed\n\n");
+    text.push_str("| Bug | Found by | Regression test |\n|---|---|---|\n");
     for finding in &FINDINGS {
         let guards: Vec<_> = finding
             .guards
@@ -206,7 +228,7 @@ fn findings(text: &mut String) -> Result<()> {
             finding.what,
             finding.found_by,
             match guards.is_empty() {
-                true => "no test of its own".to_owned(),
+                true => "none".to_owned(),
                 false => guards.join(", "),
             }
         )?;
@@ -298,7 +320,7 @@ mod tests {
             let start = format!("| {id} |");
             text.lines().find(|line| line.starts_with(&start)).unwrap()
         };
-        let origin = "| 7 | 2026-02-03 04:05 UTC of 0123456789ab | met |";
+        let origin = "| 7 | 2026-02-03 04:05 UTC, commit 0123456789ab | met |";
         assert!(of_row("15").ends_with(origin), "{text}");
         assert!(
             of_row("9").ends_with("| 0 |  | not measured yet |"),
@@ -311,7 +333,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("\n- two cores\n"), "{text}");
-        assert!(text.contains("## Mutants\n\nServers") && text.contains("\nNot measured yet."));
+        assert!(text.contains("## Mutants\n\nA mutant") && text.contains("\nNot measured yet."));
     }
 
     #[test]

@@ -224,8 +224,8 @@ pub(crate) const CHECKS: [Check; 23] = [
 pub(crate) const ROWS: [PromiseRow; 19] = [
     PromiseRow {
         id: "1",
-        promise: "what was acknowledged survives `kill -9` of any node and of all at once",
-        aim: "1,000 kills, 1,000,000 acknowledged writes, none lost",
+        promise: "Acknowledged writes survive `kill -9` of one node or all nodes",
+        aim: "1,000 kills and 1,000,000 acknowledged writes; no write lost",
         figures: &[
             ("kills", &["of all at once"]),
             ("chaos", &["acknowledged writes", "kills of one node"]),
@@ -238,8 +238,9 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "2",
-        promise: "what was acknowledged survives a power cut of any node and of all at once",
-        aim: "500 cuts of one node and 100 of all, none lost, every directory opens",
+        promise: "Acknowledged writes survive a power cut of one node or all nodes",
+        aim: "500 power cuts of one node and 100 of all nodes; no write lost; every data directory \
+              opens",
         figures: &[
             ("cuts of one", &["power cuts"]),
             ("cuts of all", &["power cuts"]),
@@ -251,9 +252,9 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "3",
-        promise: "corruption is noticed and never served",
-        aim: "300 files of stopped followers damaged: each node refuses to start and names the file, or \
-              comes to the same state; no acknowledged write lost",
+        promise: "Corrupt data is detected and never served",
+        aim: "300 files corrupted on stopped followers; each node either refuses to start and \
+              names the file, or reaches the cluster's state; no acknowledged write lost",
         figures: &[("damage", &["damages of stopped followers"])],
         bars: &[
             Bar::Least(300.0, "{} damages of stopped followers"),
@@ -262,22 +263,23 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "4",
-        promise: "reads and writes at `consistent` are linearizable",
-        aim: "500,000 operations judged under faults of five kinds that overlap, 200 pauses of leaders, no \
-              violation and no key undecided",
+        promise: "Writes and `consistent` reads are linearizable",
+        aim: "500,000 operations checked under five kinds of overlapping faults, with 200 leader \
+              pauses; no violation; the checker reaches a result for every key",
         figures: &[
             ("chaos", &["checked on", "faults:", "at once in"]),
             ("campaign", &["operations on"]),
         ],
         bars: &[
             Bar::Least(500_000.0, "{} checked on"),
-            Bar::Least(200.0, "PauseLeader {}"),
+            // The comma excludes the pauses of `campaign`, whose faults do not overlap.
+            Bar::Least(200.0, ", PauseLeader {}"),
         ],
     },
     PromiseRow {
         id: "5",
-        promise: "reads at `default` are as good while clocks run at one rate",
-        aim: "200 frozen leaders with reads waiting for them; the number of stale answers",
+        promise: "`default` reads are linearizable while clocks run at the same rate",
+        aim: "200 leaders paused with reads pending; no stale response",
         figures: &[("thawed leaders", &["`default`"])],
         bars: &[
             Bar::Least(200.0, "{} leaders frozen"),
@@ -286,9 +288,9 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "6",
-        promise: "a read at `stale` says how old it may be",
-        aim: "200,000 reads under faults, none older than it says by more than 50 ms; p99 of what it says \
-              below 100 ms while nothing fails",
+        promise: "A `stale` read reports its maximum age",
+        aim: "200,000 reads under faults, none more than 50 ms older than reported; p99 of the \
+              reported age below 100 ms without faults",
         figures: &[("stale reads", &["stale reads"])],
         bars: &[
             Bar::Least(200_000.0, "{} stale reads"),
@@ -298,23 +300,23 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "7",
-        promise: "a repeated write counts once, and gets its first answer",
-        aim: "100,000 increments that are never given up, none lost and none counted twice",
+        promise: "A retried write is applied once and returns its original result",
+        aim: "100,000 increments, each retried until it succeeds; none lost or applied twice",
         figures: &[("increments", &["increments"]), ("chaos", &["increments"])],
         bars: &[Bar::Least(100_000.0, "{} increments")],
     },
     PromiseRow {
         id: "8",
-        promise: "a fencing token has one holder, and an older one never writes",
-        aim: "as many grants as the time allows (20,000 would take hours): tokens only rise, nothing gets \
-              past the fence; overlaps without one are counted",
+        promise: "A fencing token has one holder, and writes with an old token are refused",
+        aim: "1,000 lock grants; tokens only increase; no write with an old token is applied; \
+              overlaps between holders without fencing are only counted",
         figures: &[("fence", &["grants"]), ("chaos", &["grants"])],
         bars: &[Bar::Least(1_000.0, "{} grants"), Bar::Most(0.0, "{} wrong")],
     },
     PromiseRow {
         id: "9",
-        promise: "a lock whose holder is gone is granted to the next in bounded time",
-        aim: "500 holders, each time within the TTL and 3 s",
+        promise: "A dead holder's lock passes to the next waiter in bounded time",
+        aim: "500 dead holders; each lock passes on within its TTL plus 3 s",
         figures: &[("dead holders", &["holders"])],
         bars: &[
             Bar::Least(500.0, "{} holders"),
@@ -323,8 +325,10 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "10",
-        promise: "a stream that resumes anywhere has every change once and in order, or says that it has not",
-        aim: "2,000,000 events and 2,000 resumes through leader changes, no violation of ten guarantees",
+        promise: "A watch resumed on any node delivers every change once and in order, or reports \
+                  the gap",
+        aim: "2,000,000 events and 2,000 resumes across leader changes; no violation of the ten \
+              watch guarantees",
         figures: &[("resumes", &["resumes"]), ("chaos", &["resumes"])],
         bars: &[
             Bar::Least(2_000_000.0, "{} events of"),
@@ -334,9 +338,9 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "11",
-        promise: "a client that does not read costs little and is closed",
-        aim: "200 of them at full write load: less than 32 MiB, p99 of the others less than doubled, closed \
-              after 30 s",
+        promise: "A watcher that stops reading costs little and is disconnected",
+        aim: "200 stalled watchers at full write load use less than 32 MiB and are disconnected \
+              after 30 s; p99 latency of other watchers less than doubles",
         figures: &[("stalled", &["stalled", "lost to", "| 0 |", "| 200 |"])],
         bars: &[
             Bar::Most(0.0, "watchers that read: {}"),
@@ -345,9 +349,9 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "12",
-        promise: "a full disk stops writes and nothing else, and loses nothing",
-        aim: "20 cycles of nodes of a cluster and 20 of a single one: writes 507, reads go on, writes again \
-              by themselves once there is space, none lost",
+        promise: "A full disk stops only writes and loses no data",
+        aim: "20 full-disk cycles in a cluster and 20 on a single node; writes get 507 and reads \
+              continue; writes resume automatically once there is space; no write lost",
         figures: &[
             ("full disks", &["full disks"]),
             ("full disk of one", &["full disks"]),
@@ -356,8 +360,8 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "13",
-        promise: "a failed write or sync of the log ends the node, and the others go on",
-        aim: "20 failures, each node gone within 1 s",
+        promise: "A node exits when a log write or sync fails, and the cluster continues",
+        aim: "20 failures; the node exits within 1 s each time",
         figures: &[("failed syncs", &["logs that fail"])],
         bars: &[
             Bar::Least(20.0, "{} nodes ended"),
@@ -366,8 +370,10 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "14",
-        promise: "five nodes do with three, and writes pause briefly when the leader dies",
-        aim: "every operation with two of five dead; pauses: p50 1 s, p99 3 s, max 5 s",
+        promise: "Five nodes tolerate two failures, and writes pause only briefly when the leader \
+                  dies",
+        aim: "all operations succeed with two of five nodes down; write pauses of at most 1 s \
+              (p50), 3 s (p99) and 5 s (max)",
         figures: &[
             ("two of five", &["two of five"]),
             ("leader gaps", &["writes paused"]),
@@ -380,22 +386,23 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "15",
-        promise: "after any faults all nodes come to the same state",
-        aim: "equal hashes within 30 s each time, and every key takes a write and is read",
+        promise: "All nodes converge to the same state after faults",
+        aim: "state hashes match within 30 s of the last fault; every key can then be written and \
+              read",
         figures: &[("chaos", &["equal states"])],
         bars: &[Bar::Most(30.0, "at most {} s after the last fault")],
     },
     PromiseRow {
         id: "16",
-        promise: "members come, go, lose their disks and move under load",
-        aim: "300 changes, nothing lost, one cluster",
+        promise: "Members can be added, removed, wiped and moved under load",
+        aim: "300 membership changes; no acknowledged write lost; the cluster never splits",
         figures: &[("churn", &["changes of members"]), ("chaos", &["faults:"])],
         bars: &[Bar::Least(300.0, "{} changes of members")],
     },
     PromiseRow {
         id: "17",
-        promise: "a snapshot arrives whole or not at all",
-        aim: "200 kills of its sender or receiver, 100 of them while it is on its way",
+        promise: "A snapshot is installed completely or not at all",
+        aim: "200 kills of the sender or receiver, 100 of them during the transfer",
         figures: &[
             ("snapshots", &["was there"]),
             ("snapshot kills", &["kills of the receiver"]),
@@ -407,8 +414,8 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "18",
-        promise: "clocks that jump by an hour change no read and no time to live",
-        aim: "no violation; keys outlive their time by at most an election and 1 s",
+        promise: "Clock jumps of an hour affect neither reads nor TTLs",
+        aim: "no violation; keys expire at most one election plus 1 s late",
         figures: &[
             ("clocks", &["clocks"]),
             ("chaos", &["at once in", "checked on", "faults:"]),
@@ -420,8 +427,8 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     },
     PromiseRow {
         id: "22",
-        promise: "whole clusters on a virtual clock, by their seeds, keep all of this",
-        aim: "10,000 seeds in one command, none fails",
+        promise: "The guarantees hold in a deterministic simulation of whole clusters",
+        aim: "10,000 random seeds in one run; no failure",
         figures: &[("simulation", &["simulated clusters"])],
         bars: &[Bar::Least(10_000.0, "{} simulated clusters")],
     },
@@ -431,17 +438,18 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
 pub(crate) const ELSEWHERE: [(&str, &str, &str); 3] = [
     (
         "19",
-        "versions that work side by side",
-        "no earlier release; `cargo xtask rolling COMMIT` restarts under load from an earlier commit's server",
+        "Nodes of different versions work together",
+        "`cargo xtask rolling COMMIT` tests a rolling upgrade from an earlier commit under load. \
+         See [Compatibility](development.md#compatibility-with-earlier-versions).",
     ),
     (
         "20",
-        "malformed requests do no harm",
-        "`random_input::` and `http_input::` of `tests/it`, in every run of the tests",
+        "Malformed requests do no harm",
+        "Every test run includes `random_input::` and `http_input::` in `tests/it`.",
     ),
     (
         "21",
-        "half-open connections do no harm",
-        "`half_open::` of `tests/it`, in every run of the tests",
+        "Half-open connections do no harm",
+        "Every test run includes `half_open::` in `tests/it`.",
     ),
 ];
