@@ -1,36 +1,36 @@
-//! Precompiles later steps of `cargo xtask test` in the background, at the lowest priority. Those
-//! steps rerun the same commands, so cargo reuses the results and repeats the diagnostics.
+//! Runs work for later steps of `cargo xtask test` in the background, at the lowest priority. Those
+//! steps rerun the same builds, so cargo reuses the results and repeats the diagnostics.
 
-use std::process::{Command, Stdio};
+use std::process::{Command, Output};
 use std::thread::{self, JoinHandle};
 
 /// Commands that run sequentially in the background during the tests.
 #[derive(Debug)]
 pub(crate) struct BackgroundJobs {
-    runner: JoinHandle<()>,
+    runner: JoinHandle<Option<Output>>,
 }
 
 impl BackgroundJobs {
-    /// Starts the commands. Their output and failures appear only when the steps rerun them.
+    /// Starts the commands without showing their output.
     pub(crate) fn start(commands: Vec<Command>) -> Self {
         let runner = thread::spawn(move || {
+            let mut output = None;
             for command in commands {
-                let mut command = at_lowest_priority(&command);
-                command.stdin(Stdio::null());
-                drop(command.stdout(Stdio::null()).stderr(Stdio::null()).status());
+                output = at_lowest_priority(&command).output().ok();
             }
+            output
         });
         Self { runner }
     }
 
-    /// Waits until the last command has ended.
-    pub(crate) fn wait(self) {
-        drop(self.runner.join());
+    /// Waits for the last command and returns its output, or `None` if it could not be started.
+    pub(crate) fn wait(self) -> Option<Output> {
+        self.runner.join().ok().flatten()
     }
 }
 
 /// Wraps a command in `nice`. If `nice` is missing, the command does not start
-/// and the later steps compile as usual.
+/// and the later steps do the work.
 fn at_lowest_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
     nice.args(["-n", "19"])

@@ -1,10 +1,16 @@
 //! The steps of `cargo xtask test`, which CI also runs.
 //!
-//! Steps overlap. The simulation compiles while the dashboard links on one core. Later steps
-//! compile at the lowest priority while the cluster tests wait. Browser tests are CPU-heavy, so
-//! they run last. A failed step does not stop the next, so one run reports every failure.
+//! Steps overlap. The simulation compiles while the dashboard links on one core. While the cluster
+//! tests wait, later steps compile and the simulation runs, at the lowest priority. Browser tests
+//! are CPU-heavy, so they run last. A failed step does not stop the next, so one run reports every
+//! failure.
 
-use std::{fs, process::Command, thread, time::Instant};
+use std::{
+    fs,
+    process::{Command, Output},
+    thread,
+    time::Instant,
+};
 
 use anyhow::{Context, Result, bail};
 
@@ -33,7 +39,7 @@ const STEPS: [GateStep; 13] = [
     (CLUSTERS, "cluster tests and style rules", test),
     ("packaging", "packaging and manual pages", packaging),
     ("unit", "unit tests and lints", unit),
-    ("simulation", "deterministic simulation", simulation),
+    (SIMULATED, "deterministic simulation", simulation),
     ("clippy-ui", "lints of the dashboard", clippy_ui),
     ("doc", "documentation", doc),
     ("doc-ui", "documentation of the dashboard", doc_ui),
@@ -43,6 +49,8 @@ const STEPS: [GateStep; 13] = [
 /// The two steps during which later steps compile in the background.
 const DASHBOARD: &str = "dashboard";
 const CLUSTERS: &str = "test";
+/// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
+const SIMULATED: &str = "simulation";
 
 /// Runs the steps named in `only`, or all, and prints what they found.
 ///
@@ -74,8 +82,16 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
                 built
             }
             CLUSTERS if only.is_empty() => test_beside(workspace, || {
-                ahead = Some(BackgroundJobs::start(later_builds(workspace)));
+                let mut jobs = later_builds(workspace);
+                jobs.push(simulation_run(workspace));
+                ahead = Some(BackgroundJobs::start(jobs));
             }),
+            SIMULATED => match ahead.take().and_then(BackgroundJobs::wait) {
+                Some(output) => {
+                    lint_and_count(simulated_clusters(workspace), || count_finished(&output))
+                }
+                None => check(workspace),
+            },
             _ => check(workspace),
         };
         let tally = found.unwrap_or_else(|error| {
@@ -84,9 +100,6 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
         });
         report.note(name, tally, begin.elapsed());
         println!("    {name} took {:.1} s", begin.elapsed().as_secs_f64());
-    }
-    if let Some(ahead) = ahead {
-        ahead.wait();
     }
     report.set_whole(whole.elapsed());
     println!("\n{report}");
@@ -200,7 +213,7 @@ fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
 
 /// Runs the unit tests, which start no nodes. There are no runnable doctests.
 fn unit(workspace: &Workspace) -> Result<Tally> {
-    compile_and_count(unit_tests(workspace), unit_tests(workspace))
+    lint_and_count(unit_tests(workspace), || count_tests(unit_tests(workspace)))
 }
 
 fn unit_tests(workspace: &Workspace) -> Command {
@@ -209,10 +222,10 @@ fn unit_tests(workspace: &Workspace) -> Command {
     cargo
 }
 
-/// Lints and runs tests. `first` and `run` must be the same command.
-fn compile_and_count(first: Command, run: Command) -> Result<Tally> {
-    let lints = compile(only_compiled(first));
-    let mut tally = count_tests(run);
+/// Lints `tests`, then gets their results from `count`. A lint counts as one failure.
+fn lint_and_count(tests: Command, count: impl FnOnce() -> Tally) -> Result<Tally> {
+    let lints = compile(only_compiled(tests));
+    let mut tally = count();
     if let Err(error) = lints {
         println!("    {error:#}");
         tally.add(Tally::FAIL);
@@ -243,9 +256,15 @@ pub(crate) const SIMULATION: [&str; 8] = [
 ];
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {
+    lint_and_count(simulated_clusters(workspace), || {
+        count_tests(simulation_run(workspace))
+    })
+}
+
+fn simulation_run(workspace: &Workspace) -> Command {
     let mut run = simulated_clusters(workspace);
     run.args(["--", "--nocapture"]);
-    compile_and_count(simulated_clusters(workspace), run)
+    run
 }
 
 fn simulated_clusters(workspace: &Workspace) -> Command {
@@ -258,6 +277,23 @@ fn simulated_clusters(workspace: &Workspace) -> Command {
 /// Runs tests and parses the result counts from their output.
 fn count_tests(cargo: Command) -> Tally {
     count_and_name(cargo, || ()).0
+}
+
+/// Prints the output of tests that ran in the background, and returns their counts.
+fn count_finished(output: &Output) -> Tally {
+    let text = String::from_utf8_lossy(&output.stdout);
+    print!("{}{text}", String::from_utf8_lossy(&output.stderr));
+    let mut tally = Tally::default();
+    text.lines().for_each(|line| tally.read_cargo(line));
+    with_exit_status(tally, output.status.success())
+}
+
+/// A compile error or a run without tests reports no failed test, but must count as a failure.
+const fn with_exit_status(mut tally: Tally, is_success: bool) -> Tally {
+    if tally.failed == 0 && (!is_success || tally.passed == 0) {
+        tally.failed = 1;
+    }
+    tally
 }
 
 /// Runs tests and returns their counts and the failed tests' names. Calls `begun` before the first
@@ -279,12 +315,8 @@ fn count_and_name(cargo: Command, begun: impl FnOnce()) -> (Tally, Vec<String>) 
         let failed = ended.and_then(|line| line.trim_end().strip_suffix(" ... FAILED"));
         names.extend(failed.map(str::to_owned));
     });
-    let mut tally = tally.without_skipped(skipped);
-    // A compile error or a run without tests reports no failed test, but must count as a failure.
-    if tally.failed == 0 && (ended.is_err() || tally.passed == 0) {
-        tally.failed = 1;
-    }
-    (tally, names)
+    let tally = tally.without_skipped(skipped);
+    (with_exit_status(tally, ended.is_ok()), names)
 }
 
 fn doc(workspace: &Workspace) -> Result<Tally> {
@@ -326,4 +358,37 @@ fn lock(workspace: &Workspace) -> Result<Tally> {
 fn pass(command: Command) -> Result<Tally> {
     run_it(command)?;
     Ok(Tally::PASS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn background_tests_pass_only_with_a_summary_and_exit_code_zero() {
+        for (script, passed, failed) in [
+            (
+                "echo 'test result: ok. 3 passed; 0 failed; 0 ignored'",
+                3,
+                0,
+            ),
+            (
+                "echo 'test result: ok. 3 passed; 0 failed; 0 ignored'; exit 1",
+                3,
+                1,
+            ),
+            (
+                "echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 1",
+                1,
+                2,
+            ),
+            ("true", 0, 1),
+        ] {
+            let mut tests = Command::new("sh");
+            tests.args(["-c", script]);
+            let jobs = BackgroundJobs::start(vec![Command::new("false"), tests]);
+            let tally = count_finished(&jobs.wait().unwrap());
+            assert_eq!((tally.passed, tally.failed), (passed, failed), "{script}");
+        }
+    }
 }
