@@ -16,6 +16,7 @@ answers 200 '"voters":3' -H "$H" localhost:11000/api/cluster
 cmp s1 n0/secret
 for file in s1 n0/secret n0/certificate; do exits 0 600 stat -c %a $file; done
 { openssl s_client -connect localhost:12000 </dev/null 2>/dev/null || true; } | openssl x509 >leaf
+for file in ca.pem leaf; do exits 0 'NIST CURVE: P-256' openssl x509 -noout -text -in $file; done
 exits 0 'leaf: OK' openssl verify -x509_strict -CAfile ca.pem leaf
 
 # A join without the secret is refused at once, through either port.

@@ -47,7 +47,9 @@ impl TestSecret {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::from_pem_slice(pem.as_bytes()));
         #[expect(deprecated, reason = "the server uses ring too")]
-        let provider = rustls::crypto::ring::default_provider();
+        let mut provider = rustls::crypto::ring::default_provider();
+        // Use the same key exchange as curl, instead of the much slower P-384.
+        provider.kx_groups = vec![rustls::crypto::ring::kx_group::X25519];
         let builder = ClientConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()
             .expect("ring supports TLS 1.2 and 1.3");

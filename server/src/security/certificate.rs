@@ -10,7 +10,7 @@ use std::path::Path;
 
 use rcgen::{
     CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose,
-    date_time_ymd,
+    PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::server::ParsedCertificate;
@@ -52,6 +52,11 @@ pub(super) fn never_expiring(common_name: &str) -> CertificateParams {
     params
 }
 
+/// Generates a P-256 key. rcgen's default is P-384, which makes every handshake much slower.
+pub(super) fn generate_key() -> io::Result<KeyPair> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(io::Error::other)
+}
+
 /// Creates a key and a verified certificate for `names`.
 pub(super) fn issue(secret: &Secret, names: &BTreeSet<String>) -> io::Result<KeyAndCertificate> {
     let named =
@@ -66,7 +71,7 @@ pub(super) fn issue(secret: &Secret, names: &BTreeSet<String>) -> io::Result<Key
     ];
     // Strict verification requires this extension, and Python 3.13 verifies strictly by default.
     params.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate().map_err(io::Error::other)?;
+    let key = generate_key()?;
     let signed = params
         .signed_by(&key, &secret.issuer)
         .map_err(io::Error::other)?;

@@ -38,9 +38,12 @@ impl Secret {
     ///
     /// The system's random number generator fails.
     pub fn generate() -> io::Result<Self> {
-        let key = KeyPair::generate().map_err(io::Error::other)?;
-        let signed = authority(&id_of(&key))
-            .self_signed(&key)
+        Self::with_key(&certificate::generate_key()?)
+    }
+
+    pub(super) fn with_key(key: &KeyPair) -> io::Result<Self> {
+        let signed = authority(&id_of(key))
+            .self_signed(key)
             .map_err(io::Error::other)?;
         Self::new(KeyAndCertificate {
             certificate: signed.into(),

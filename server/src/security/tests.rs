@@ -201,3 +201,21 @@ async fn the_raft_port_needs_a_certificate_of_the_same_secret() {
         assert_eq!(accepted.is_ok(), is_accepted);
     }
 }
+
+#[tokio::test]
+async fn nodes_connect_with_x25519_also_with_a_p384_secret() {
+    let p384 = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    for secret in [Secret::generate(), Secret::with_key(&p384)] {
+        let node = NodeSecurity::new(&secret.unwrap(), &certificate_names([]), None).unwrap();
+        let dialled = TcpStream::connect(address).await.unwrap();
+        let accepted = node.accept_peer(listener.accept().await.unwrap().0, address.ip());
+        let (_client, accepted) = tokio::join!(node.connect_peer(dialled, ""), accepted);
+        let MaybeTls::Right(stream) = accepted.unwrap() else {
+            panic!("the connection is not encrypted");
+        };
+        let group = stream.get_ref().1.negotiated_key_exchange_group().unwrap();
+        assert_eq!(group.name(), rustls::NamedGroup::X25519);
+    }
+}

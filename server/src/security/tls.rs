@@ -9,6 +9,7 @@ use std::{fmt, io};
 
 use parking_lot::Mutex;
 use rustls::client::{Resumption, WantsClientCert};
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::server::{Acceptor, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
@@ -231,7 +232,12 @@ impl LoggedOnce {
     reason = "ring has no post-quantum key exchange, but builds much faster than aws-lc"
 )]
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(CryptoProvider {
+        // rustls prefers the slow P-384. After a fault, nodes reconnect all at once on the threads
+        // that run Raft, so slow handshakes would delay the election.
+        kx_groups: vec![X25519, SECP256R1, SECP384R1],
+        ..ring::default_provider()
+    })
 }
 
 pub(super) fn trusting(
