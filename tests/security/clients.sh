@@ -50,7 +50,7 @@ exits 0 'every member refuses it' conclave token revoke jobs -at $IP:11000 -secr
 answers 401 revoked -H "$H" $u/api/keys/jobs/1
 
 conclave token create own admin -secret s1 >own
-exits 0 'repeat this command with -secret' conclave token revoke own -at $u -token own -cacert ca.pem
+exits 0 'the members could not be checked' conclave token revoke own -at $u -token own -cacert ca.pem
 
 exits 69 'add -secret FILE' conclave backup --from $IP:11000 --out b.snap
 exits 0 saved conclave backup --from $IP:11000 -secret s1 --out b.snap
