@@ -11,8 +11,8 @@ use conclave_tests::http::assert_problem;
 use conclave_tests::load::watched_writes::{WatchedWrites, keys_below, wait_expired};
 use conclave_tests::report::measured;
 use conclave_tests::settings::{rounds, seed};
-use conclave_tests::sse::{EventStream, SseResponse, Subscription};
-use conclave_tests::watch::{Break, ReferenceLog, Watcher, WatcherPlan, check};
+use conclave_tests::sse::{EventStream, SseItem, SseResponse, Subscription};
+use conclave_tests::watch::{Break, ReferenceLog, Watcher, WatcherEntry, WatcherPlan, check};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
@@ -298,5 +298,31 @@ async fn the_state_comes_instead_of_a_history_that_is_no_longer_kept() {
     assert_eq!(
         (&put.json()["revision"], put.id),
         (&next, Some(next.to_string()))
+    );
+}
+
+#[tokio::test]
+async fn a_watcher_keeps_its_stream_while_the_node_waits_long_to_join() {
+    let mut cluster = Cluster::builder().nodes(2).prepare().await;
+    let [first, joining] = [0, 1].map(|index| cluster[index].http_address());
+    cluster[1].add_args(["-join", &first]);
+    cluster[1].spawn();
+    let request = Subscription::all().since(0);
+    let open = async || match EventStream::open(&joining, &request).await {
+        Ok(SseResponse::Stream(stream)) => Ok(stream),
+        other => Err(format!("{other:?}")),
+    };
+    let mut stream = wait_for("a waiting stream", SOON, open).await;
+    let mut plans = WatcherPlan::each([("all", Subscription::all(), Break::Never)], 0, seed());
+    let watcher = Watcher::start(&[joining], plans.remove(0));
+    // Longer than a watcher tolerates silence on a running stream.
+    let item = stream.next(Duration::from_secs(13)).await;
+    assert!(matches!(item, SseItem::Silence), "{item:?}");
+
+    cluster[0].start().await;
+    let log = watcher.finish(1).await;
+    assert!(
+        matches!(log.entries[1].entry, WatcherEntry::Message(_)),
+        "{log:?}"
     );
 }

@@ -44,6 +44,7 @@ pub struct EventStream {
     /// Parsed but not yet returned.
     events: VecDeque<Event>,
     last_id: String,
+    last_bytes: Instant,
 }
 
 impl EventStream {
@@ -63,6 +64,7 @@ impl EventStream {
             parser: EventParser::default(),
             events: VecDeque::new(),
             last_id: String::new(),
+            last_bytes: Instant::now(),
         })))
     }
 
@@ -77,6 +79,12 @@ impl EventStream {
             Ok(SseResponse::Refused(response)) => panic!("{request} at {address}: {response:?}"),
             Err(failure) => panic!("{request} at {address}: {failure}"),
         }
+    }
+
+    /// Returns the time since anything was read, including a comment.
+    #[must_use]
+    pub fn idle_for(&self) -> Duration {
+        self.last_bytes.elapsed()
     }
 
     /// Returns status and headers.
@@ -125,7 +133,10 @@ impl EventStream {
                 return SseItem::Event(event);
             }
             match self.body.next(deadline).await {
-                BodyItem::Bytes(bytes) => self.events.extend(self.parser.push(&bytes)),
+                BodyItem::Bytes(bytes) => {
+                    self.last_bytes = Instant::now();
+                    self.events.extend(self.parser.push(&bytes));
+                }
                 BodyItem::Silence => return SseItem::Silence,
                 BodyItem::End(end) => return SseItem::End(end),
             }

@@ -62,6 +62,11 @@ impl ChangeStream {
         Ok(opened.map_or_else(WatchResponse::Refused, WatchResponse::Stream))
     }
 
+    /// Returns whether a Conclave node has sent anything within `bound`, including a comment.
+    pub(super) fn was_active_within(&self, bound: Duration) -> bool {
+        matches!(self, Self::Conclave(stream) if stream.idle_for() <= bound)
+    }
+
     /// Disconnects after `bytes` more bytes, even in the middle of a message.
     pub(super) fn cut_after(&mut self, bytes: usize) {
         match self {

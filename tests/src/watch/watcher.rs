@@ -389,6 +389,8 @@ impl WatcherTask {
                     self.note(WatcherEntry::Malformed(what));
                     first = false;
                 }
+                // A node that is still joining sends only comments before `hello`.
+                WatchItem::Silence if first && stream.was_active_within(DEAD_AFTER) => {}
                 WatchItem::Silence if heard.elapsed() > DEAD_AFTER => {
                     let silence = heard.elapsed();
                     // Read once more before reporting silence: the node may just have been resumed.
