@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::plan::ChaosFault;
 use super::stage::ChaosRig;
 use crate::cluster::Ports;
-use crate::http::{Client, Request};
+use crate::http::Request;
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
@@ -171,12 +171,15 @@ impl ChaosRig<'_> {
             self.cluster_mut()[node].spawn();
         }
         let address = self.node(node).http_address();
-        let mut client = Client::new(address).with_timeout(PROBED_WITHIN);
-        let ready = client.send(&Request::get("/readyz")).await;
+        let get = async |path| {
+            let request = Request::get(path);
+            self.clients.send(&address, &request, PROBED_WITHIN).await
+        };
+        let ready = get("/readyz").await;
         if !ready.is_ok_and(|response| response.status == 200) {
             return false;
         }
-        let Ok(status) = client.send(&Request::get("/api/status")).await else {
+        let Ok(status) = get("/api/status").await else {
             return false;
         };
         let status: Value = serde_json::from_slice(&status.body).unwrap_or_default();
@@ -188,8 +191,7 @@ impl ChaosRig<'_> {
         let members = self.members();
         let member = members[random.below(members.len())];
         let address = self.node(member).http_address();
-        let mut client = Client::new(address).with_timeout(ANSWER_WITHIN);
-        match client.send(request).await {
+        match self.clients.send(&address, request, ANSWER_WITHIN).await {
             Ok(response) => (response.status, format!("{response:?}")),
             Err(failure) => (0, failure.to_string()),
         }

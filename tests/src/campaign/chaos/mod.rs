@@ -10,6 +10,7 @@
 mod loads;
 mod members;
 mod plan;
+mod pool;
 mod record;
 mod stage;
 mod verdict;

@@ -12,11 +12,12 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::plan::{ChaosFault, ChaosPlan, Class, FaultTrack};
+use super::pool::ClientPool;
 use crate::campaign::nemesis::CutShape;
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::{WallClock, shows};
 use crate::faults::links::{DialRule, Links};
-use crate::http::{Client, Request};
+use crate::http::Request;
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
@@ -52,6 +53,7 @@ pub struct FaultPeriod {
 pub(super) struct ChaosRig<'a> {
     cluster: RefCell<&'a mut Cluster>,
     links: Links,
+    pub(super) clients: ClientPool,
     clocks: &'a [WallClock],
     /// Indexes of nodes that are currently not members. Faults do not kill, pause or start them.
     away: RefCell<BTreeSet<usize>>,
@@ -70,6 +72,7 @@ impl<'a> ChaosRig<'a> {
         Self {
             cluster: RefCell::new(cluster),
             links,
+            clients: ClientPool::default(),
             clocks,
             away: RefCell::new([spare].into()),
             happened: RefCell::default(),
@@ -397,9 +400,10 @@ impl<'a> ChaosRig<'a> {
         let mut asked = JoinSet::new();
         for (index, node) in self.cluster.borrow().nodes().iter().enumerate() {
             if node.is_started() {
-                let mut client = Client::new(node.http_address()).with_timeout(STATUS_WITHIN);
+                let (clients, address) = (self.clients.clone(), node.http_address());
                 asked.spawn(async move {
-                    let status = client.send(&Request::get("/api/status")).await.ok()?;
+                    let request = Request::get("/api/status");
+                    let status = clients.send(&address, &request, STATUS_WITHIN).await.ok()?;
                     let body = serde_json::from_slice(&status.body).ok();
                     body.map(|body| (index, body))
                 });
