@@ -1,13 +1,14 @@
 //! Half-open connections of vanished peers look healthy forever. They must not prevent those peers
 //! from reconnecting.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use conclave_tests::cluster::usage::open_connections;
-use conclave_tests::{Cluster, wait_for};
+use conclave_tests::secured::{NodeStream, connect_as_peer};
+use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::Value;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
 
 /// Number of half-open connections. Exceeds a node's connection limit.
 const CONNECTIONS: usize = 700;
@@ -44,17 +45,14 @@ fn hello(purpose: LinkPurpose, from: &Value, to: &Value) -> Vec<u8> {
 }
 
 /// Opens a connection and completes the handshake.
-fn connect(address: &str, hello: &[u8]) -> TcpStream {
-    let mut stream = TcpStream::connect(address).expect("the node listens");
-    let limited = stream.set_read_timeout(Some(ANSWERED_WITHIN));
-    limited.expect("a limit");
-    stream.write_all(hello).expect("sent");
+async fn connect(from: &TestNode, address: &str, hello: &[u8]) -> anyhow::Result<NodeStream> {
+    let mut stream = connect_as_peer(from, address).await?;
+    stream.write_all(hello).await?;
+    stream.flush().await?;
     let mut welcome = [0; 5];
-    if let Err(error) = stream.read_exact(&mut welcome) {
-        panic!("no welcome from {address}: {error}");
-    }
+    stream.read_exact(&mut welcome).await?;
     assert_eq!(welcome, [0, 0, 0, 1, 0], "length and `Welcome`");
-    stream
+    Ok(stream)
 }
 
 #[tokio::test]
@@ -69,9 +67,11 @@ async fn connections_of_a_peer_that_vanished_do_not_keep_it_out() {
     let address = address.expect("an address");
     let hellos =
         [LinkPurpose::Append, LinkPurpose::Control].map(|purpose| hello(purpose, &from, &to));
-    let connections: Vec<_> = (0..CONNECTIONS)
-        .map(|n| connect(address, &hellos[n % hellos.len()]))
-        .collect();
+    let mut connections = Vec::new();
+    for hello in hellos.iter().cycle().take(CONNECTIONS) {
+        let connected = timeout(ANSWERED_WITHIN, connect(&cluster[leader], address, hello)).await;
+        connections.push(connected.expect("a welcome in time").expect("a welcome"));
+    }
     let port = address
         .rsplit_once(':')
         .and_then(|(_, port)| port.parse().ok());

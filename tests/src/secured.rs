@@ -8,14 +8,15 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-use crate::cluster::conclave;
+use crate::cluster::{TestNode, conclave};
 use crate::settings;
 
 /// The secrets of clusters built with `Builder::secured`, keyed by each node's HTTP port.
@@ -122,11 +123,43 @@ pub fn authorization(address: &str) -> String {
 /// The connection or the handshake fails.
 pub async fn connect(address: &str) -> io::Result<NodeStream> {
     let stream = TcpStream::connect(address).await?;
+    handshake(stream, address).await
+}
+
+/// As [`connect`], over an existing connection.
+pub(crate) async fn handshake(stream: TcpStream, address: &str) -> io::Result<NodeStream> {
     stream.set_nodelay(true)?;
     let Some(secret) = secret_at(address) else {
         return Ok(Either::Left(stream));
     };
+    start_tls(stream, secret.tls.clone()).await
+}
+
+/// Connects to a Raft port as the node `from`, with that node's certificate if it is secured.
+///
+/// # Errors
+///
+/// The certificate is unreadable, or the connection or the handshake fails.
+pub async fn connect_as_peer(from: &TestNode, address: &str) -> anyhow::Result<NodeStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    let Some(secret) = secret_at(&from.http_address()) else {
+        return Ok(Either::Left(stream));
+    };
+    let file = from.data_dir().join("certificate");
+    let mut config = ClientConfig::clone(&secret.tls);
+    let own = CertifiedKey::from_der(
+        vec![CertificateDer::from_pem_file(&file)?],
+        PrivateKeyDer::from_pem_file(&file)?,
+        config.crypto_provider(),
+    )?;
+    config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(own));
+    config.alpn_protocols = vec![b"conclave".to_vec()];
+    Ok(start_tls(stream, Arc::new(config)).await?)
+}
+
+async fn start_tls(stream: TcpStream, config: Arc<ClientConfig>) -> io::Result<NodeStream> {
     let name = ServerName::try_from("conclave.internal").map_err(io::Error::other)?;
-    let stream = Box::pin(TlsConnector::from(secret.tls.clone()).connect(name, stream)).await?;
+    let stream = Box::pin(TlsConnector::from(config).connect(name, stream)).await?;
     Ok(Either::Right(Box::new(stream)))
 }

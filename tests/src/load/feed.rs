@@ -8,6 +8,8 @@ use memchr::{memchr, memmem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::secured::{self, NodeStream};
+
 /// Bytes read at a time.
 const READ_BYTES: usize = 32 << 10;
 /// Maximum size of the response headers and of one event.
@@ -26,7 +28,7 @@ pub struct FeedEvent<'a> {
 /// An open stream of events.
 #[derive(Debug)]
 pub struct RawFeed {
-    stream: TcpStream,
+    stream: NodeStream,
     /// Received bytes, still chunk-encoded.
     raw: Vec<u8>,
     /// Data bytes remaining in the current chunk, excluding its trailing CRLF.
@@ -53,8 +55,8 @@ impl RawFeed {
     /// # Errors
     ///
     /// As [`Self::open`].
-    pub async fn over(mut stream: TcpStream, host: &str, target: &str) -> io::Result<Self> {
-        stream.write_all(request(host, target).as_bytes()).await?;
+    pub async fn over(stream: TcpStream, host: &str, target: &str) -> io::Result<Self> {
+        let stream = send_request(stream, host, target).await?;
         let mut feed = Self {
             stream,
             raw: Vec::new(),
@@ -154,10 +156,20 @@ impl RawFeed {
     }
 }
 
-/// Returns the raw request for a stream.
-#[must_use]
-pub fn request(host: &str, target: &str) -> String {
-    format!("GET {target} HTTP/1.1\r\nHost: {host}\r\nAccept: text/event-stream\r\n\r\n")
+/// Requests a stream, with TLS and a token if the node is secured.
+pub(super) async fn send_request(
+    stream: TcpStream,
+    host: &str,
+    target: &str,
+) -> io::Result<NodeStream> {
+    let authorization = secured::authorization(host);
+    let request = format!(
+        "GET {target} HTTP/1.1\r\nHost: {host}\r\nAccept: text/event-stream\r\n{authorization}\r\n"
+    );
+    let mut stream = secured::handshake(stream, host).await?;
+    stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
+    Ok(stream)
 }
 
 #[derive(Debug, Default)]

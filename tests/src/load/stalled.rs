@@ -4,11 +4,12 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use memchr::memmem;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpSocket, lookup_host};
 use tokio::time::timeout;
 
-use crate::load::feed::request;
+use crate::load::feed::send_request;
+use crate::secured::NodeStream;
 
 /// Receive buffer size, as small as the kernel allows.
 const RECEIVE_BYTES: u32 = 2_048;
@@ -18,7 +19,7 @@ const END_WITHIN: Duration = Duration::from_secs(5);
 /// An open connection that is not read.
 #[derive(Debug)]
 pub struct StalledClient {
-    stream: TcpStream,
+    stream: NodeStream,
     opened: Instant,
     client: u16,
     server: u16,
@@ -38,19 +39,18 @@ impl StalledClient {
                 false => TcpSocket::new_v6()?,
             };
             socket.set_recv_buffer_size(RECEIVE_BYTES)?;
-            let mut stream = match socket.connect(server).await {
+            let stream = match socket.connect(server).await {
                 Ok(stream) => stream,
                 Err(error) => {
                     failure = error;
                     continue;
                 }
             };
-            stream
-                .write_all(request(address, target).as_bytes())
-                .await?;
+            let client = stream.local_addr()?.port();
+            let stream = send_request(stream, address, target).await?;
             return Ok(Self {
                 opened: Instant::now(),
-                client: stream.local_addr()?.port(),
+                client,
                 server: server.port(),
                 stream,
             });
