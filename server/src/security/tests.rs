@@ -217,5 +217,7 @@ async fn nodes_connect_with_x25519_also_with_a_p384_secret() {
         };
         let group = stream.get_ref().1.negotiated_key_exchange_group().unwrap();
         assert_eq!(group.name(), rustls::NamedGroup::X25519);
+        let kind = stream.get_ref().1.handshake_kind();
+        assert_eq!(kind, Some(rustls::HandshakeKind::Full), "no hello retry");
     }
 }

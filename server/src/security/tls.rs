@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 use parking_lot::Mutex;
 use rustls::client::{Resumption, WantsClientCert};
-use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::server::{Acceptor, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
@@ -233,9 +233,9 @@ impl LoggedOnce {
 )]
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
-        // rustls prefers the slow P-384. After a fault, nodes reconnect all at once on the threads
-        // that run Raft, so slow handshakes would delay the election.
-        kx_groups: vec![X25519, SECP256R1, SECP384R1],
+        // P-384 is left out, because a rustls server picks it regardless of this order. It is slow
+        // and costs most clients an extra round trip, and every election waits for new connections.
+        kx_groups: vec![X25519, SECP256R1],
         ..ring::default_provider()
     })
 }
