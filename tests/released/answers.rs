@@ -193,7 +193,10 @@ impl Answers {
             put("content-type", kind.into());
         }
         if let Some(tag) = response.header("etag") {
-            put("etag", without_digits(tag).into());
+            // A page's tag is a hash, of which clients cannot rely on anything.
+            let form = without_digits(tag);
+            let is_hash = form.contains(|c: char| c.is_ascii_lowercase() || c == '-');
+            put("etag", if is_hash { "opaque" } else { &form }.into());
         }
         if let Some(location) = response.header("location") {
             let addresses = self.names.values().filter(|value| value.contains(':'));
@@ -248,6 +251,15 @@ fn body(response: &Response) -> RecordedFacts {
         return facts;
     }
     let body = response.json();
+    // Of the OpenAPI document only the operations count: their answers are recorded one by one.
+    if let Some(paths) = body.get("openapi").and(body["paths"].as_object()) {
+        let operations = paths.iter().flat_map(|(path, methods)| {
+            let methods = methods.as_object().into_iter().flat_map(Map::keys);
+            methods.map(move |method| format!("{method} {path}"))
+        });
+        facts.insert("operations".to_owned(), operations.collect());
+        return facts;
+    }
     if kind.starts_with("application/problem+json") {
         for field in ["type", "code", "applied"] {
             facts.insert(field.to_owned(), body[field].clone());

@@ -4,18 +4,15 @@ use std::fs::{self, File};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::{Command, Output, id};
-use std::time::Duration;
 
 use conclave_tests::cluster::run::{Exit, run_in};
+use conclave_tests::tools::DONE_WITHIN;
 use conclave_tests::{Cluster, Ports, TestNode, report};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 
 use crate::recording::{self, RecordedFacts};
 use crate::shape::Shape;
-
-/// Timeout for one command, on a busy machine.
-pub(crate) const DONE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Command lines as recorded. `{http}`, `{raft}` and `{data}` are a node's
 /// addresses and directory; `{free}` and `{other}` are free ports.
@@ -31,11 +28,15 @@ const ANYWHERE: &[&str] = &[
     "help backup",
     "help restore",
     "help recover",
+    "help secret",
+    "help token",
     "config",
     "config --help",
     "config -unknown",
     "config -c absent.toml",
     "config -c wrong.toml",
+    "config -secure -insecure",
+    "config -round-trip 1ms",
     "doctor --help",
     "doctor -unknown",
     "doctor -c wrong.toml",
@@ -84,14 +85,23 @@ const ALONE: &[&str] = &[
 ];
 
 /// Runs command lines in a folder, substituting their placeholders.
-struct Shell<'a> {
+pub(crate) struct Shell<'a> {
     folder: &'a Path,
     names: Vec<(&'static str, String)>,
-    facts: RecordedFacts,
+    pub(crate) facts: RecordedFacts,
 }
 
-impl Shell<'_> {
-    async fn run(&self, line: &str) -> Exit {
+impl<'a> Shell<'a> {
+    /// Returns a shell whose placeholders are the addresses and the directory of `node`.
+    pub(crate) fn new(folder: &'a Path, node: &TestNode) -> Self {
+        Self {
+            folder,
+            names: names(node),
+            facts: RecordedFacts::new(),
+        }
+    }
+
+    pub(crate) async fn run(&self, line: &str) -> Exit {
         let names = self.names.iter();
         let line = names.fold(line.to_owned(), |line, (name, value)| {
             line.replace(name, value)
@@ -100,7 +110,7 @@ impl Shell<'_> {
         run_in(self.folder, &words, &[], DONE_WITHIN).await
     }
 
-    async fn run_all(&mut self, lines: &[&str]) {
+    pub(crate) async fn run_all(&mut self, lines: &[&str]) {
         for line in lines {
             let exit = self.run(line).await;
             self.add(line, &exit);
@@ -111,7 +121,7 @@ impl Shell<'_> {
     fn skip(&mut self, lines: &[&str], missing: &str) {
         assert!(recording::target().is_none(), "{lines:?}: {missing}");
         report::skipped(&format!("exit codes of {lines:?}: {missing}"));
-        let released = recording::read("commands");
+        let released = recording::read(recording::NEWEST, "commands");
         for line in lines {
             let at = format!("conclave {line}");
             self.facts.insert(at.clone(), released["facts"][at].clone());
@@ -140,11 +150,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     fs::create_dir_all(folder.join("foreign")).expect("a folder");
     fs::write(folder.join("foreign/letter"), "no node wrote this").expect("a file");
     fs::write(folder.join("wrong.toml"), "haddr = 1\n").expect("a file");
-    let mut shell = Shell {
-        folder: &folder,
-        names: names(&cluster[0]),
-        facts: RecordedFacts::new(),
-    };
+    let mut shell = Shell::new(&folder, &cluster[0]);
     cluster[0].put("/api/keys/a", "1").await.expect_status(201);
     shell.run_all(ANYWHERE).await;
     shell.run_all(WHILE_A_NODE_RUNS).await;

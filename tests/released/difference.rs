@@ -16,6 +16,8 @@ const SHAPES: [&str; 2] = ["json", "data"];
 /// One difference from the released behaviour.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Difference {
+    /// The commit of the release.
+    pub(crate) release: String,
     /// The request, command or name whose behaviour differs.
     pub(crate) at: String,
     /// The released value and the current value.
@@ -25,6 +27,7 @@ pub(crate) struct Difference {
 /// A difference that `changes.toml` allows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AllowedChange {
+    release: String,
     at: String,
     change: String,
 }
@@ -66,28 +69,32 @@ impl AllowedChange {
         Ok(Self {
             at: field("at")?,
             change: field("change")?,
+            release: field("release")?,
         })
     }
 
     fn matches(&self, difference: &Difference) -> bool {
-        let at = match self.at.strip_suffix('*') {
-            Some(start) => difference.at.starts_with(start),
-            None => difference.at == self.at,
+        let fits = |pattern: &str, text: &str| match pattern.strip_suffix('*') {
+            Some(start) => text.starts_with(start),
+            None => text == pattern,
         };
-        let change = match self.change.strip_suffix('*') {
-            Some(start) => difference.change.starts_with(start),
-            None => difference.change == self.change,
-        };
-        at && change
+        fits(&self.release, &difference.release)
+            && fits(&self.at, &difference.at)
+            && fits(&self.change, &difference.change)
     }
 }
 
-/// Compares recorded facts with current facts, name by name.
-pub(crate) fn compare(released: &Map<String, Value>, now: &Map<String, Value>) -> Vec<Difference> {
+/// Compares a release's recorded facts with current facts, name by name.
+pub(crate) fn compare(
+    release: &str,
+    released: &Map<String, Value>,
+    now: &Map<String, Value>,
+) -> Vec<Difference> {
     let mut found = Vec::new();
     for (at, released) in released {
         let mut report = |path: &str, was: &str, is: &str| {
             found.push(Difference {
+                release: release.to_owned(),
                 at: at.clone(),
                 change: format!("{path}: {was} became {is}"),
             });
@@ -97,13 +104,22 @@ pub(crate) fn compare(released: &Map<String, Value>, now: &Map<String, Value>) -
             None => report("all", "recorded", "not asked for"),
         }
     }
-    // Report unrecorded names, which would otherwise go unchecked.
-    let unrecorded = now.keys().filter(|at| !released.contains_key(*at));
-    found.extend(unrecorded.map(|at| Difference {
+    found
+}
+
+/// Reports the current facts that a release has no recording of. They would go unchecked.
+pub(crate) fn unrecorded(
+    release: &str,
+    released: &Map<String, Value>,
+    now: &Map<String, Value>,
+) -> Vec<Difference> {
+    let names = now.keys().filter(|at| !released.contains_key(*at));
+    let differences = names.map(|at| Difference {
+        release: release.to_owned(),
         at: at.clone(),
         change: "all: not recorded became asked for".to_owned(),
-    }));
-    found
+    });
+    differences.collect()
 }
 
 fn compare_facts(
@@ -198,14 +214,19 @@ impl fmt::Display for DiffReport {
                 unwanted.len()
             )?;
         }
-        for Difference { at, change } in unwanted {
+        for Difference {
+            release,
+            at,
+            change,
+        } in unwanted
+        {
             let (at, change) = (Value::from(at.as_str()), Value::from(change.as_str()));
             writeln!(
                 f,
-                "\n[[{recording}]]\nat = {at}\nchange = {change}\nreason = \"\""
+                "\n[[{recording}]]\nrelease = \"{release}\"\nat = {at}\nchange = {change}\nreason = \"\""
             )?;
         }
-        for AllowedChange { at, change } in stale {
+        for AllowedChange { at, change, .. } in stale {
             writeln!(
                 f,
                 "\ntests/released/changes.toml: there is no such difference any more; remove it from \
@@ -252,7 +273,9 @@ mod tests {
             Some(value) => drop(fields.insert(name.to_owned(), value)),
             None => drop(fields.remove(name)),
         }
-        let found = compare(&released(), &facts(now));
+        let now = facts(now);
+        let mut found = compare("old", &released(), &now);
+        found.extend(unrecorded("old", &released(), &now));
         let lines = found
             .into_iter()
             .map(|it| format!("{} {}", it.at, it.change));
@@ -312,12 +335,14 @@ mod tests {
     fn a_wanted_change_passes_and_a_stale_one_fails() {
         let text = r#"
             [[routes]]
+            release = "old"
             at = "GET /a*"
             change = "status: 200 became 404"
             reason = "a test"
         "#;
         let wanted = AllowedChange::read(text, "routes", &KNOWN).expect("a good file");
         let difference = |at: &str, change: &str| Difference {
+            release: "old".to_owned(),
             at: at.to_owned(),
             change: change.to_owned(),
         };
@@ -334,6 +359,11 @@ mod tests {
         let other = [difference("GET /a", "status: 200 became 500")];
         let both = judge("routes", &other, &wanted).expect_err("both");
         assert_eq!((both.unwanted.len(), both.stale.len()), (1, 1));
+        let later = [Difference {
+            release: "new".to_owned(),
+            ..found[0].clone()
+        }];
+        judge("routes", &later, &wanted).expect_err("the entry is for another release");
         let names = AllowedChange::read(text, "names", &KNOWN);
         assert_eq!(names, Ok(Vec::new()), "each recording has its own entries");
     }

@@ -12,10 +12,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_tests::cluster::run::run_in;
+use conclave_tests::tools::DONE_WITHIN;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::{Map, Value, json};
 
-use crate::commands::DONE_WITHIN;
 use crate::recording::{self, RecordedFacts};
 
 const NODES: usize = 3;
@@ -30,16 +30,15 @@ const BACKUP: &str = "backup.snap";
 /// Fields that vary between runs: durations and HTTP addresses.
 const OF_THE_MOMENT: [&str; 4] = ["ttl_ms", "held_ms", "waiting_ms", "http"];
 
-/// Opens the recorded directories and the backup, and returns everything that is in them.
-pub(crate) async fn facts() -> RecordedFacts {
+/// Opens the directories and the backup of one release, and returns everything that is in them.
+pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     let turn = wait_for("the addresses are free", TURN_WITHIN, async || {
         TcpListener::bind(TURN).map_err(|error| error.to_string())
     });
     let _turn = turn.await;
-    if let Some((folder, _)) = recording::target() {
-        record(&folder).await;
+    if recording::target().is_some() {
+        record(from).await;
     }
-    let from = recording::target().map_or_else(recording::folder, |(folder, _)| folder);
     let mut cluster = prepare().await;
     for node in cluster.nodes() {
         let saved = from.join(DIRECTORIES).join(node.name());
@@ -134,6 +133,7 @@ async fn contents(node: &TestNode) -> Value {
     let request = get("/api/requests/once").await;
     json!({
         "keys": keys,
+        "multi-master keys": multi_master_keys(node).await,
         "history": history,
         "locks": named(&locks["locks"], "name"),
         "request": lasting(&request),
@@ -194,7 +194,20 @@ async fn restored(backup: &Path) -> Value {
     json!({
         "keys": named(&keys.json()["keys"], "key"),
         "locks": named(&locks.json()["locks"], "name"),
+        "multi-master keys": multi_master_keys(node).await,
     })
+}
+
+/// Returns all values of all multi-master keys, once the node has those of the other members.
+async fn multi_master_keys(node: &TestNode) -> Value {
+    let keys = wait_for("the multi-master keys", SOON, async || {
+        let keys = node.get("/api/multi/keys?limit=1000").await;
+        match keys.status {
+            200 => Ok(keys.json()),
+            _ => Err(format!("{keys:?}")),
+        }
+    });
+    named(&keys.await, "key")
 }
 
 /// Fills a new cluster and saves its data directories. Two nodes stop cleanly;
@@ -203,6 +216,7 @@ async fn record(folder: &Path) {
     let mut cluster = prepare().await;
     cluster.form().await;
     fill(&cluster).await;
+    fill_multi_master(&cluster).await;
     for node in cluster.nodes() {
         let snapshot = node.post("/api/cluster/snapshot", "").await;
         snapshot.expect_status(200);
@@ -213,8 +227,12 @@ async fn record(folder: &Path) {
     }
     let short = node.put("/api/keys/short-lived?ttl=6s", "gone soon").await;
     short.expect_status(201);
-    let backup = node.get("/api/cluster/snapshot").await.expect_status(200);
-    fs::write(folder.join(BACKUP), backup.body).expect("a backup");
+    let backup = ["backup", "--from", &node.http_address(), "--out", BACKUP];
+    let exit = run_in(&node.working_dir(), &backup, &[], DONE_WITHIN).await;
+    assert_eq!(exit.status.code(), Some(0), "{exit:#?}");
+    for file in [BACKUP.to_owned(), format!("{BACKUP}.multi")] {
+        fs::copy(node.working_dir().join(&file), folder.join(&file)).expect("a backup");
+    }
     cluster.assert_converged().await;
     let short = cluster[0].get("/api/keys/short-lived").await;
     short.expect_status(200);
@@ -278,6 +296,38 @@ async fn fill(cluster: &Cluster) {
     waits.await.expect_status(423);
     let once = Request::put("/api/keys/once", "1").header("Idempotency-Key", "once");
     first.send(&once).await.expect_status(201);
+}
+
+/// Writes multi-master keys through all nodes: plain, binary, replaced, deleted and in conflict.
+async fn fill_multi_master(cluster: &Cluster) {
+    let target = |key: &str| format!("/api/multi/keys/{key}");
+    let json = Request::put(&target("orders/1"), r#"{"item": "lamp"}"#);
+    let conflicting =
+        |value| Request::put(&target("cart"), value).header("Conclave-Context", "none");
+    for (node, request) in [
+        (0, json.header("Content-Type", "application/json")),
+        (1, Request::put(&target("bytes"), [0, 159, 146, 150, 255])),
+        (2, Request::put(&target("%C3%BCber"), "first")),
+        (2, Request::put(&target("%C3%BCber"), "second")),
+        (1, Request::put(&target("deleted"), "1")),
+        (1, Request::delete(&target("deleted"))),
+        (0, conflicting("apples")),
+        (2, conflicting("pears")),
+    ] {
+        let answer = cluster[node].send(&request).await;
+        assert!(matches!(answer.status, 200 | 201), "{answer:?}");
+    }
+    wait_for("equal multi-master keys on all nodes", SOON, async || {
+        let mut hashes = Vec::new();
+        for node in cluster.nodes() {
+            hashes.push(node.get("/api/multi").await.json()["hash"].clone());
+        }
+        hashes.dedup();
+        (hashes.len() == 1)
+            .then_some(())
+            .ok_or(format!("{hashes:?}"))
+    })
+    .await;
 }
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {

@@ -1,17 +1,17 @@
 //! Backward compatibility with releases: responses, exit codes, data directories, backups, and the
 //! names of flags, variables, settings, metrics and error codes.
 //!
-//! Each recording in this folder names the commit of the server that produced
-//! it. The server under test gets the same requests and must preserve statuses,
+//! Each release has a folder of recordings, named after its commit. The server under test gets the same requests and must preserve statuses,
 //! exit codes, error codes, JSON field names and types, and significant
 //! headers. Additions are allowed, and human-readable text is not compared.
 //! `changes.toml` lists the intended differences.
 //!
-//! After a release, or after adding a request, record again with a released server:
+//! After a release, add its commit to `recording::RELEASES` and record its server. Do the same for
+//! the newest release after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=f80cfe8 \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released cargo test -p conclave-tests --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=725153f \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/725153f cargo test -p conclave-tests --test released
 //! ```
 
 mod answers;
@@ -23,6 +23,7 @@ mod metrics;
 mod names;
 mod recording;
 mod routes;
+mod secured;
 mod shape;
 
 #[tokio::test]
@@ -47,5 +48,14 @@ async fn flags_variables_settings_and_error_codes_have_their_released_names() {
 
 #[tokio::test]
 async fn released_directories_and_backups_are_opened_whole() {
-    recording::check("directories", &directories::facts().await);
+    let mut opened = Vec::new();
+    for (release, folder) in recording::folders() {
+        opened.push((release, directories::facts(&folder).await));
+    }
+    recording::check_each("directories", &opened);
+}
+
+#[tokio::test]
+async fn a_secured_node_and_its_commands_answer_as_released() {
+    recording::check("secured", &secured::facts().await);
 }

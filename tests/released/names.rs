@@ -5,18 +5,29 @@ use std::path::Path;
 use std::process::Command;
 
 use conclave_tests::cluster::run::{Exit, run_in};
+use conclave_tests::tools::DONE_WITHIN;
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 
-use crate::commands::DONE_WITHIN;
 use crate::recording::{self, RecordedFacts};
 
-const COMMANDS: [&str; 6] = ["", "config", "doctor", "backup", "restore", "recover"];
+const COMMANDS: [&str; 10] = [
+    "",
+    "config",
+    "doctor",
+    "backup",
+    "restore",
+    "recover",
+    "secret create",
+    "secret certificate",
+    "token create",
+    "token revoke",
+];
 /// Source file that defines the error codes, relative to the repository root.
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
-const SETTINGS: [(&str, &str); 24] = [
+const SETTINGS: [(&str, &str); 29] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
     ("raddr", r#""r:2""#),
@@ -28,6 +39,11 @@ const SETTINGS: [(&str, &str); 24] = [
     ("expect", "5"),
     ("join-timeout", r#""5s""#),
     ("inmem", "true"),
+    ("secure", "true"),
+    ("secret", r#""cluster.secret""#),
+    ("insecure", "true"),
+    ("hosts", r#"["a.example", "b.example"]"#),
+    ("round-trip", r#""100ms""#),
     ("env", r#""test""#),
     ("snapshot-log-bytes", "1000000"),
     ("snapshot-log-keep", "100"),
@@ -59,10 +75,13 @@ pub(crate) async fn facts() -> RecordedFacts {
     let mut facts = RecordedFacts::new();
     let mut variables = Map::new();
     for command in COMMANDS {
-        let words: Vec<_> = ["help", command]
-            .into_iter()
-            .filter(|word| !word.is_empty())
-            .collect();
+        let words: Vec<_> = match command.split_once(' ') {
+            Some((command, action)) => vec![command, action, "--help"],
+            None => ["help"]
+                .into_iter()
+                .chain(command.split_whitespace())
+                .collect(),
+        };
         let help = run_in(folder, &words, &[], DONE_WITHIN).await.stdout;
         facts.insert(
             format!("conclave {command}").trim().to_owned(),
@@ -81,6 +100,7 @@ pub(crate) async fn facts() -> RecordedFacts {
         let effect = json!({"haddr": effect(&exit, "haddr"), "raddr": effect(&exit, "raddr")});
         facts.insert(format!("{} conclave config", set.join(" ")), effect);
     }
+    facts.insert("YzmaDB's file".to_owned(), yzma_file(folder).await);
     facts.insert("error codes".to_owned(), error_codes());
     facts
 }
@@ -139,6 +159,14 @@ async fn settings(folder: &Path) -> Value {
         assert_complete(&all.stdout);
     }
     facts.into()
+}
+
+/// Returns the settings that a configuration file in `YzmaDB`'s format results in.
+async fn yzma_file(folder: &Path) -> Value {
+    let file = r#"{"API": {"Bind": "10.0.0.1:80"}, "Peering": {"AdvertiseAddress": "10.0.0.1", "AdvertisePort": 81}}"#;
+    fs::write(folder.join("yzma.json"), file).expect("a file");
+    let exit = run_in(folder, &["config", "-c", "yzma.json"], &[], DONE_WITHIN).await;
+    json!({"haddr": effect(&exit, "haddr"), "raddr": effect(&exit, "raddr")})
 }
 
 /// Checks that `SETTINGS` covers every setting that `conclave config` prints.

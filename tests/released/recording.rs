@@ -6,14 +6,27 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use crate::difference::{AllowedChange, compare, judge};
+use crate::difference::{AllowedChange, compare, judge, unrecorded};
 
 /// Environment variable that enables recording and names the output folder.
 const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
 /// Environment variable that names the commit of the server being recorded.
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
+/// The commits of all releases, oldest first. Each has a folder of recordings.
+const RELEASES: [&str; 2] = ["f80cfe8", "725153f"];
+/// The release that has every recording, and every request that the tests send.
+pub(crate) const NEWEST: &str = RELEASES[RELEASES.len() - 1];
 /// The recording names. Each has a file, and a list in `changes.toml`.
-const RECORDINGS: [&str; 5] = ["routes", "members", "commands", "names", "directories"];
+const RECORDINGS: [&str; 6] = [
+    "routes",
+    "members",
+    "commands",
+    "names",
+    "directories",
+    "secured",
+];
+/// Recordings that a release lacks, because the feature came later.
+const NOT_RECORDED: [(&str, &str); 1] = [("f80cfe8", "secured")];
 const CHANGES: &str = include_str!("changes.toml");
 /// Preferred maximum line length in a recording.
 const WIDTH: usize = 150;
@@ -21,9 +34,20 @@ const WIDTH: usize = 150;
 /// Observed behaviour ("facts"), keyed by request, command or name.
 pub(crate) type RecordedFacts = Map<String, Value>;
 
-/// Returns the folder of the recordings.
-pub(crate) fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+fn folder(release: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("released")
+        .join(release)
+}
+
+/// Returns each release with its folder. In recording mode, returns only the output folder.
+pub(crate) fn folders() -> Vec<(String, PathBuf)> {
+    match target() {
+        Some((folder, commit)) => vec![(commit, folder)],
+        None => RELEASES
+            .map(|release| (release.to_owned(), folder(release)))
+            .into(),
+    }
 }
 
 /// Returns the output folder and the recorded commit, or `None` in comparison mode.
@@ -35,6 +59,7 @@ pub(crate) fn target() -> Option<(PathBuf, String)> {
     let folder = PathBuf::from(env::var_os(RECORD)?);
     let commit = env::var(COMMIT);
     let commit = commit.unwrap_or_else(|_| panic!("{RECORD} needs {COMMIT} as well"));
+    fs::create_dir_all(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
     Some((folder, commit))
 }
 
@@ -43,35 +68,50 @@ pub(crate) fn target() -> Option<(PathBuf, String)> {
 /// # Panics
 ///
 /// The file is missing or damaged.
-pub(crate) fn read(recording: &str) -> Value {
-    let path = folder().join(format!("{recording}.json"));
+pub(crate) fn read(release: &str, recording: &str) -> Value {
+    let path = folder(release).join(format!("{recording}.json"));
     let text = fs::read_to_string(&path);
     let text = text.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Compares facts with what was recorded, or records them.
+/// Compares facts with the recording of every release, or records them.
 ///
 /// # Panics
 ///
 /// A difference is not allowed by `changes.toml`.
 pub(crate) fn check(recording: &str, facts: &RecordedFacts) {
-    if let Some((folder, commit)) = target() {
-        let file = json!({"commit": commit, "facts": facts});
-        let mut text = String::new();
-        write(&file, 0, &mut text);
-        text.push('\n');
-        let path = folder.join(format!("{recording}.json"));
-        fs::write(&path, text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        return;
+    let releases = folders().into_iter();
+    let releases = releases.filter(|(release, _)| !NOT_RECORDED.contains(&(release, recording)));
+    let each: Vec<_> = releases
+        .map(|(release, _)| (release, facts.clone()))
+        .collect();
+    check_each(recording, &each);
+}
+
+/// As [`check`], with separate facts for each release.
+pub(crate) fn check_each(recording: &str, each: &[(String, RecordedFacts)]) {
+    let mut differences = Vec::new();
+    for (release, facts) in each {
+        if let Some((folder, commit)) = target() {
+            let mut text = String::new();
+            write(&json!({"commit": commit, "facts": facts}), 0, &mut text);
+            text.push('\n');
+            let path = folder.join(format!("{recording}.json"));
+            fs::write(&path, text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+            return;
+        }
+        let released = read(release, recording);
+        let released = released["facts"].as_object().expect("recorded facts");
+        differences.extend(compare(release, released, facts));
+        if release == NEWEST {
+            differences.extend(unrecorded(release, released, facts));
+        }
     }
-    let released = read(recording);
-    let commit = &released["commit"];
-    let released = released["facts"].as_object().expect("recorded facts");
     let wanted = AllowedChange::read(CHANGES, recording, &RECORDINGS)
         .unwrap_or_else(|error| panic!("tests/released/changes.toml: {error}"));
-    if let Err(verdict) = judge(recording, &compare(released, facts), &wanted) {
-        panic!("compared with commit {commit}: {verdict}");
+    if let Err(verdict) = judge(recording, &differences, &wanted) {
+        panic!("{verdict}");
     }
 }
 

@@ -28,6 +28,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     for target in ["GET /api/keys/hello", "GET /mykey", "GET /key/foo"] {
         answers.read(node, (target, "", "")).await;
     }
+    multi_master(node, &mut answers).await;
     answers.ask_all(node, WRONG_METHODS).await;
     answers.ask_all(node, REFUSED_CHANGES).await;
     let series = ("GET /api/metrics/series?range=15m&step=1s", "", "");
@@ -51,6 +52,8 @@ const OF_THE_NODE: &[RequestSpec] = &[
     ("GET /readyz", "", ""),
     ("GET /readyz?verbose", "", ""),
     ("GET /readyz?verbose=maybe", "", ""),
+    ("GET /readyz?level=stale", "", ""),
+    ("OPTIONS /readyz", "", ""),
     ("GET /metrics", "", ""),
     ("GET /api/status", "", ""),
     ("GET /api/status", "Origin: http://{node0}", ""),
@@ -333,6 +336,45 @@ const OF_OTHERS: &[RequestSpec] = &[
     ("DELETE /api/cluster/members/node0", "", ""),
     ("POST /api/cluster/members/node0/promote", "", ""),
     ("POST /api/cluster/transfer", "", ""),
+];
+
+async fn multi_master(node: &TestNode, answers: &mut Answers) {
+    let first = answers.ask(node, ("PUT /api/multi/keys/cart", "", "apples"));
+    let context = first.await.json()["context"].clone();
+    answers.keep("context", &context);
+    answers.ask_all(node, MULTI_MASTER).await;
+    answers.read(node, ("GET /keys/city", "", "")).await;
+}
+
+const MULTI_MASTER: &[RequestSpec] = &[
+    (
+        "PUT /api/multi/keys/cart",
+        "Conclave-Context: none",
+        "pears",
+    ),
+    ("PUT /api/multi/keys/cart", "Conclave-Context: x", "never"),
+    ("GET /api/multi/keys/cart", "", ""),
+    ("HEAD /api/multi/keys/cart", "", ""),
+    ("GET /api/multi/keys/cart?format=json", "", ""),
+    ("GET /api/multi/keys?key=cart", "", ""),
+    ("GET /api/multi/keys/absent", "", ""),
+    ("GET /api/multi/keys?conflicts=true", "", ""),
+    ("GET /api/multi/keys?prefix=c&limit=1", "", ""),
+    ("GET /api/multi/keys?limit=0", "", ""),
+    ("GET /api/multi", "", ""),
+    ("GET /api/multi/snapshot", "", ""),
+    (
+        "PUT /api/multi/keys/cart",
+        "Conclave-Context: {context}",
+        "plums",
+    ),
+    ("DELETE /api/multi/keys/cart", "", ""),
+    ("DELETE /api/multi/keys/absent", "", ""),
+    ("POST /keys/city", "", r#"{"name":"Bern"}"#),
+    ("PATCH /api/multi", "", ""),
+    ("PATCH /api/multi/keys", "", ""),
+    ("PATCH /api/multi/keys/cart", "", ""),
+    ("PATCH /api/multi/snapshot", "", ""),
 ];
 
 /// Each response lists the supported methods in `Allow`.
