@@ -44,6 +44,7 @@ pub mod mutants;
 #[cfg(not(feature = "simulation"))]
 pub mod network;
 pub mod node;
+pub mod platform;
 pub mod raft;
 pub mod runtime;
 #[cfg(not(feature = "simulation"))]

@@ -27,9 +27,9 @@ const CONFIG: u8 = 78;
 /// passes through many tasks, so fewer threads mean fewer cross-thread wake-ups.
 const CORES_PER_THREAD: usize = 4;
 
-/// The open-file limit to request. A node needs one descriptor per 4 MiB of log, and one per
-/// client.
-const FILES: u64 = 65_536;
+/// The open-file limits to request, in order; macOS may refuse more than 10,240. A node needs one
+/// descriptor per 4 MiB of log, and one per client.
+const FILES: [u64; 2] = [65_536, 10_240];
 
 /// Timeout for writing a line to standard error.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,11 +62,14 @@ fn print_stderr(text: &str) {
 /// Raises the limit of open files, which is often 1,024, as far as this process may.
 fn allow_files() {
     let mut limit = getrlimit(Resource::Nofile);
-    let most = limit.maximum.unwrap_or(FILES).min(FILES);
-    if limit.current.is_some_and(|current| current < most) {
+    let before = limit.current.unwrap_or(u64::MAX);
+    for wanted in FILES {
+        let most = limit.maximum.unwrap_or(wanted).min(wanted);
         limit.current = Some(most);
-        // Best effort: on failure the current limit stays.
-        let (Ok(()) | Err(_)) = setrlimit(Resource::Nofile, limit);
+        // Best effort: if every attempt fails, the current limit stays.
+        if before >= most || setrlimit(Resource::Nofile, limit).is_ok() {
+            return;
+        }
     }
 }
 

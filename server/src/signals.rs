@@ -1,8 +1,9 @@
 //! Signal handling.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 
+use conclave_server::platform::ignores_hangup;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -47,13 +48,4 @@ pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
 /// Returns whether this process has a controlling terminal.
 fn has_terminal() -> bool {
     File::open("/dev/tty").is_ok()
-}
-
-/// Returns whether this process was started with SIGHUP ignored, as by `nohup`.
-fn ignores_hangup() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    // Signal n is bit n - 1 of the mask, and SIGHUP is signal 1.
-    mask.is_some_and(|mask| mask & 1 == 1)
 }

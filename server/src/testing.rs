@@ -1,19 +1,30 @@
 //! Helpers shared by unit tests.
 
+/// The random seed of `cargo test` and CI.
+const USUAL_SEED: u64 = 1;
+
 /// xorshift64*: enough to vary inputs, and the same on every machine.
 pub(crate) struct Xorshift(u64);
 
 impl Xorshift {
-    /// Reads the random seed from an environment variable, or picks one, and prints it.
+    /// Uses the usual random seed, unless `variable` has a number, or `new` to draw one.
+    /// `CONCLAVE_TEST_FULL=1` draws one too. Prints the seed.
     pub(crate) fn from_environment(variable: &str) -> Self {
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "replays a seed of an earlier run"
-        )]
-        let given = std::env::var(variable)
-            .ok()
-            .and_then(|seed| seed.parse().ok());
-        let seed: u64 = given.unwrap_or_else(rand::random);
+        Self::announced(variable, given_seed(variable).unwrap_or(USUAL_SEED))
+    }
+
+    /// As [`Self::from_environment`]. Without `variable`, the seeds that once failed follow.
+    pub(crate) fn each(variable: &str, once_failed: &[u64]) -> impl Iterator<Item = Self> {
+        let seeds = match given_seed(variable) {
+            Some(seed) => vec![seed],
+            None => [&[USUAL_SEED], once_failed].concat(),
+        };
+        seeds
+            .into_iter()
+            .map(|seed| Self::announced(variable, seed))
+    }
+
+    fn announced(variable: &str, seed: u64) -> Self {
         println!("{variable}={seed}");
         Self::new(seed)
     }
@@ -38,4 +49,19 @@ impl Xorshift {
             .map(|_| self.below(256) as u8)
             .collect()
     }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "replays a seed of an earlier run"
+)]
+fn given_seed(variable: &str) -> Option<u64> {
+    let is_long = std::env::var("CONCLAVE_TEST_FULL").is_ok_and(|full| full == "1");
+    let text = std::env::var(variable).ok();
+    let text = text.or_else(|| is_long.then(|| "new".to_owned()))?;
+    if text == "new" {
+        return Some(rand::random());
+    }
+    let seed = text.parse();
+    Some(seed.unwrap_or_else(|_| panic!("{variable}=`{text}` is neither a number nor `new`")))
 }

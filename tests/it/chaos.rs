@@ -1,7 +1,9 @@
 //! Overlapping faults under every kind of load, verified by all checkers.
 //!
+//! By default a secured cluster runs one short leg for each random seed that once failed.
 //! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CHAOS_SECONDS=3600` extends the
-//! run to an hour, split into parts of three minutes.
+//! run to an hour, split into parts of three minutes; that run is secured only with
+//! `CONCLAVE_TEST_SECRET`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,11 +12,24 @@ use conclave_tests::campaign::chaos::Chaos;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{self, CHAOS_SECONDS};
 
+const ONCE_FAILED: [u64; 6] = [
+    4,
+    31_065_604_948_252,
+    50_531_237_066_466,
+    60_211_612_955_629,
+    60_713_695_678_442,
+    104_101_532_172_454,
+];
+
 #[tokio::test]
 async fn no_promise_breaks_while_faults_of_all_kinds_overlap() {
     let contender = PathBuf::from(env!("CARGO_BIN_EXE_conclave-contender"));
-    let seconds = settings::number(CHAOS_SECONDS, 20);
-    let chaos = Chaos::new(settings::seed(), contender).length(Duration::from_secs(seconds));
+    let chaos = match settings::number(CHAOS_SECONDS, 0) {
+        0 => Chaos::new(settings::seeds(&ONCE_FAILED), contender).secured(),
+        seconds => {
+            Chaos::new(vec![settings::seed()], contender).length(Duration::from_secs(seconds))
+        }
+    };
     let record = chaos.run().await;
     for line in record.lines() {
         measured(&format!("chaos: {line}"));

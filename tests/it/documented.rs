@@ -10,6 +10,7 @@ use std::path::Path;
 
 use conclave_tests::Ports;
 use conclave_tests::cluster::conclave;
+use conclave_tests::report::skipped;
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -57,6 +58,10 @@ fn blocks(page: &str) -> Vec<(usize, Vec<&str>)> {
 
 /// Starts the README's three nodes, then runs a page's blocks.
 async fn run(name: &str) {
+    let tools = Command::new("bash").args(["-c", "type curl jq"]).output();
+    if !tools.await.is_ok_and(|output| output.status.success()) {
+        return skipped("the documented commands need bash, curl and jq");
+    }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let read = |name: &str| fs::read_to_string(root.join(name)).expect("a readable page");
     let (readme, page) = (read("README.md"), read(name));

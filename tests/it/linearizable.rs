@@ -46,7 +46,8 @@ async fn freeze_leaders(
     clocks: Clocks,
     pauses: usize,
 ) -> (Counts, CheckSummary) {
-    let paused = pause_leaders(cluster, level, clocks, pauses, settings::seed()).await;
+    let seed = settings::seeds(&[133_689_860_998_062])[0];
+    let paused = pause_leaders(cluster, level, clocks, pauses, seed).await;
     let checked = history::check(&paused.history, SearchLimits::default());
     let late = paused.late;
     report(&format!(

@@ -4,10 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use conclave_tests::http::assert_problem;
+use conclave_tests::tools::{contents, run, text};
 use conclave_tests::{Cluster, Request, TestNode};
 use serde_json::Value;
-
-use crate::tools::{contents, run, text};
 
 const KEYS: &str = "/api/multi/keys";
 const LOG: &str = "multi/00000000000000000001.wal";

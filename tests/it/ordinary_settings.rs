@@ -7,11 +7,10 @@ use std::process::Command;
 use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
 use conclave_tests::cluster::run::run_node;
+use conclave_tests::http::encodings::utf16;
 use conclave_tests::report::skipped;
+use conclave_tests::tools::{DONE_WITHIN, run};
 use tempfile::TempDir;
-
-use crate::ordinary_requests::utf16;
-use crate::tools::{DONE_WITHIN, run};
 
 #[tokio::test]
 async fn an_empty_variable_is_unset_and_a_wrong_one_is_shown() {

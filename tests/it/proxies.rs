@@ -5,13 +5,12 @@ use std::fs;
 use std::path::Path;
 
 use conclave_tests::cluster::RECOVERED_WITHIN as SOON;
+use conclave_tests::http::encodings::{gzip, read_all};
 use conclave_tests::report::skipped;
 use conclave_tests::sse::EventStream;
 use conclave_tests::{Client, Cluster, Ports, Request, Response, wait_for};
 use flate2::read::GzDecoder;
 use tokio::process::Command;
-
-use crate::ordinary_requests::{gzip, read_all};
 
 const KEY: &str = "/api/keys/a";
 

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use conclave_tests::tools::{contents, run, text};
 use conclave_tests::{Client, Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
-
-use crate::tools::{contents, run, text};
 
 const SOON: Duration = Duration::from_secs(20);
 

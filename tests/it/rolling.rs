@@ -1,21 +1,24 @@
 //! Rolling upgrade under load from an earlier commit's server. No acknowledged write is lost,
 //! consistent reads stay correct, and a downgrade works or is refused with a reason.
 //!
-//! `CONCLAVE_EARLIER_BIN` names the earlier server and defaults to the server
-//! under test. `cargo xtask rolling COMMIT` builds an earlier server and runs
-//! these tests. `CONCLAVE_TEST_SEED` replays a random order.
+//! `CONCLAVE_EARLIER_BIN` names the earlier server; `cargo xtask rolling COMMIT` builds one and runs
+//! this test. Without it, the server under test is restarted once to itself, which tests the
+//! restarts but no upgrade. `CONCLAVE_TEST_SEED` replays a random order.
 
 use std::fmt;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use conclave_tests::campaign::Campaign;
-use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
+use conclave_tests::cluster::run::run_node;
+use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::history::{self, SearchLimits};
 use conclave_tests::load::writers::WriteLog;
 use conclave_tests::report::measured;
-use conclave_tests::{Cluster, Random, TestNode, Writers, settings, wait_for};
+use conclave_tests::secured::{TestSecret, secret_at};
+use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
 
 const NODES: usize = 3;
 const CLIENTS: usize = 3;
@@ -158,12 +161,47 @@ async fn roll(
     (back, writers.stop().await)
 }
 
-async fn loses_nothing(order: RestartOrder) {
+/// Tokens that the earlier server made before the upgrade.
+struct EarlierTokens {
+    valid: String,
+    revoked: String,
+}
+
+impl EarlierTokens {
+    fn create(secret: &TestSecret, address: &str) -> Self {
+        let valid = secret.token("create jobs write:jobs/ -ttl 1h");
+        let revoked = secret.token("create leaked admin");
+        let report = secret.token(&format!("revoke leaked -at {address}"));
+        assert!(report.contains("leaked"), "{report}");
+        Self { valid, revoked }
+    }
+
+    /// Checks that each token allows what it did before, and that the earlier server's secret still
+    /// makes tokens.
+    async fn assert_unchanged(&self, secret: &TestSecret, node: &TestNode) {
+        let file = secret.file.to_string_lossy();
+        let create = ["token", "create", "later", "write:", "-secret", &file];
+        let later = run_node(&create, &[], READY_WITHIN).await.stdout;
+        for (token, folder, status) in [
+            (self.valid.as_str(), "jobs", 201),
+            (&self.valid, "other", 403),
+            (&self.revoked, "jobs", 401),
+            (later.trim(), "other", 201),
+        ] {
+            let target = format!("/api/keys/{folder}/{}", node.name());
+            let write = Request::put(&target, "1").token(token);
+            node.send(&write).await.expect_status(status);
+        }
+    }
+}
+
+async fn loses_nothing(builder: Builder, order: RestartOrder, earlier: Option<&Path>) {
     let seed = settings::seed();
     let mut random = Random::new(seed);
-    let earlier = settings::earlier_binary();
-    let earlier = earlier.as_deref();
-    let mut cluster = Cluster::builder().binary(earlier).start().await;
+    let mut cluster = builder.binary(earlier).start().await;
+    let address = cluster[0].http_address();
+    let secured =
+        secret_at(&address).map(|secret| (EarlierTokens::create(&secret, &address), secret));
     let readers = Campaign::new(seed)
         .length(Duration::from_secs(10))
         .answers(1_500);
@@ -175,9 +213,15 @@ async fn loses_nothing(order: RestartOrder) {
         log.assert_kept(node, "stale").await;
     }
     log.assert_kept(&cluster[0], "consistent").await;
+    if let Some((tokens, secret)) = &secured {
+        for node in cluster.nodes() {
+            tokens.assert_unchanged(secret, node).await;
+        }
+    }
+    let kind = secured.map_or("open", |_| "secured");
     let from = earlier.map_or("the same server", |_| "the earlier server");
     measured(&format!(
-        "rolling restart from {from}, {}: 0 of {} acknowledged writes lost, longest pause {} ms; the way \
+        "rolling restart from {from}, {kind}, {}: 0 of {} acknowledged writes lost, longest pause {} ms; the way \
          back: {back}; {checked}",
         order.shown(),
         log.acknowledged(),
@@ -185,17 +229,26 @@ async fn loses_nothing(order: RestartOrder) {
     ));
 }
 
-#[tokio::test]
-async fn a_rolling_restart_that_begins_with_the_leader_loses_nothing() {
-    loses_nothing(RestartOrder::LeaderFirst).await;
+/// Returns whether a server can be secured, as every release since 0.2.0 can.
+fn has_security(server: &Path) -> bool {
+    let help = Command::new(server).arg("--help").output();
+    String::from_utf8_lossy(&help.expect("the earlier server starts").stdout).contains("--secure")
 }
 
 #[tokio::test]
-async fn a_rolling_restart_that_ends_with_the_leader_loses_nothing() {
-    loses_nothing(RestartOrder::LeaderLast).await;
-}
-
-#[tokio::test]
-async fn a_rolling_restart_in_random_order_loses_nothing() {
-    loses_nothing(RestartOrder::Random).await;
+async fn a_rolling_restart_loses_nothing() {
+    let earlier = settings::earlier_binary();
+    let earlier = earlier.as_deref();
+    if earlier.is_some() {
+        for order in [
+            RestartOrder::LeaderFirst,
+            RestartOrder::LeaderLast,
+            RestartOrder::Random,
+        ] {
+            loses_nothing(Cluster::builder(), order, earlier).await;
+        }
+    }
+    if earlier.is_none_or(has_security) {
+        loses_nothing(Cluster::builder().secured(), RestartOrder::Random, earlier).await;
+    }
 }

@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use conclave_tests::cluster::conclave;
 use conclave_tests::cluster::node::STOP_WITHIN;
+use conclave_tests::settings::PORTABLE;
 use conclave_tests::{Cluster, wait_for};
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 
 const SAID_WITHIN: Duration = Duration::from_secs(20);
+/// Runs a command in a new terminal. SIGHUP is reset, in case the tests run under `nohup`.
+const IN_TERMINAL: &str = "env --default-signal=HUP script --quiet --command";
 
 /// Starts a node through a shell script that receives the node's arguments.
 async fn started_by(script: &str) -> Cluster {
@@ -41,8 +44,8 @@ async fn a_service_continues_after_the_signals_that_logrotate_sends() {
 async fn a_node_stops_cleanly_when_its_terminal_is_closed() {
     // Without `exec`, the shell that `script` starts would also get SIGHUP and exit before the
     // node.
-    let script = "exec script --quiet --command \"exec $CONCLAVE $* 2>log\" /dev/null";
-    let mut cluster = started_by(script).await;
+    let script = format!("exec {IN_TERMINAL} \"exec $CONCLAVE $* 2>log\" /dev/null");
+    let mut cluster = started_by(&script).await;
     let log = cluster[0].working_dir().join("log");
     cluster[0].kill();
     wait_for("a clean stop", STOP_WITHIN, async || {
@@ -51,6 +54,30 @@ async fn a_node_stops_cleanly_when_its_terminal_is_closed() {
         is_clean.then_some(()).ok_or(said)
     })
     .await;
+}
+
+#[tokio::test]
+async fn nohup_is_recognised_on_linux_and_by_the_fallback() {
+    for portable in [0, 1] {
+        for (start, reaction) in [("nohup", "SIGHUP: ignored"), ("", "SIGHUP: stopping")] {
+            let node = format!("echo \\$\\$ >pid; exec {start} $CONCLAVE $* >/dev/null 2>log");
+            let script = format!("{PORTABLE}={portable} exec {IN_TERMINAL} \"{node}\" /dev/null");
+            let mut cluster = started_by(&script).await;
+            let folder = cluster[0].working_dir();
+            let read = |name: &str| fs::read_to_string(folder.join(name)).expect("a file");
+            let id = read("pid").trim().parse().ok().and_then(Pid::from_raw);
+            cluster[0].kill();
+            let said = wait_for("a line about SIGHUP", SAID_WITHIN, async || {
+                let said = read("log");
+                said.contains("SIGHUP").then(|| said.clone()).ok_or(said)
+            })
+            .await;
+            if said.contains("SIGHUP: ignored") {
+                kill_process(id.expect("the node's id"), Signal::KILL).expect("a running node");
+            }
+            assert!(said.contains(reaction), "{script}: {said}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::ttl_keys::{LATE, Outages, TtlKeys};
 use conclave_tests::report::{measured, skipped};
-use conclave_tests::settings::{rounds, seed};
+use conclave_tests::settings::{rounds, seeds};
 use conclave_tests::{Cluster, Random, Request, TestNode, wait_for};
 
 const HOUR: i64 = 3_600;
@@ -140,7 +140,7 @@ async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
     let Some(library) = clocks::library(FakedClocks::Wall) else {
         return skipped("clock jumps need libfaketime");
     };
-    let seed = seed();
+    let seed = seeds(&[109_599_673_911_064])[0];
     let mut random = Random::new(seed);
     let mut cluster = Cluster::builder().prepare().await;
     let folder = cluster.folder().to_owned();

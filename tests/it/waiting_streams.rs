@@ -3,12 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_tests::api::locks::{SOON, is_free, page};
 use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::sse::{EventStream, SseItem, SseResponse, Subscription};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
-
-use crate::locks::{SOON, is_free, page};
 
 /// A stream must open within this time, even while the node is starting or has no leader.
 const OPEN_WITHIN: Duration = Duration::from_secs(3);

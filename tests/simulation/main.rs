@@ -6,6 +6,7 @@
 //! ```text
 //! cargo test -p conclave-server --features simulation --example simulation
 //! CONCLAVE_SIM_SEEDS=5000 …        5,000 runs
+//! CONCLAVE_TEST_SEED=new …         runs with new random seeds
 //! CONCLAVE_SIM_SEED=17 …           only the run with random seed 17
 //! ```
 
@@ -25,7 +26,7 @@ mod workload;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use conclave_server::clock;
@@ -46,6 +47,8 @@ use workload::{Notes, SimClient};
 
 /// Default number of runs; `CONCLAVE_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 200;
+/// Random seeds that once failed. Every run repeats them.
+const ONCE_FAILED: [u64; 6] = [83, 708, 715, 3_548, 5_129, 5_512];
 /// Each deliberate defect must be detected within this many runs.
 const SABOTAGED: u64 = 300;
 /// Duration of fault injection, in virtual time.
@@ -361,6 +364,15 @@ fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
+/// Returns 0, or a new random seed with `CONCLAVE_TEST_SEED=new`.
+#[expect(clippy::disallowed_methods, reason = "no node is configured here")]
+fn first_seed() -> u64 {
+    match std::env::var("CONCLAVE_TEST_SEED").as_deref() {
+        Ok("new") => rand::random::<u32>().into(),
+        _ => 0,
+    }
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "the real time that the runs take"
@@ -368,21 +380,23 @@ fn setting(name: &str) -> Option<u64> {
 #[expect(clippy::print_stdout, reason = "the figures of the runs")]
 fn every_promise_holds_for_every_seed() {
     let seeds = match setting("CONCLAVE_SIM_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..setting("CONCLAVE_SIM_SEEDS").unwrap_or(SEEDS),
+        Some(seed) => vec![seed],
+        None => {
+            let count = setting("CONCLAVE_SIM_SEEDS").unwrap_or(SEEDS);
+            let usual = first_seed();
+            let usual = usual..usual + count;
+            let further = ONCE_FAILED.into_iter().filter(|seed| !usual.contains(seed));
+            usual.clone().chain(further).collect()
+        }
     };
     let began = Instant::now();
-    let next = AtomicU64::new(seeds.start);
+    let next = AtomicUsize::new(0);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let all = Mutex::new(SimCounts::default());
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::SeqCst);
-                    if seed >= seeds.end {
-                        return;
-                    }
+                while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::SeqCst)) {
                     let run = simulate(seed, Sabotage::Nothing);
                     assert!(run.wrong.is_empty(), "seed {seed}: {:#?}", run.wrong);
                     all.lock().add(&run.counts);
@@ -391,7 +405,7 @@ fn every_promise_holds_for_every_seed() {
         }
     });
     let all = all.into_inner();
-    let runs = seeds.end - seeds.start;
+    let runs = seeds.len();
     let seconds = began.elapsed().as_secs();
     println!("measured: {runs} simulated clusters in {seconds} s, no promise broken: {all:?}");
     assert!(all.operations > 0, "the runs have done nothing");

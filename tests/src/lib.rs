@@ -13,6 +13,7 @@
 //! - [`http`]: the client, the shape of error responses, golden transcripts.
 //! - [`secured`]: secrets, tokens and HTTPS for secured clusters.
 //! - [`sse`]: the client for server-sent events.
+//! - [`api`], [`tools`]: helpers for the tests of routes and of commands.
 //! - [`faults`]: fault injection: links, clocks, power.
 //! - [`load`]: client workloads, each with its check.
 //! - [`campaign`]: runs client load under random faults and records the operation history.
@@ -27,9 +28,10 @@
 //! - `CONCLAVE_EARLIER_BIN`: the older server that rolling restarts upgrade from. Defaults to the
 //!   binary under test.
 //! - `CONCLAVE_TEST_SECRET`: the absolute path of a secret that secures every node.
-//! - `CONCLAVE_TEST_SEED`: repeats the faults or requests of a random test, which prints its seed.
+//! - `CONCLAVE_TEST_SEED`: replaces the fixed random seed of a test with a number, or with `new`.
+//! - `CONCLAVE_TEST_PORTABLE`: `1` makes every node use the fallbacks for systems other than Linux.
 //! - `CONCLAVE_TEST_FULL`: `1` runs the long tests at full length (at least ten times the work,
-//!   minutes to hours). It also enables the etcd tests if etcd is installed.
+//!   minutes to hours), with new random seeds. It also enables the etcd tests if etcd is installed.
 //! - `CONCLAVE_TEST_READS`: number of stale reads under faults; 20,000 by default.
 //! - `CONCLAVE_TEST_REQUESTS`: number of random requests; 10,000 by default.
 //! - `CONCLAVE_TEST_CAMPAIGN_SECONDS`: length of the long campaign; 20 by default, and
@@ -38,11 +40,12 @@
 //!   default.
 //! - `CONCLAVE_TEST_SNAPSHOT_KILLS`: how often a snapshot's sender or receiver is killed; 2 by
 //!   default, or 20 with `CONCLAVE_TEST_FULL`, which also enlarges the snapshot.
-//! - `CONCLAVE_TEST_CHAOS_SECONDS`: length of the campaign with several faults at once; 20 by
-//!   default.
+//! - `CONCLAVE_TEST_CHAOS_SECONDS`: length of the campaign with several faults at once; by
+//!   default one short leg for each fixed random seed.
 //! - `CONCLAVE_RELEASED_RECORD`: makes `--test released` record the responses of `CONCLAVE_BIN` in
 //!   this directory instead of comparing them. `CONCLAVE_RELEASED_COMMIT` is that server's commit.
 
+pub mod api;
 pub mod campaign;
 pub mod cluster;
 pub mod etcd;
@@ -56,6 +59,7 @@ pub mod secured;
 pub mod settings;
 pub mod spread;
 pub mod sse;
+pub mod tools;
 pub mod wait;
 pub mod watch;
 

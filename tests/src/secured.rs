@@ -32,6 +32,8 @@ pub type NodeStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 #[derive(Debug)]
 pub struct TestSecret {
     pub file: PathBuf,
+    /// The server that made the secret, and makes its tokens.
+    binary: PathBuf,
     admin_token: String,
     tls: Arc<ClientConfig>,
 }
@@ -56,6 +58,7 @@ impl TestSecret {
             .expect("ring supports TLS 1.2 and 1.3");
         Arc::new(Self {
             file: file.to_owned(),
+            binary: binary.to_owned(),
             admin_token: run_tool(
                 binary,
                 &["token", "create", "harness", "admin", "-secret"],
@@ -70,7 +73,7 @@ impl TestSecret {
     #[must_use]
     pub fn token(&self, arguments: &str) -> String {
         let line = format!("token {arguments} -secret");
-        run_tool(conclave(), &Vec::from_iter(line.split(' ')), &self.file)
+        run_tool(&self.binary, &Vec::from_iter(line.split(' ')), &self.file)
     }
 }
 

@@ -7,6 +7,8 @@ use std::str::FromStr;
 use crate::random::fresh_seed;
 
 pub const SEED: &str = "CONCLAVE_TEST_SEED";
+/// The random seed of `cargo test` and CI.
+const USUAL_SEED: u64 = 1;
 const FULL: &str = "CONCLAVE_TEST_FULL";
 pub const READS: &str = "CONCLAVE_TEST_READS";
 pub const REQUESTS: &str = "CONCLAVE_TEST_REQUESTS";
@@ -16,20 +18,38 @@ pub const SNAPSHOT_KILLS: &str = "CONCLAVE_TEST_SNAPSHOT_KILLS";
 pub const CHAOS_SECONDS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 const SECRET: &str = "CONCLAVE_TEST_SECRET";
+pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 
-/// Returns the configured random seed or a new one, and prints it so that a failed run can be
-/// repeated.
+/// Returns a test's random seed, and prints it so that a failed run can be repeated. The seed is
+/// fixed, unless `CONCLAVE_TEST_SEED` or `CONCLAVE_TEST_FULL` is set.
 ///
 /// # Panics
 ///
-/// The variable is set but is not a valid number.
+/// The variable is neither a number nor `new`.
+#[must_use]
+pub fn seed() -> u64 {
+    seeds(&[USUAL_SEED])[0]
+}
+
+/// As [`seed`], for a test that has failed with some random seeds: these are its fixed seeds.
+///
+/// # Panics
+///
+/// As [`seed`].
 #[must_use]
 #[expect(clippy::print_stdout, reason = "the seed reproduces a failed run")]
-pub fn seed() -> u64 {
-    let seed = set(SEED).unwrap_or_else(fresh_seed);
-    println!("{SEED}={seed}");
-    seed
+pub fn seeds(once_failed: &[u64]) -> Vec<u64> {
+    let seeds = match env::var(SEED).as_deref() {
+        Ok("new") => vec![fresh_seed()],
+        Ok(_) => Vec::from_iter(set(SEED)),
+        Err(_) if rounds(0, 1) == 1 => vec![fresh_seed()],
+        Err(_) => once_failed.to_vec(),
+    };
+    for seed in &seeds {
+        println!("{SEED}={seed}");
+    }
+    seeds
 }
 
 /// Returns the number in a variable, or `usual` if it is unset.

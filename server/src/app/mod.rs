@@ -16,7 +16,6 @@ mod quorum;
 mod secure;
 mod start;
 mod strangers;
-#[cfg(target_os = "linux")]
 mod systemd;
 
 use std::sync::Arc;
@@ -92,7 +91,6 @@ pub async fn run(
         let serve = crate::http::serve(listener, edge.clone(), clients.clone(), http_stop.clone());
         http_tasks.spawn_on(serve, clients.accepting());
     }
-    #[cfg(target_os = "linux")]
     let _status = systemd::tell(edge.clone(), stop.clone());
     let peers = PeerServer::start(
         listeners.raft,

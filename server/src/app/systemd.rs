@@ -2,9 +2,8 @@
 //! is sent.
 
 use std::io;
-use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
 use tokio::time::timeout;
@@ -12,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::http::Edge;
+use crate::platform;
 
 /// The environment variable with the socket's path; a leading `@` means an abstract socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
@@ -60,7 +60,7 @@ fn manager() -> Option<UnixDatagram> {
 fn connect(name: &[u8]) -> io::Result<UnixDatagram> {
     let socket = UnixDatagram::unbound()?;
     match name.strip_prefix(b"@") {
-        Some(name) => socket.connect_addr(&SocketAddr::from_abstract_name(name)?)?,
+        Some(name) => socket.connect_addr(&platform::abstract_socket(name)?)?,
         None => socket.connect(std::ffi::OsStr::from_bytes(name))?,
     }
     socket.set_nonblocking(true)?;

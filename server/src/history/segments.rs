@@ -69,6 +69,10 @@ impl Segments {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
+            // Hidden files are not ours: the Finder on macOS writes `.DS_Store`.
+            if name.starts_with('.') {
+                continue;
+            }
             let number = u64::from_str_radix(&name, 16);
             let number =
                 number.map_err(|_no_number| damaged(format!("`{name}` is not a segment")))?;

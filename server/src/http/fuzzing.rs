@@ -100,9 +100,10 @@ pub(super) async fn answer(service: RequestService, request: Request<Body>) {
         request.headers()
     );
     let is_head = request.method() == Method::HEAD;
-    // The dashboard, the probes and YzmaDB's API have their own error formats.
-    let path = request.uri().path();
-    let own_forms = ["/readyz", "/ui", "/keys", "/cluster"];
+    // The dashboard, the probes and YzmaDB's API have their own error formats. The router ignores
+    // repeated slashes at the start.
+    let path = request.uri().path().trim_start_matches('/');
+    let own_forms = ["readyz", "ui", "keys", "cluster"];
     let has_own_form = own_forms.iter().any(|form| path.starts_with(form));
     let Ok(response) = service.oneshot(request).await;
     let (parts, body) = response.into_parts();

@@ -176,11 +176,13 @@ impl Xorshift {
 
 #[tokio::test]
 async fn no_request_panics_and_every_refusal_is_a_problem() {
-    let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
+    const ONCE_FAILED: [u64; 1] = [7_758_703_976_840_148_528];
     let service = starting();
-    for _ in 0..20_000 {
-        if let Some(request) = random.request() {
-            answer(service.clone(), request).await;
+    for mut random in Xorshift::each("CONCLAVE_FUZZ_SEED", &ONCE_FAILED) {
+        for _ in 0..20_000 {
+            if let Some(request) = random.request() {
+                answer(service.clone(), request).await;
+            }
         }
     }
 }

@@ -189,8 +189,6 @@ pub fn copy_folder(from: &Path, to: &Path) -> io::Result<MultiState> {
     if !from.try_exists()? {
         return Ok(MultiState::default());
     }
-    // Drops cached pages, which would make a hole look like data.
-    torn_tail::find(from)?;
     fs::create_dir(to)?;
     for kind in [STATE, LOG] {
         for number in numbers(from, kind)? {

@@ -265,9 +265,7 @@ pub(super) fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES)?;
     let unacknowledged = KEEPALIVE_IDLE + KEEPALIVE_INTERVAL * KEEPALIVE_PROBES;
-    let unacknowledged = u32::try_from(unacknowledged.as_millis()).map_err(io::Error::other)?;
-    sockopt::set_tcp_user_timeout(stream, unacknowledged)?;
-    Ok(())
+    crate::platform::limit_unacknowledged(stream, unacknowledged)
 }
 
 pub(super) fn framed(stream: MaybeTls<TcpStream>) -> Connection {

@@ -75,7 +75,7 @@ fn write_log(folder: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Creates a folder, in memory if possible: the disk is not under test.
-fn scratch() -> TempDir {
+pub(super) fn scratch() -> TempDir {
     let memory = Path::new("/dev/shm");
     let made = match memory.is_dir() {
         true => tempfile::tempdir_in(memory),

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::moving::MOVING_FILE;
 
-const OWN_ENTRIES: [&str; 17] = [
+const OWN_ENTRIES: [&str; 18] = [
     IDENTITY_FILE,
     "node.json.tmp",
     SEEKING_FILE,
@@ -24,6 +24,7 @@ const OWN_ENTRIES: [&str; 17] = [
     "certificate",
     "certificate.tmp",
     "lost+found", // present if the directory is the root of a file system
+    ".DS_Store",  // written by the Finder on macOS
 ];
 /// Name prefixes of the folders that hold a damaged history, or the node's files from before it
 /// rejoined or moved to another cluster.

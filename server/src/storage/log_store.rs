@@ -93,7 +93,7 @@ impl LogStore {
     ///
     /// # Errors
     ///
-    /// The disk is full, or the file system does not support preallocation.
+    /// The disk is full or fails.
     pub fn secure(&self) -> io::Result<()> {
         match self {
             Self::Durable(wal) => wal.secure(),

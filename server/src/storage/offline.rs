@@ -19,7 +19,6 @@ use super::snapshot_file::{self, Contents, SnapshotFile};
 use super::wal::Wal;
 use super::{
     DataDirectory, Formation, Identity, LogStore, Snapshots, StateMachine, Storage, codec,
-    torn_tail,
 };
 use crate::events::{Events, RingEntry as EventEntry, Tail};
 use crate::metrics::Metrics;
@@ -306,8 +305,6 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
 /// Copies log files, preserving holes: a hole left by a power cut marks the end of the log
 /// (`torn_tail`).
 fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
-    // Called only to drop cached pages, which would make a hole look like data.
-    torn_tail::find(from)?;
     for entry in fs::read_dir(from)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "wal")
@@ -321,25 +318,11 @@ fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Copies a file with its holes, and syncs the copy.
 pub(crate) fn copy_with_holes(from: &Path, to: &Path) -> io::Result<()> {
-    use rustix::fs::{SeekFrom as Whence, seek};
     let mut input = File::open(from)?;
     let length = input.metadata()?.len();
-    let mut written = Vec::new();
-    let mut at = 0;
-    while at < length {
-        let start = match seek(&input, Whence::Data(at)) {
-            Ok(start) => start,
-            // The rest is a hole.
-            Err(rustix::io::Errno::NXIO) => break,
-            // The file system does not report holes.
-            Err(_unknown) => at,
-        };
-        let end = seek(&input, Whence::Hole(start)).unwrap_or(length);
-        written.push((start, end.min(length)));
-        at = end;
-    }
+    let written = crate::platform::written_ranges(&input)?;
     let mut output = File::create_new(to)?;
-    for (start, end) in written {
+    for std::ops::Range { start, end } in written {
         input.seek(SeekFrom::Start(start))?;
         output.seek(SeekFrom::Start(start))?;
         io::copy(&mut Read::by_ref(&mut input).take(end - start), &mut output)?;

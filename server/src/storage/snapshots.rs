@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use rustix::fs::{FallocateFlags, fallocate};
-use rustix::io::Errno;
 
 use super::snapshot_file::{self, Contents, PartialFile, SnapshotFile, sync};
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
+use crate::platform;
 use crate::raft::SnapshotMeta;
 use crate::state::{Requests, State};
 
@@ -119,11 +118,7 @@ impl Snapshots {
     pub fn begin_with(&self, bytes: u64) -> io::Result<IncomingSnapshot> {
         let incoming = self.begin()?;
         if incoming.unfinished.is_some() && bytes > 0 {
-            match fallocate(&incoming.file, FallocateFlags::KEEP_SIZE, 0, bytes) {
-                // Not every file system supports preallocation.
-                Ok(()) | Err(Errno::OPNOTSUPP) => {}
-                Err(error) => return Err(error.into()),
-            }
+            platform::preallocate(&incoming.file, 0..bytes)?;
         }
         Ok(incoming)
     }
@@ -150,7 +145,7 @@ impl Snapshots {
                     .open(&path)?;
                 (file, Some(PartialFile(path)))
             }
-            SnapshotStore::Memory(_) => (memory_file()?, None),
+            SnapshotStore::Memory(_) => (platform::memory_file()?, None),
         };
         Ok(IncomingSnapshot {
             file,
@@ -280,21 +275,4 @@ fn complete(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn newest(directory: &Path) -> io::Result<Option<PathBuf>> {
     Ok(complete(directory)?.pop())
-}
-
-#[cfg(target_os = "linux")]
-fn memory_file() -> io::Result<File> {
-    let flags = rustix::fs::MemfdFlags::CLOEXEC;
-    Ok(File::from(rustix::fs::memfd_create(
-        "conclave-snapshot",
-        flags,
-    )?))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn memory_file() -> io::Result<File> {
-    Err(io::Error::new(
-        io::ErrorKind::Unsupported,
-        "-inmem needs Linux",
-    ))
 }

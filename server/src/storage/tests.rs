@@ -409,7 +409,7 @@ async fn a_snapshot_restores_the_same_state_and_replaces_the_older_one() {
 
 #[tokio::test]
 async fn a_snapshot_cut_off_anywhere_or_damaged_is_never_loaded() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = super::fuzzing::scratch();
     let snapshots = Snapshots::open(directory.path()).unwrap();
     let mut machine = filled(snapshots.clone(), 20).await;
     let whole = machine

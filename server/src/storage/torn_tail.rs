@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Advice, SeekFrom};
+use crate::platform;
 
 /// The first hole of the last log file. Find it before reading the file: cached pages are reported
 /// as data.
@@ -40,13 +40,11 @@ pub(crate) fn find(directory: &Path) -> io::Result<Option<Hole>> {
             break (path, file, length);
         }
     };
-    // Drop clean cached pages, in case another process has read the file. If this fails, a hole may
-    // be missed and the log is refused as damaged.
-    if let Err(error) = rustix::fs::fadvise(&file, 0, None, Advice::DontNeed) {
-        tracing::debug!(%error, "cannot drop the log file from the page cache");
-    }
-    let hole = first_hole(&file).filter(|at| *at < length);
-    Ok(hole.map(|at| Hole { path, at, length }))
+    let at = match platform::written_ranges(&file)?.first() {
+        Some(first) if first.start == 0 => first.end,
+        _ => 0,
+    };
+    Ok((at < length).then_some(Hole { path, at, length }))
 }
 
 impl Hole {
@@ -88,12 +86,6 @@ fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     }
     files.sort();
     Ok(files)
-}
-
-/// Returns the offset of the first hole, counting the end of the file as a hole. `None` if the file
-/// is empty or the file system does not report holes. Read errors are detected later.
-fn first_hole(file: &File) -> Option<u64> {
-    rustix::fs::seek(file, SeekFrom::Hole(0)).ok()
 }
 
 /// Adds the damaged file's path to an error. raft-log reports only a number: `ChunkId(00_000_…)`

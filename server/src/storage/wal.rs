@@ -19,7 +19,6 @@ use openraft::storage::IOFlushed;
 use parking_lot::RwLock;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::{Config, RaftLog, Types};
-use rustix::fs::{FallocateFlags, fallocate};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::codec::WalField;
@@ -29,6 +28,7 @@ use super::log_store::{LogBounds, approximate_size};
 use super::torn_tail;
 use crate::metrics::Metrics;
 use crate::mutants::{self, Mutant};
+use crate::platform;
 use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
 
 /// Size at which a new log file starts; a file's last record may exceed it. Starting a file costs
@@ -182,7 +182,7 @@ impl Wal {
     ///
     /// # Errors
     ///
-    /// The disk is full, or the file system does not support preallocation.
+    /// The disk is full or fails.
     pub(super) fn secure(&self) -> io::Result<()> {
         let Some(path) = torn_tail::last_file(&self.directory)? else {
             return Ok(());
@@ -194,12 +194,7 @@ impl Wal {
         if metadata.blocks() * 512 >= end + SECURED_BYTES / 2 {
             return Ok(());
         }
-        Ok(fallocate(
-            &file,
-            FallocateFlags::KEEP_SIZE,
-            end,
-            SECURED_BYTES,
-        )?)
+        platform::preallocate(&file, end..end + SECURED_BYTES)
     }
 
     pub(super) fn bounds(&self) -> LogBounds {

@@ -24,7 +24,8 @@ pub fn conclave() -> &'static Path {
 }
 
 /// Returns a command for `binary` (default: the binary under test), optionally on another host. Of
-/// the server's environment variables, only `CONCLAVE_LOG*` and `CONCLAVE_MUTANT` are inherited.
+/// the server's environment variables, only `CONCLAVE_LOG*`, `CONCLAVE_MUTANT` and
+/// `CONCLAVE_TEST_PORTABLE` are inherited.
 pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     let binary = binary.unwrap_or_else(|| conclave());
     let mut command = match host {
@@ -35,7 +36,9 @@ pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         let is_of_consens = matches!(text.as_ref(), "CLUSTER" | "PORT" | "JOIN");
-        let is_kept = text.starts_with("CONCLAVE_LOG") || text == "CONCLAVE_MUTANT";
+        let is_kept = text.starts_with("CONCLAVE_LOG")
+            || text == "CONCLAVE_MUTANT"
+            || text == settings::PORTABLE;
         if (text.starts_with("CONCLAVE_") && !is_kept) || is_of_consens {
             command.env_remove(name);
         }
@@ -81,19 +84,20 @@ fn build(profile_dir: &Path) -> Result<()> {
     };
     let target = profile_dir.parent().context("target folder")?;
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(cargo)
-        .args([
-            "build",
-            "--quiet",
-            "--locked",
-            "-p",
-            "conclave-server",
-            "--bin",
-            "conclave",
-        ])
+    let mut cargo = Command::new(cargo);
+    // Build scripts watch these variables, which `cargo test` sets: they would cause a second build
+    // of the dependencies. So would `--package`, which selects other features.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
+    let output = cargo
+        .args(["build", "--quiet", "--locked", "--bin", "conclave"])
         .args(["--profile", profile])
         .env("CARGO_TARGET_DIR", target)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
         .output()
         .context("cargo build")?;
     ensure!(

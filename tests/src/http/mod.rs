@@ -7,6 +7,7 @@
 pub(crate) mod body;
 mod chunks;
 mod connection;
+pub mod encodings;
 mod message;
 pub mod openmetrics;
 mod problem;

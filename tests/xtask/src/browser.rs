@@ -10,8 +10,8 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 use crate::{
-    dashboard, debian,
-    process::{run, run_reading, which},
+    dashboard, needs,
+    process::{run, run_reading},
     report::Tally,
     workspace::Workspace,
 };
@@ -20,19 +20,19 @@ use crate::{
 const FILES_AT_ONCE: &str = "--test-concurrency=2";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
-/// Runs one test file at a time, for retries.
-const ALONE: &str = "--test-concurrency=1";
 /// Runs all browser tests against the dev server's embedded dashboard, then a smoke test against
 /// the committed dashboard build.
 ///
 /// # Errors
 ///
-/// When Chromium or the npm packages cannot be installed. Failed tests go in the tally instead.
+/// When the npm packages cannot be installed. Failed tests go in the tally instead.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
-    let mut tally = run_tests(workspace, &[], Pages::OfTheServer)?;
-    println!("    smoke test of the committed dashboard build:");
-    tally.add(run_tests(workspace, &[SMOKE.to_owned()], Pages::Kept)?);
-    Ok(tally)
+    needs::with(&["node", "npm", needs::CHROMIUM], || {
+        let mut tally = run_tests(workspace, &[], Pages::OfTheServer)?;
+        println!("    smoke test of the committed dashboard build:");
+        tally.add(run_tests(workspace, &[SMOKE.to_owned()], Pages::Kept)?);
+        Ok(tally)
+    })
 }
 
 /// Builds the server and runs the test files whose names contain one of `names` (all if empty).
@@ -71,6 +71,7 @@ pub(crate) fn shots(workspace: &Workspace, arguments: &[String]) -> Result<()> {
 }
 
 fn build(workspace: &Workspace) -> Result<()> {
+    needs::install(workspace, |step| step == "browser");
     if env::var_os(dashboard::EMBEDDED).is_none() {
         dashboard::build(workspace)?;
     }
@@ -83,7 +84,8 @@ fn build(workspace: &Workspace) -> Result<()> {
 
 /// Returns a Node.js command configured with the packages, the browser and the server.
 fn node(workspace: &Workspace) -> Result<Command> {
-    let chromium = chromium(workspace)?;
+    let chromium = needs::chromium()
+        .context("no chromium on PATH: install one, or name it in CONCLAVE_CHROMIUM")?;
     let folder = folder(workspace);
     packages(workspace, &folder)?;
     let mut node = workspace.command("node");
@@ -93,8 +95,6 @@ fn node(workspace: &Workspace) -> Result<Command> {
     Ok(node)
 }
 
-/// Runs the tests, then retries failed files one at a time, because a loaded machine can miss
-/// deadlines. A test that passes on retry counts as passed and is reported as flaky.
 fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Tally> {
     let mut files = test_files(&folder(workspace))?;
     files.retain(|file| names.is_empty() || names.iter().any(|name| file.contains(name.as_str())));
@@ -104,29 +104,15 @@ fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Ta
             names.join(" or ")
         );
     }
-    let first = run_files(pages.node(workspace)?, workspace, FILES_AT_ONCE, &files)?;
-    if first.tally.failed == 0 || first.files.is_empty() {
-        return Ok(first.tally);
+    let mut node = pages.node(workspace)?;
+    node.args(["--test", FILES_AT_ONCE, TIMEOUT, "--test-reporter=spec"]);
+    node.args(files);
+    let mut tally = Tally::default();
+    let ended = run_reading(node, |line| tally.read_node(line));
+    if ended.is_err() && tally.failed == 0 {
+        tally.failed = 1;
     }
-    println!("    retrying one at a time: {}", first.files.join(" "));
-    let again = run_files(pages.node(workspace)?, workspace, ALONE, &first.files)?;
-    if again.tally.failed > 0 {
-        return Ok(first.tally);
-    }
-    let Tally {
-        passed,
-        failed,
-        skipped,
-    } = first.tally;
-    println!(
-        "    UNSTEADY: {failed} failed but passed on retry, in {}",
-        first.files.join(" ")
-    );
-    Ok(Tally {
-        passed: passed + failed,
-        failed: 0,
-        skipped,
-    })
+    Ok(tally)
 }
 
 /// Selects the smoke tests, which also run against the committed dashboard build.
@@ -155,56 +141,8 @@ impl Pages {
     }
 }
 
-/// The test counts of a run, and the files with failures.
-struct BrowserRun {
-    tally: Tally,
-    files: Vec<String>,
-}
-
-fn run_files(
-    mut node: Command,
-    workspace: &Workspace,
-    at_once: &str,
-    files: &[String],
-) -> Result<BrowserRun> {
-    let failed = workspace.target().join("browser-failed-files");
-    node.args(["--test", at_once, TIMEOUT]);
-    node.args(["--test-reporter=spec", "--test-reporter-destination=stdout"]);
-    node.arg("--test-reporter=./failed-files.mjs");
-    node.arg(format!("--test-reporter-destination={}", failed.display()));
-    node.args(files);
-    let mut tally = Tally::default();
-    let ended = run_reading(node, |line| tally.read_node(line));
-    if ended.is_err() && tally.failed == 0 {
-        tally.failed = 1;
-    }
-    let files = fs::read_to_string(&failed)
-        .with_context(|| failed.display().to_string())?
-        .lines()
-        .map(str::to_owned)
-        .collect();
-    Ok(BrowserRun { tally, files })
-}
-
 fn folder(workspace: &Workspace) -> PathBuf {
     workspace.root().join("tests/browser")
-}
-
-/// Headless Chromium, which uses less CPU. Also the name of the Debian package.
-const SHELL: &str = "chromium-headless-shell";
-
-fn chromium(workspace: &Workspace) -> Result<PathBuf> {
-    if let Some(path) = env::var_os("CONCLAVE_CHROMIUM") {
-        return Ok(path.into());
-    }
-    if which(SHELL).is_none()
-        && let Err(error) = debian::install(workspace, SHELL)
-    {
-        println!("    without {SHELL} the tests take longer: {error:#}");
-    }
-    let usable = [SHELL, "chromium", "chromium-browser", "google-chrome"];
-    let found = usable.into_iter().find_map(which);
-    found.context("no chromium on PATH: install one, or name it in CONCLAVE_CHROMIUM")
 }
 
 /// Installs the npm packages unless they are up to date with the lock file.

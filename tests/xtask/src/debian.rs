@@ -4,7 +4,6 @@ use std::{
     fs::{self, OpenOptions},
     io::{ErrorKind, Write as _},
     os::unix::fs::OpenOptionsExt as _,
-    path::Path,
 };
 
 use anyhow::{Context, Result, bail};
@@ -18,7 +17,7 @@ use crate::{
 const POLICY: &str = "/usr/sbin/policy-rc.d";
 const NO_SERVICE: &str = "#!/bin/sh\nexit 101\n";
 
-/// Installs a package.
+/// Installs a package, or several separated by spaces.
 ///
 /// # Errors
 ///
@@ -26,12 +25,11 @@ const NO_SERVICE: &str = "#!/bin/sh\nexit 101\n";
 pub(crate) fn install(workspace: &Workspace, package: &str) -> Result<()> {
     check_may_install(workspace, package)?;
     println!("==> installing Debian's {package} (once)");
-    for arguments in [
-        &["update", "-qq"][..],
-        &["install", "-y", "-qq", "--no-install-recommends", package],
-    ] {
+    let install = format!("install -y -qq --no-install-recommends {package}");
+    for arguments in ["update -qq", &install] {
         let mut apt = workspace.command("apt-get");
-        apt.args(arguments).env("DEBIAN_FRONTEND", "noninteractive");
+        apt.args(arguments.split(' '))
+            .env("DEBIAN_FRONTEND", "noninteractive");
         run(apt)?;
     }
     Ok(())
@@ -81,35 +79,6 @@ impl Drop for NoServices {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_file(POLICY) {
             println!("    cannot remove {POLICY}: {error}");
-        }
-    }
-}
-
-/// Installs libfaketime, which shifts a process's clock. If that fails, the
-/// tests that need it are reported as skipped.
-pub(crate) fn try_libfaketime(workspace: &Workspace) {
-    let machines = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
-    let there = |folder: &Path| folder.join("faketime/libfaketime.so.1").is_file();
-    if machines.into_iter().any(|machine| there(&machine.path())) {
-        return;
-    }
-    if let Err(error) = install(workspace, "libfaketime") {
-        println!("    the tests of clock jumps will be skipped: {error:#}");
-    }
-}
-
-/// Installs the programs that cluster tests need. Tests of a missing proxy are reported as skipped.
-pub(crate) fn try_programs(workspace: &Workspace) {
-    for (program, package) in [
-        ("nginx", "nginx-light"),
-        ("haproxy", "haproxy"),
-        ("ip", "iproute2"),
-        ("jq", "jq"),
-        ("openssl", "openssl"),
-    ] {
-        let is_there = which(program).is_some() || Path::new("/usr/sbin").join(program).exists();
-        if !is_there && let Err(error) = install_without_services(workspace, package) {
-            println!("    {program} is missing: {error:#}");
         }
     }
 }

@@ -1,27 +1,23 @@
 //! The steps of `cargo xtask test`, which CI also runs.
 //!
-//! Steps overlap. The simulation compiles while the dashboard links on one core. While the cluster
+//! Steps overlap. The simulation compiles while the dashboard links on one core. While the fault
 //! tests wait, later steps compile and the simulation runs, at the lowest priority. Browser tests
 //! are CPU-heavy, so they run last. A failed step does not stop the next, so one run reports every
-//! failure.
+//! failure. No test is retried.
 
-use std::{
-    fs,
-    process::{Command, Output},
-    thread,
-    time::Instant,
-};
+use std::{fs, process::Command, time::Instant};
 
 use anyhow::{Context, Result, bail};
 
 use crate::{
     ahead::BackgroundJobs,
-    browser, dashboard, debian,
+    browser, dashboard,
     lints::{compile, linting_cargo},
-    package,
-    process::{run as run_it, run_reading},
+    needs, package,
+    process::run as run_it,
     program::{PACKAGE, PROFILE},
     report::{StepReport, Tally},
+    scripts, suites,
     tools::{self, WASM},
     workspace::Workspace,
 };
@@ -30,15 +26,20 @@ use crate::{
 type GateStep = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
 
 /// The steps. The dashboard comes before everything that compiles the server, which embeds it.
-const STEPS: [GateStep; 13] = [
+const STEPS: [GateStep; 14] = [
     ("fmt", "formatting", fmt),
     ("lock", "Cargo.lock is complete", lock),
     ("deny", "licences and sources of dependencies", deny),
+    ("scripts", "lints of scripts", scripts::lint),
     (DASHBOARD, "dashboard: build and size", build_dashboard),
     ("build", "build and lints of server and tests", build),
-    (CLUSTERS, "cluster tests and style rules", test),
-    ("packaging", "packaging and manual pages", packaging),
-    ("unit", "unit tests and lints", unit),
+    ("test", "cargo test", quick_tests),
+    (FAULTS, "slow tests, and tests with faults", faults),
+    (
+        "packaging",
+        "packaging and manual pages",
+        package::packaging,
+    ),
     (SIMULATED, "deterministic simulation", simulation),
     ("clippy-ui", "lints of the dashboard", clippy_ui),
     ("doc", "documentation", doc),
@@ -48,7 +49,7 @@ const STEPS: [GateStep; 13] = [
 
 /// The two steps during which later steps compile in the background.
 const DASHBOARD: &str = "dashboard";
-const CLUSTERS: &str = "test";
+const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
 const SIMULATED: &str = "simulation";
 
@@ -56,21 +57,19 @@ const SIMULATED: &str = "simulation";
 ///
 /// # Errors
 ///
-/// When `only` names an unknown step or `Cargo.lock` is unreadable. Failed steps go in the report
-/// instead.
+/// When `only` names an unknown step. Failed steps go in the report instead.
 pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
     let has = |wanted: &String| STEPS.iter().any(|(name, ..)| name == wanted);
     if let Some(unknown) = only.iter().find(|name| !has(name)) {
         let names: Vec<_> = STEPS.iter().map(|(name, ..)| *name).collect();
         bail!("unknown step `{unknown}`; choose from {}", names.join(", "));
     }
+    let is_wanted = |step: &str| only.is_empty() || only.iter().any(|wanted| wanted == step);
     let whole = Instant::now();
+    needs::install(workspace, is_wanted);
     let mut report = StepReport::default();
     let mut ahead = None;
-    for (name, title, check) in STEPS {
-        if !only.is_empty() && only.iter().all(|wanted| wanted != name) {
-            continue;
-        }
+    for (name, title, check) in STEPS.into_iter().filter(|(name, ..)| is_wanted(name)) {
         println!("\n==> {name}: {title}");
         let begin = Instant::now();
         let found = match name {
@@ -81,15 +80,15 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
                 simulation.wait();
                 built
             }
-            CLUSTERS if only.is_empty() => test_beside(workspace, || {
+            FAULTS if only.is_empty() => Ok(suites::run_and(fault_tests(workspace), || {
                 let mut jobs = later_builds(workspace);
                 jobs.push(simulation_run(workspace));
                 ahead = Some(BackgroundJobs::start(jobs));
-            }),
+            })),
             SIMULATED => match ahead.take().and_then(BackgroundJobs::wait) {
-                Some(output) => {
-                    lint_and_count(simulated_clusters(workspace), || count_finished(&output))
-                }
+                Some(output) => lint_and_count(simulated_clusters(workspace), || {
+                    suites::count_finished(&output)
+                }),
                 None => check(workspace),
             },
             _ => check(workspace),
@@ -98,6 +97,7 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
             println!("    {error:#}");
             Tally::FAIL
         });
+        let tally = suites::fail_on_skips(tally, suites::is_ci());
         report.note(name, tally, begin.elapsed());
         println!("    {name} took {:.1} s", begin.elapsed().as_secs_f64());
     }
@@ -124,23 +124,13 @@ fn build_dashboard(workspace: &Workspace) -> Result<Tally> {
 
 /// Builds that later steps need, in the order of these steps.
 fn later_builds(workspace: &Workspace) -> Vec<Command> {
-    vec![
-        only_compiled(unit_tests(workspace)),
-        lints_ui(workspace),
-        docs(workspace),
-        docs_ui(workspace),
-    ]
+    vec![lints_ui(workspace), docs(workspace), docs_ui(workspace)]
 }
 
 /// Returns a command that compiles tests and runs none.
 fn only_compiled(mut tests: Command) -> Command {
     tests.arg("--no-run");
     tests
-}
-
-fn packaging(workspace: &Workspace) -> Result<Tally> {
-    package::packaging(workspace)?;
-    Ok(Tally::PASS)
 }
 
 fn clippy_ui(workspace: &Workspace) -> Result<Tally> {
@@ -159,66 +149,26 @@ fn lints_ui(workspace: &Workspace) -> Command {
 /// reuses the compiled macros.
 const PAGES: [&str; 6] = ["--package", PACKAGE, "--profile", PROFILE, "--target", WASM];
 
+/// Compiles the server and all test programs in one build, which keeps every core busy.
 fn build(workspace: &Workspace) -> Result<Tally> {
     let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
-    cargo.arg("--bins").args(WITH_NODES);
+    cargo.args(["--bins", "--tests", "--test", "it"]);
     compile(cargo)?;
     Ok(Tally::PASS)
 }
 
-/// Cargo arguments that select the cluster tests.
-const WITH_NODES: [&str; 2] = ["--test", "*"];
-
-/// Test threads beyond one per core: tests mostly wait for elections and deadlines.
-const MORE_TESTS: usize = 4;
-
-/// Maximum number of failed tests to retry. More failures indicate a real problem.
-const AGAIN: usize = 8;
-
-fn test(workspace: &Workspace) -> Result<Tally> {
-    test_beside(workspace, || ())
+/// Runs the README's test command. `--workspace` adds the unit tests of the dashboard.
+fn quick_tests(workspace: &Workspace) -> Result<Tally> {
+    Ok(suites::run(tests(workspace)))
 }
 
-/// Runs the cluster tests, then retries failed ones alone, because a loaded machine can miss
-/// deadlines. A test that passes on retry is reported as flaky.
-///
-/// `begun` is called once cargo has finished compiling and released its build lock.
-fn test_beside(workspace: &Workspace, begun: impl FnOnce()) -> Result<Tally> {
-    let mut cargo = tests(workspace);
-    cargo.args(WITH_NODES);
-    debian::try_libfaketime(workspace);
-    debian::try_programs(workspace);
-    let (first, failed) = count_and_name(cargo, begun);
-    if failed.is_empty() || failed.len() > AGAIN {
-        return Ok(first);
-    }
-    let names = failed.join(" ");
-    println!("    retrying one at a time: {names}");
-    let mut cargo = tests(workspace);
-    cargo.args(WITH_NODES);
-    cargo
-        .args(["--", "--exact", "--test-threads=1"])
-        .args(&failed);
-    let again = count_tests(cargo);
-    if again.failed > 0 || again.passed == 0 {
-        return Ok(first);
-    }
-    println!("    UNSTEADY: failed but passed on retry: {names}");
-    Ok(Tally {
-        passed: first.passed + first.failed,
-        failed: 0,
-        skipped: first.skipped,
-    })
+fn faults(workspace: &Workspace) -> Result<Tally> {
+    Ok(suites::run(fault_tests(workspace)))
 }
 
-/// Runs the unit tests, which start no nodes. There are no runnable doctests.
-fn unit(workspace: &Workspace) -> Result<Tally> {
-    lint_and_count(unit_tests(workspace), || count_tests(unit_tests(workspace)))
-}
-
-fn unit_tests(workspace: &Workspace) -> Command {
+fn fault_tests(workspace: &Workspace) -> Command {
     let mut cargo = tests(workspace);
-    cargo.args(["--lib", "--bins"]);
+    cargo.args(["--test", "it"]);
     cargo
 }
 
@@ -234,11 +184,9 @@ fn lint_and_count(tests: Command, count: impl FnOnce() -> Tally) -> Result<Tally
 }
 
 fn tests(workspace: &Workspace) -> Command {
-    let cores = thread::available_parallelism().map_or(1, usize::from);
     let arguments = ["test", "--locked", "--workspace", "--no-fail-fast"];
     let mut cargo = linting_cargo(workspace, &arguments);
     cargo.env("CONCLAVE_BIN", workspace.dev_server());
-    cargo.env("RUST_TEST_THREADS", (cores + MORE_TESTS).to_string());
     cargo
 }
 
@@ -257,7 +205,7 @@ pub(crate) const SIMULATION: [&str; 8] = [
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {
     lint_and_count(simulated_clusters(workspace), || {
-        count_tests(simulation_run(workspace))
+        suites::run(simulation_run(workspace))
     })
 }
 
@@ -272,51 +220,6 @@ fn simulated_clusters(workspace: &Workspace) -> Command {
     // The simulation needs no dashboard and compiles before the dashboard is rebuilt.
     cargo.args(SIMULATION).env_remove(dashboard::EMBEDDED);
     cargo
-}
-
-/// Runs tests and parses the result counts from their output.
-fn count_tests(cargo: Command) -> Tally {
-    count_and_name(cargo, || ()).0
-}
-
-/// Prints the output of tests that ran in the background, and returns their counts.
-fn count_finished(output: &Output) -> Tally {
-    let text = String::from_utf8_lossy(&output.stdout);
-    print!("{}{text}", String::from_utf8_lossy(&output.stderr));
-    let mut tally = Tally::default();
-    text.lines().for_each(|line| tally.read_cargo(line));
-    with_exit_status(tally, output.status.success())
-}
-
-/// A compile error or a run without tests reports no failed test, but must count as a failure.
-const fn with_exit_status(mut tally: Tally, is_success: bool) -> Tally {
-    if tally.failed == 0 && (!is_success || tally.passed == 0) {
-        tally.failed = 1;
-    }
-    tally
-}
-
-/// Runs tests and returns their counts and the failed tests' names. Calls `begun` before the first
-/// test.
-fn count_and_name(cargo: Command, begun: impl FnOnce()) -> (Tally, Vec<String>) {
-    let mut begun = Some(begun);
-    let mut names = Vec::new();
-    let mut tally = Tally::default();
-    let mut skipped = Tally::default();
-    let ended = run_reading(cargo, |line| {
-        if line.starts_with("running ")
-            && let Some(begun) = begun.take()
-        {
-            begun();
-        }
-        tally.read_cargo(line);
-        skipped.read_skipped(line);
-        let ended = line.strip_prefix("test ");
-        let failed = ended.and_then(|line| line.trim_end().strip_suffix(" ... FAILED"));
-        names.extend(failed.map(str::to_owned));
-    });
-    let tally = tally.without_skipped(skipped);
-    (with_exit_status(tally, ended.is_ok()), names)
 }
 
 fn doc(workspace: &Workspace) -> Result<Tally> {
@@ -358,37 +261,4 @@ fn lock(workspace: &Workspace) -> Result<Tally> {
 fn pass(command: Command) -> Result<Tally> {
     run_it(command)?;
     Ok(Tally::PASS)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn background_tests_pass_only_with_a_summary_and_exit_code_zero() {
-        for (script, passed, failed) in [
-            (
-                "echo 'test result: ok. 3 passed; 0 failed; 0 ignored'",
-                3,
-                0,
-            ),
-            (
-                "echo 'test result: ok. 3 passed; 0 failed; 0 ignored'; exit 1",
-                3,
-                1,
-            ),
-            (
-                "echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 1",
-                1,
-                2,
-            ),
-            ("true", 0, 1),
-        ] {
-            let mut tests = Command::new("sh");
-            tests.args(["-c", script]);
-            let jobs = BackgroundJobs::start(vec![Command::new("false"), tests]);
-            let tally = count_finished(&jobs.wait().unwrap());
-            assert_eq!((tally.passed, tally.failed), (passed, failed), "{script}");
-        }
-    }
 }

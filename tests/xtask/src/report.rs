@@ -24,6 +24,13 @@ impl Tally {
         skipped: 0,
     };
 
+    /// One check that this machine cannot run.
+    pub(crate) const SKIP: Self = Self {
+        passed: 0,
+        failed: 0,
+        skipped: 1,
+    };
+
     /// Adds the counts of another tally.
     pub(crate) fn add(&mut self, other: Self) {
         self.passed += other.passed;
@@ -45,21 +52,6 @@ impl Tally {
                 _ => (),
             }
         }
-    }
-
-    /// Counts a `cargo test` line that starts with `skipped: `. The runner
-    /// reports such a test as passed; see [`Self::without_skipped`].
-    pub(crate) fn read_skipped(&mut self, line: &str) {
-        if line.starts_with("skipped: ") {
-            self.skipped += 1;
-        }
-    }
-
-    /// Moves the tests counted in `skipped` from passed to skipped.
-    pub(crate) fn without_skipped(mut self, skipped: Self) -> Self {
-        self.passed = self.passed.saturating_sub(skipped.skipped);
-        self.skipped += skipped.skipped;
-        self
     }
 
     /// Adds the counts from a `node --test` summary line in `spec` format; ignores other lines.
@@ -160,23 +152,6 @@ mod tests {
                 skipped: 1
             }
         );
-    }
-
-    #[test]
-    fn a_test_that_says_it_is_skipped_has_not_passed() {
-        let mut skipped = Tally::default();
-        let mut tally = Tally::default();
-        for line in [
-            "skipped: power cuts need root",
-            "test power::cut ... ok",
-            "test cluster::skipped: is no such line ... ok",
-            "test result: ok. 2 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out",
-        ] {
-            skipped.read_skipped(line);
-            tally.read_cargo(line);
-        }
-        let tally = tally.without_skipped(skipped);
-        assert_eq!((tally.passed, tally.failed, tally.skipped), (1, 0, 1));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::{
     process::{output_of, run, run_reading},
+    suites,
     workspace::Workspace,
 };
 
@@ -26,11 +27,12 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     let server = server_of(workspace, commit)?;
     // Build first: compiling during the tests would look like a cluster pause.
     run(workspace.cargo(&["build", "--locked", "--bin", "conclave"]))?;
-    let mut cargo = workspace.cargo(&["test", "--locked", "--package", "conclave-tests"]);
+    let mut cargo = workspace.cargo(&["test", "--locked"]);
     cargo
         .args(["--test", "it", "--", TESTS, "--nocapture"])
         .env("CONCLAVE_BIN", workspace.dev_server())
         .env("CONCLAVE_EARLIER_BIN", server);
+    suites::draw_seeds(&mut cargo);
     let mut results = 0;
     run_reading(cargo, |line| {
         results += usize::from(line.starts_with(RESULT));

@@ -45,7 +45,7 @@ pub(crate) struct Tools {
 /// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing
 /// `wasm-opt` only warns.
 pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
-    wasm_target(workspace).context(
+    rust_target(workspace, WASM).context(
         "the dashboard cannot be built here; `cargo run` still works and uses the committed build",
     )?;
     let cache = cache()?;
@@ -91,7 +91,10 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
         fs::remove_dir_all(&scratch).context("removing the tools' build directory")?;
     }
     installed?;
-    let wasm_opt = install_binaryen(workspace, &binaryen_root);
+    // From npm, because the versions in Linux distributions cannot read rustc's output.
+    let wasm_opt = ensure_npm(workspace, "binaryen", BINARYEN, "wasm-opt")
+        .inspect_err(|error| println!("    without wasm-opt the dashboard is larger: {error:#}"))
+        .is_ok();
     Ok(Tools {
         path: vec![
             trunk_root.join("bin"),
@@ -134,6 +137,57 @@ pub(crate) fn cargo_deny(workspace: &Workspace, checks: &[&str]) -> Result<()> {
         workspace.command(ensure_one(workspace, "cargo-deny", CARGO_DENY)?.join("cargo-deny"));
     deny.args(["--locked", "--workspace", "check"]).args(checks);
     run(deny)
+}
+
+/// Installs a pinned package of `PyPI`, such as `ruff==0.17.8`, and returns the folder of its
+/// programs. Further packages follow after spaces.
+///
+/// # Errors
+///
+/// When the installation fails.
+pub(crate) fn ensure_python(workspace: &Workspace, packages: &str) -> Result<PathBuf> {
+    let root = cache()?.join(packages.replace("==", "-").replace(' ', "+"));
+    let done = root.join("installed");
+    if !done.exists() {
+        println!("==> installing {packages} into {} (once)", root.display());
+        let mut python = workspace.command("python3");
+        python.args(["-m", "venv"]).arg(&root);
+        run(python)?;
+        let mut pip = workspace.command(root.join("bin/pip"));
+        pip.args(["install", "--quiet"]).args(packages.split(' '));
+        run(pip)?;
+        fs::write(&done, "").context("marking a tool as installed")?;
+    }
+    Ok(root.join("bin"))
+}
+
+/// Installs a package of npm, and returns the path of its program `name`.
+///
+/// # Errors
+///
+/// When the installation fails.
+pub(crate) fn ensure_npm(
+    workspace: &Workspace,
+    package: &str,
+    version: &str,
+    name: &str,
+) -> Result<PathBuf> {
+    let root = cache()?.join(format!("{}-{version}", package.replace('/', "-")));
+    let program = root.join("node_modules/.bin").join(name);
+    if !program.exists() {
+        println!(
+            "==> installing {package} {version} into {} (once)",
+            root.display()
+        );
+        fs::create_dir_all(&root).context("tool folder")?;
+        let mut npm = workspace.command("npm");
+        npm.args(["install", "--no-audit", "--no-fund", "--loglevel=error"])
+            .arg("--prefix")
+            .arg(&root)
+            .arg(format!("{package}@{version}"));
+        run(npm)?;
+    }
+    Ok(program)
 }
 
 /// Installs a crate whose binary has the crate's name, and returns the binary's folder.
@@ -191,47 +245,28 @@ fn install_crate(
     run(command).with_context(|| format!("cannot install {name} {version}"))
 }
 
-/// Installs `wasm-opt` from npm, because the versions in Linux distributions cannot read rustc's
-/// output. Returns whether `wasm-opt` is available.
-fn install_binaryen(workspace: &Workspace, root: &Path) -> bool {
-    if root.join("node_modules/.bin/wasm-opt").exists() {
-        return true;
-    }
-    println!(
-        "==> installing wasm-opt (binaryen {BINARYEN}) into {} (once)",
-        root.display()
-    );
-    let mut npm = workspace.command("npm");
-    npm.args([
-        "install",
-        "--no-audit",
-        "--no-fund",
-        "--loglevel=error",
-        "--prefix",
-    ])
-    .arg(root)
-    .arg(format!("binaryen@{BINARYEN}"));
-    let done = fs::create_dir_all(root)
-        .context("tool folder")
-        .and_then(|()| run(npm));
-    if let Err(error) = &done {
-        println!("    without wasm-opt the dashboard is larger: {error:#}");
-    }
-    done.is_ok()
+/// Returns the folder of a Rust target's libraries, if the target is installed.
+pub(crate) fn target_libraries(workspace: &Workspace, target: &str) -> Option<PathBuf> {
+    let mut rustc = workspace.command("rustc");
+    rustc.args(["--print", "target-libdir", "--target", target]);
+    output_of(rustc).map(PathBuf::from).filter(|it| it.is_dir())
 }
 
-fn wasm_target(workspace: &Workspace) -> Result<()> {
-    let mut rustc = workspace.command("rustc");
-    rustc.args(["--print", "target-libdir", "--target", WASM]);
-    if output_of(rustc).is_some_and(|folder| Path::new(&folder).is_dir()) {
+/// Adds a Rust target when it is missing.
+///
+/// # Errors
+///
+/// When there is no rustup, or it fails.
+pub(crate) fn rust_target(workspace: &Workspace, target: &str) -> Result<()> {
+    if target_libraries(workspace, target).is_some() {
         return Ok(());
     }
     if which("rustup").is_none() {
-        bail!("this Rust has no {WASM} target, and there is no rustup to add it");
+        bail!("this Rust has no {target} target, and there is no rustup to add it");
     }
-    println!("==> adding the Rust target {WASM} (once)");
+    println!("==> adding the Rust target {target} (once)");
     let mut rustup: Command = workspace.command("rustup");
-    rustup.args(["target", "add", WASM]);
+    rustup.args(["target", "add", target]);
     run(rustup)
 }
 

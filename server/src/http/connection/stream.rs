@@ -36,8 +36,7 @@ pub(crate) trait Socket {
 
 impl Socket for TcpStream {
     fn limit_unacknowledged(&self, limit: Duration) -> io::Result<()> {
-        let ms = u32::try_from(limit.as_millis()).map_err(io::Error::other)?;
-        Ok(rustix::net::sockopt::set_tcp_user_timeout(self, ms)?)
+        crate::platform::limit_unacknowledged(self, limit)
     }
 }
 

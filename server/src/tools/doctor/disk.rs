@@ -1,11 +1,10 @@
 //! Free space, and how long a synced write takes.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::{CWD, Mode, OFlags, openat, statvfs};
+use rustix::fs::statvfs;
 
 use super::Finding;
 use super::directory::DirectoryInfo;
@@ -94,7 +93,8 @@ fn sync(path: &Path) -> Finding {
 
 /// Measures how long each append and its sync take.
 fn measure(path: &Path) -> io::Result<Vec<Duration>> {
-    let mut file = nameless(path)?;
+    // The file has no name: a node starting meanwhile would refuse a directory with an unknown file.
+    let mut file = tempfile::tempfile_in(path)?;
     let began = clock::now();
     let mut times = Vec::with_capacity(ROUNDS);
     while times.is_empty() || (times.len() < ROUNDS && clock::since(began) < LONGEST) {
@@ -104,21 +104,4 @@ fn measure(path: &Path) -> io::Result<Vec<Duration>> {
         times.push(clock::since(before));
     }
     Ok(times)
-}
-
-/// Creates an unnamed file: a node starting meanwhile would refuse a directory with an unknown
-/// file.
-fn nameless(directory: &Path) -> io::Result<File> {
-    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-    match openat(CWD, directory, flags, Mode::RUSR | Mode::WUSR) {
-        Ok(file) => Ok(File::from(file)),
-        // Not every file system supports `O_TMPFILE`.
-        Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::ISDIR) => {
-            let path = directory.join(format!("doctor.{}.tmp", std::process::id()));
-            let file = File::create_new(&path)?;
-            std::fs::remove_file(path)?;
-            Ok(file)
-        }
-        Err(error) => Err(error.into()),
-    }
 }

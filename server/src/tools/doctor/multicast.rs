@@ -1,6 +1,5 @@
 //! Checks that mDNS packets loop back on each interface, which `-discover` needs.
 
-use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::time::Duration;
@@ -10,15 +9,12 @@ use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
 use super::Finding;
 use crate::clock;
 use crate::config::{Config, FormationMode};
+use crate::platform::{self, Interface};
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const PORT: u16 = 5353;
 /// Longest wait for the packet to come back.
 const BACK: Duration = Duration::from_millis(700);
-/// Flags of an interface, as in `linux/if.h`.
-const UP: u32 = 0x1;
-const LOOPBACK: u32 = 0x8;
-const MULTICAST: u32 = 0x1000;
 /// Maximum number of interfaces tested.
 const INTERFACES: usize = 32;
 
@@ -49,7 +45,7 @@ pub(super) async fn examine(config: &Config) -> Vec<Finding> {
     let need = MulticastScope::of(config);
     let look = move || {
         let tried = interfaces(need).into_iter();
-        let tried = tried.map(|(name, index)| (name, echo(index)));
+        let tried = tried.map(|interface| (interface.name.clone(), echo(&interface)));
         judge(tried.collect(), need)
     };
     let look = tokio::task::spawn_blocking(look);
@@ -84,46 +80,26 @@ fn judge(tried: Vec<(String, io::Result<Duration>)>, need: MulticastScope) -> Ve
     tried.into_iter().map(finding).collect()
 }
 
-/// Returns the name and index of each interface that is up and supports multicast.
-fn interfaces(need: MulticastScope) -> Vec<(String, u32)> {
-    let number = |path: std::path::PathBuf| {
-        let text = fs::read_to_string(path).ok()?;
-        match text.trim().strip_prefix("0x") {
-            Some(hex) => u32::from_str_radix(hex, 16).ok(),
-            None => text.trim().parse().ok(),
-        }
-    };
-    let entries = fs::read_dir("/sys/class/net")
-        .into_iter()
-        .flatten()
-        .flatten();
-    let mut found: Vec<_> = entries
-        .filter_map(|entry| {
-            let flags = number(entry.path().join("flags"))?;
-            let usable = match flags & LOOPBACK {
-                // Loopback supports multicast without setting the flag.
-                LOOPBACK => need == MulticastScope::Machine && flags & UP == UP,
-                _ => flags & (UP | MULTICAST) == UP | MULTICAST,
-            };
-            let index = number(entry.path().join("ifindex"))?;
-            usable.then(|| (entry.file_name().to_string_lossy().into_owned(), index))
-        })
-        .collect();
+/// Returns the interfaces to test.
+fn interfaces(need: MulticastScope) -> Vec<Interface> {
+    let mut found = platform::multicast_interfaces();
+    found.retain(|interface| !interface.is_loopback || need == MulticastScope::Machine);
     found.sort();
+    found.dedup_by_key(|interface| interface.index);
     found.truncate(INTERFACES);
     found
 }
 
 /// Sends a query for an unused name and waits for it to loop back.
-fn echo(interface: u32) -> io::Result<Duration> {
-    let any = Ipv4Addr::UNSPECIFIED;
+fn echo(interface: &Interface) -> io::Result<Duration> {
+    let Interface { address, index, .. } = interface;
     let socket = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
     // A local mDNS responder may already be bound to the port.
     sockopt::set_socket_reuseaddr(&socket, true)?;
     sockopt::set_socket_reuseport(&socket, true)?;
-    bind(&socket, &SocketAddrV4::new(any, PORT))?;
-    sockopt::set_ip_add_membership_with_ifindex(&socket, &GROUP, &any, interface)?;
-    sockopt::set_ip_multicast_if_with_ifindex(&socket, &GROUP, &any, interface)?;
+    bind(&socket, &SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, PORT))?;
+    sockopt::set_ip_add_membership_with_ifindex(&socket, &GROUP, address, *index)?;
+    sockopt::set_ip_multicast_if_with_ifindex(&socket, &GROUP, address, *index)?;
     sockopt::set_ip_multicast_loop(&socket, true)?;
     let socket = UdpSocket::from(socket);
     let question = question(rand::random());

@@ -4,8 +4,8 @@
 //! kills, pauses, partitions, degraded links, clock offsets and membership changes. The quorum may
 //! be lost, but every fault is eventually undone. A campaign runs in rounds called legs. Each leg
 //! is planned from its own random seed and begins without faults. At its end all faults are healed,
-//! the results are checked, and the keys are deleted to bound memory use. Legs use consecutive
-//! seeds, so a leg can be rerun alone.
+//! the results are checked, and the keys are deleted to bound memory use. Each leg prints its
+//! seed, so a leg can be rerun alone.
 
 mod loads;
 mod members;
@@ -45,26 +45,37 @@ const LEAST: Duration = Duration::from_secs(10);
 /// A campaign to be run.
 #[derive(Debug, Clone)]
 pub struct Chaos {
-    seed: u64,
+    /// The random seeds of the first legs. Further legs count up from the last.
+    seeds: Vec<u64>,
+    is_secured: bool,
     length: Duration,
     contender: PathBuf,
 }
 
 impl Chaos {
-    /// Makes a campaign of twenty seconds; `contender` is the crate's program `conclave-contender`.
+    /// Makes a campaign with one short leg for each of `seeds`, which must not be empty. `contender`
+    /// is the crate's program `conclave-contender`.
     #[must_use]
-    pub const fn new(seed: u64, contender: PathBuf) -> Self {
+    pub const fn new(seeds: Vec<u64>, contender: PathBuf) -> Self {
         Self {
-            seed,
-            length: Duration::from_secs(20),
+            seeds,
+            is_secured: false,
+            length: Duration::ZERO,
             contender,
         }
     }
 
-    /// Sets the total duration of all legs, including their checks. At least one leg runs.
+    /// Sets the total duration of all legs, including their checks. Every seed gets a leg.
     #[must_use]
     pub const fn length(mut self, length: Duration) -> Self {
         self.length = length;
+        self
+    }
+
+    /// Secures the cluster with a new secret.
+    #[must_use]
+    pub const fn secured(mut self) -> Self {
+        self.is_secured = true;
         self
     }
 
@@ -75,20 +86,24 @@ impl Chaos {
     /// A guarantee is violated or a node exits unexpectedly. The message includes the leg's random
     /// seed.
     pub async fn run(self) -> ChaosRecord {
-        let cluster = Cluster::builder().nodes(NODES + 1).args(&FLAGS).links();
+        let mut cluster = Cluster::builder().nodes(NODES + 1).args(&FLAGS).links();
+        if self.is_secured {
+            cluster = cluster.secured();
+        }
         let mut cluster = cluster.prepare().await;
         let clocks = wall_clocks(&mut cluster);
         cluster.form_of(NODES).await;
         let began = Instant::now();
         let mut record = ChaosRecord {
-            seed: self.seed,
+            seed: self.seeds[0],
             ..ChaosRecord::default()
         };
-        while record.legs == 0 || began.elapsed() < self.length {
+        while record.legs < self.seeds.len() || began.elapsed() < self.length {
             let left = self.length.saturating_sub(began.elapsed());
+            let given = record.legs.min(self.seeds.len() - 1);
             let leg = Leg {
                 number: record.legs,
-                seed: self.seed.wrapping_add(record.legs as u64),
+                seed: self.seeds[given].wrapping_add((record.legs - given) as u64),
                 start: cluster[0].status_number("revision").await,
                 length: left.clamp(LEAST, LEG),
                 contender: self.contender.clone(),

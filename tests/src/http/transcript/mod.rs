@@ -21,6 +21,7 @@
 
 mod streaming;
 
+use std::cell::RefCell;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -53,7 +54,9 @@ impl Engine {
             .stderr(Stdio::null())
             .status();
         let mut engines = vec![Self::Own];
-        if curl.is_ok_and(|status| status.success()) && crate::settings::secret().is_none() {
+        if !curl.is_ok_and(|status| status.success()) {
+            crate::report::skipped("the transcript's second pass needs curl");
+        } else if crate::settings::secret().is_none() {
             engines.push(Self::Curl);
         }
         engines
@@ -195,13 +198,16 @@ fn command_of(line: &str) -> Option<(CommandKind, &str)> {
 /// Replaces each `{name}` with its address in `places`, and `{any}` with a random address.
 #[must_use]
 pub fn fill(command: &str, places: &[(&str, String)]) -> String {
+    thread_local! {
+        // Each test has its own thread, so its choices repeat with its random seed.
+        static RANDOM: RefCell<Random> = RefCell::new(Random::new(crate::settings::seed()));
+    }
     let mut command = command.to_owned();
-    let mut random = Random::new(crate::random::fresh_seed());
     for (name, address) in places {
         command = command.replace(&format!("{{{name}}}"), address);
     }
     while command.contains("{any}") && !places.is_empty() {
-        let (_, address) = &places[random.below(places.len())];
+        let (_, address) = &places[RANDOM.with_borrow_mut(|random| random.below(places.len()))];
         command = command.replacen("{any}", address, 1);
     }
     command

@@ -123,15 +123,7 @@ impl<'a> Range<'a> {
             .args(["--bin", "conclave", "--features", "mutants", "--target-dir"])
             .arg(&target);
         run(cargo)?;
-        run(workspace.cargo(&[
-            "test",
-            "--locked",
-            "--package",
-            "conclave-tests",
-            "--test",
-            "it",
-            "--no-run",
-        ]))?;
+        run(workspace.cargo(&["test", "--locked", "--test", "*", "--no-run"]))?;
         let logs = target.join("logs");
         fs::create_dir_all(&logs).context("creating a folder for the logs")?;
         Ok(Self {
@@ -172,9 +164,10 @@ impl<'a> Range<'a> {
 
     /// Runs a mutant's check once, with the defect selected by `choice`, if any.
     fn run(&self, mutant: &MutantSpec, choice: &str, limit: Duration) -> Result<MutantVerdict> {
-        let mut cargo = self.workspace.cargo(&["test", "--locked", "--package"]);
+        let mut cargo = self.workspace.cargo(&["test", "--locked"]);
+        crate::suites::draw_seeds(&mut cargo);
         cargo
-            .args(["conclave-tests", "--test", "it", "--", "--exact"])
+            .args(["--test", "api", "--test", "it", "--", "--exact"])
             .args([mutant.check, "--nocapture"])
             .env("CONCLAVE_BIN", &self.server)
             .env("TMPDIR", &self.scratch)

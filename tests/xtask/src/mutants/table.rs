@@ -5,7 +5,7 @@
 pub(crate) struct MutantSpec {
     pub(crate) id: &'static str,
     pub(crate) what: &'static str,
-    /// Full name of the test in `tests/it` that detects the defect.
+    /// Full name of the test in `tests/api` or `tests/it` that detects the defect.
     pub(crate) check: &'static str,
     /// A fragment of the expected failure message.
     pub(crate) words: &'static str,

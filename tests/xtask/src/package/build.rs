@@ -1,19 +1,53 @@
-//! Builds the binaries for the packages.
+//! Builds the binaries for the packages, and names their architecture.
 
-use std::path::{Path, PathBuf};
+use std::env::consts::ARCH;
+use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
-use crate::process::{output_of, run, which};
+use crate::process::{run, which};
 use crate::workspace::Workspace;
+use crate::{cross, tools};
 
-/// musl resolves names without the host's NSS modules, so a static binary works anywhere.
-const MUSL: &str = "x86_64-unknown-linux-musl";
-const GLIBC: &str = "x86_64-unknown-linux-gnu";
 /// Links statically and uses the `getrandom` system call, so the binary needs neither shared
 /// libraries nor `/dev/urandom`.
 const STATIC: &str = r#"-Ctarget-feature=+crt-static --cfg getrandom_backend="linux_getrandom""#;
-const BUILD: [&str; 5] = ["build", "--release", "--locked", "--bin", "conclave"];
+/// Each architecture's name in Rust targets, and in Debian packages and container images.
+const ARCHITECTURES: [(&str, &str); 2] = [("x86_64", "amd64"), ("aarch64", "arm64")];
+
+/// The Rust target that packages are made for.
+#[derive(Debug)]
+pub(super) struct PackageTarget {
+    pub(super) triple: String,
+    pub(super) architecture: &'static str,
+    pub(super) debian_architecture: &'static str,
+}
+
+impl PackageTarget {
+    /// Takes the given target, or else this machine's.
+    ///
+    /// # Errors
+    ///
+    /// When there are no packages for the target.
+    pub(super) fn new(workspace: &Workspace, given: Option<&str>) -> Result<Self> {
+        let triple = given.map_or_else(|| own_target(workspace), str::to_owned);
+        for (architecture, debian_architecture) in ARCHITECTURES {
+            if triple.starts_with(&format!("{architecture}-unknown-linux-")) {
+                return Ok(Self {
+                    triple,
+                    architecture,
+                    debian_architecture,
+                });
+            }
+        }
+        bail!("packages are made for Linux on x86_64 and aarch64, not for `{triple}`")
+    }
+
+    /// Returns whether this machine can run the target's programs.
+    pub(super) fn is_native(&self) -> bool {
+        self.architecture == ARCH
+    }
+}
 
 /// Builds a server that links dynamically to this machine's C library, and returns its path.
 ///
@@ -21,35 +55,43 @@ const BUILD: [&str; 5] = ["build", "--release", "--locked", "--bin", "conclave"]
 ///
 /// When the server does not compile.
 pub(super) fn program(workspace: &Workspace) -> Result<PathBuf> {
-    run(workspace.cargo(&BUILD))?;
+    run(workspace.cargo(&["build", "--release", "--locked", "--bin", "conclave"]))?;
     Ok(workspace.release_server())
 }
 
-/// Builds a statically linked server and returns its path.
+/// Builds a statically linked server for a Linux target, and returns its path.
 ///
 /// # Errors
 ///
 /// When the server does not compile.
-pub(super) fn static_program(workspace: &Workspace) -> Result<PathBuf> {
-    let target = if has_musl(workspace) { MUSL } else { GLIBC };
-    let mut cargo = workspace.cargo(&BUILD);
-    cargo.args(["--target", target]).env("RUSTFLAGS", STATIC);
-    run(cargo)?;
-    Ok(workspace.target().join(target).join("release/conclave"))
+pub(crate) fn static_program(workspace: &Workspace, target: &str) -> Result<PathBuf> {
+    let is_native = target.starts_with(ARCH) && (target.ends_with("gnu") || has_musl(workspace));
+    let mut cargo = match is_native {
+        true => workspace.cargo(&["build"]),
+        false => cross::cargo(workspace, target)?,
+    };
+    cargo.env("RUSTFLAGS", STATIC);
+    cross::build(workspace, cargo, target)
 }
 
-/// Returns whether the musl target is available, and prints the consequences if it is not.
+/// musl resolves names without the host's NSS modules, so a static binary works anywhere.
+fn musl() -> String {
+    format!("{ARCH}-unknown-linux-musl")
+}
+
 fn has_musl(workspace: &Workspace) -> bool {
-    let mut rustc = workspace.command("rustc");
-    rustc.args(["--print", "target-libdir", "--target", MUSL]);
-    let has_target = output_of(rustc).is_some_and(|folder| Path::new(&folder).is_dir());
-    let has_musl = has_target && which("musl-gcc").is_some();
-    if !has_musl {
-        println!(
-            "    musl is missing, so glibc is linked statically. Host names then resolve only if \
-             /etc/nsswitch.conf lists just `files` and `dns`. For a portable binary, run \
-             `rustup target add {MUSL}` and install Debian's musl-tools"
-        );
+    tools::target_libraries(workspace, &musl()).is_some() && which("musl-gcc").is_some()
+}
+
+/// Returns this machine's target, and prints the consequences if musl is missing.
+fn own_target(workspace: &Workspace) -> String {
+    if has_musl(workspace) {
+        return musl();
     }
-    has_musl
+    println!(
+        "    musl is missing, so glibc is linked statically. Host names then resolve only if \
+         /etc/nsswitch.conf lists just `files` and `dns`. For a portable binary, add `--target {}`",
+        musl()
+    );
+    format!("{ARCH}-unknown-linux-gnu")
 }

@@ -1,11 +1,12 @@
 //! The files that a package ships with the binary.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
 
+use super::licences;
 use crate::process::{output_of, run};
 use crate::workspace::Workspace;
 
@@ -25,12 +26,12 @@ const FILES: [&str; 7] = [
 /// # Errors
 ///
 /// When a file cannot be made or copied.
-pub(super) fn gather(workspace: &Workspace, program: &Path, folder: &Path) -> Result<()> {
+pub(super) fn gather(workspace: &Workspace, content: &PackageContent, folder: &Path) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder).context("clearing a package's content")?;
     }
     fs::create_dir_all(folder).context("a package's content")?;
-    strip(workspace, program, &folder.join("conclave"))?;
+    content.write(workspace, folder)?;
     for file in FILES {
         let from = workspace.root().join(file);
         let name = from.file_name().context("a file has a name")?;
@@ -39,15 +40,32 @@ pub(super) fn gather(workspace: &Workspace, program: &Path, folder: &Path) -> Re
     manual(workspace.cargo(&[]), &folder.join("manual"))
 }
 
-/// Copies a binary and strips its symbols to reduce its size.
-///
-/// # Errors
-///
-/// When the binary cannot be stripped.
-pub(super) fn strip(workspace: &Workspace, program: &Path, copy: &Path) -> Result<()> {
-    let mut strip = workspace.command("strip");
-    strip.arg("-o").arg(copy).arg(program);
-    run(strip)
+/// What every package has: the binary, and the licences of its dependencies.
+#[derive(Debug)]
+pub(super) struct PackageContent {
+    pub(super) program: PathBuf,
+    pub(super) licences: String,
+}
+
+impl PackageContent {
+    /// Writes the licences and a copy of the binary without symbols to `folder`.
+    ///
+    /// # Errors
+    ///
+    /// When a file cannot be written, or the binary cannot be stripped.
+    pub(super) fn write(&self, workspace: &Workspace, folder: &Path) -> Result<()> {
+        fs::write(folder.join(licences::FILE), &self.licences).context(licences::FILE)?;
+        let mut rustc = workspace.command("rustc");
+        rustc.args(["--print", "target-libdir"]);
+        let libraries = PathBuf::from(output_of(rustc).context("rustc names no library folder")?);
+        // Unlike the system's `strip`, the toolchain's objcopy reads every architecture.
+        let mut strip = workspace.command(libraries.with_file_name("bin").join("rust-objcopy"));
+        strip
+            .arg("--strip-all")
+            .arg(&self.program)
+            .arg(folder.join("conclave"));
+        run(strip)
+    }
 }
 
 /// Writes the manual pages and shell completions to `folder`. `cargo` must have no arguments yet.
@@ -62,7 +80,7 @@ pub(super) fn manual(mut cargo: Command, folder: &Path) -> Result<()> {
     run(cargo)
 }
 
-/// Writes the changelog required by Debian policy, and compresses it and the manual pages.
+/// Writes the changelog required by Debian policy, and compresses it, the licences and the manual.
 ///
 /// # Errors
 ///
@@ -79,6 +97,7 @@ pub(super) fn compress_for_debian(workspace: &Workspace, folder: &Path) -> Resul
     fs::write(folder.join("changelog"), changelog).context("the changelog")?;
     let mut gzip = workspace.command("gzip");
     gzip.args(["-9", "--no-name"]).arg(folder.join("changelog"));
+    gzip.arg(folder.join(licences::FILE));
     for page in fs::read_dir(folder.join("manual")).context("the manual")? {
         let page = page.context("the manual")?.path();
         if page.extension().is_some_and(|end| end == "1") {

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 
 use super::files;
-use crate::debian;
 use crate::lints::linting_cargo;
-use crate::process::{run, which};
+use crate::process::run;
+use crate::report::Tally;
 use crate::workspace::Workspace;
+use crate::{needs, tools};
 
 /// This validator bundles the Kubernetes schemas.
 const KUBERNETES: &str = "kubernetes-validate==1.35.0";
@@ -19,23 +20,26 @@ const KUBERNETES: &str = "kubernetes-validate==1.35.0";
 /// # Errors
 ///
 /// When a tool cannot be installed or finds something wrong.
-pub(crate) fn packaging(workspace: &Workspace) -> Result<()> {
+pub(crate) fn packaging(workspace: &Workspace) -> Result<Tally> {
     let folder = workspace.target().join("package/lint");
     fs::create_dir_all(&folder).context("creating a folder for the checks")?;
-    unit(workspace, &folder)?;
-    let mut promtool = debian_tool(workspace, "promtool", "prometheus")?;
-    promtool.args(["check", "rules", "packaging/alerts.yml"]);
-    run(promtool)?;
-    manifest(workspace, &folder)?;
-    manual(workspace, &folder.join("manual"))
+    let checks: [(&str, &dyn Fn() -> Result<()>); 4] = [
+        ("systemd-analyze", &|| unit(workspace, &folder)),
+        ("promtool", &|| alerts(workspace)),
+        (needs::VENV, &|| manifest(workspace)),
+        ("mandoc", &|| manual(workspace, &folder.join("manual"))),
+    ];
+    let mut tally = Tally::default();
+    for (need, check) in checks {
+        tally.add(needs::with(&[need], || check().map(|()| Tally::PASS))?);
+    }
+    Ok(tally)
 }
 
-/// Returns a command for the tool `name`. Installs the Debian `package` if the tool is missing.
-fn debian_tool(workspace: &Workspace, name: &str, package: &str) -> Result<std::process::Command> {
-    if which(name).is_none() {
-        debian::install_without_services(workspace, package)?;
-    }
-    Ok(workspace.command(name))
+fn alerts(workspace: &Workspace) -> Result<()> {
+    let mut promtool = workspace.command("promtool");
+    promtool.args(["check", "rules", "packaging/alerts.yml"]);
+    run(promtool)
 }
 
 fn unit(workspace: &Workspace, folder: &Path) -> Result<()> {
@@ -46,22 +50,13 @@ fn unit(workspace: &Workspace, folder: &Path) -> Result<()> {
     let unit = unit.replace("/usr/bin/conclave", &server.to_string_lossy());
     let copy = folder.join("conclave.service");
     fs::write(&copy, unit).context("a copy of the unit")?;
-    let mut systemd = debian_tool(workspace, "systemd-analyze", "systemd")?;
+    let mut systemd = workspace.command("systemd-analyze");
     systemd.args(["verify", "--man=no"]).arg(copy);
     run(systemd)
 }
 
-fn manifest(workspace: &Workspace, folder: &Path) -> Result<()> {
-    let environment = folder.join("python");
-    let validator = environment.join("bin/kubernetes-validate");
-    if !validator.is_file() {
-        let mut python = workspace.command("python3");
-        python.args(["-m", "venv"]).arg(&environment);
-        run(python)?;
-        let mut pip = workspace.command(environment.join("bin/pip"));
-        pip.args(["install", "--quiet", KUBERNETES]);
-        run(pip)?;
-    }
+fn manifest(workspace: &Workspace) -> Result<()> {
+    let validator = tools::ensure_python(workspace, KUBERNETES)?.join("kubernetes-validate");
     let mut validator = workspace.command(validator);
     validator.args(["--strict", "packaging/conclave.yaml"]);
     run(validator)
@@ -77,7 +72,7 @@ fn manual(workspace: &Workspace, folder: &Path) -> Result<()> {
     if pages.is_empty() {
         bail!("there are no manual pages");
     }
-    let mut mandoc = debian_tool(workspace, "mandoc", "mandoc")?;
+    let mut mandoc = workspace.command("mandoc");
     mandoc.args(["-T", "lint", "-W", "error"]).args(pages);
     run(mandoc)
 }

@@ -5,15 +5,19 @@
 mod build;
 mod check;
 mod files;
+mod licences;
 mod lint;
 
+pub(crate) use build::static_program;
 pub(crate) use lint::packaging;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
+use self::build::PackageTarget;
+use self::files::PackageContent;
 use crate::debian;
 use crate::process::{run, which};
 use crate::tools;
@@ -51,30 +55,44 @@ impl Package {
 ///
 /// When there is no such package, a tool cannot be installed, or a package fails its check.
 pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
-    let names = arguments.iter().filter(|argument| *argument != "--check");
-    let mut wanted = names
-        .map(|name| Package::named(name))
-        .collect::<Result<Vec<_>>>()?;
+    let (mut wanted, mut triple, mut is_checked) = (Vec::new(), None, false);
+    let mut arguments = arguments.iter().map(String::as_str);
+    while let Some(argument) = arguments.next() {
+        match argument {
+            "--check" => is_checked = true,
+            "--target" => triple = Some(arguments.next().context("--target needs a Rust target")?),
+            name => wanted.push(Package::named(name)?),
+        }
+    }
     if wanted.is_empty() {
         wanted.extend(Package::ALL);
     }
+    let target = PackageTarget::new(workspace, triple)?;
+    ensure!(
+        target.is_native() || !is_checked,
+        "--check needs a machine with {}",
+        target.architecture
+    );
     let folder = workspace.target().join("package");
     fs::create_dir_all(&folder).context("creating a folder for the packages")?;
-    let has_static = wanted.iter().any(|package| *package != Package::Deb);
-    let program = has_static
-        .then(|| build::static_program(workspace))
-        .transpose()?;
     let mut made = Vec::new();
     for package in wanted {
         println!("\n==> {package:?}");
-        let path = match (package, &program) {
-            (Package::Tar, Some(program)) => tar(workspace, &folder, program)?,
-            (Package::Image, Some(program)) => image(workspace, &folder, program)?,
-            _ => deb(workspace, &folder)?,
+        let content = PackageContent {
+            program: match (package, triple) {
+                (Package::Deb, None) => build::program(workspace)?,
+                _ => static_program(workspace, &target.triple)?,
+            },
+            licences: licences::text(workspace, &target.triple)?,
         };
-        made.push((package, path));
+        let make = match package {
+            Package::Tar => tar,
+            Package::Deb => deb,
+            Package::Image => image,
+        };
+        made.push((package, make(workspace, &folder, &target, &content)?));
     }
-    if arguments.iter().any(|argument| argument == "--check") {
+    if is_checked {
         check::all(workspace, &made)?;
     }
     for (_, path) in &made {
@@ -85,14 +103,19 @@ pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
 }
 
 /// Builds the tarball: one folder with the binary and its accompanying files.
-fn tar(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf> {
+fn tar(
+    workspace: &Workspace,
+    folder: &Path,
+    target: &PackageTarget,
+    files: &PackageContent,
+) -> Result<PathBuf> {
     let name = format!(
         "conclave-{}-{}",
         env!("CARGO_PKG_VERSION"),
-        std::env::consts::ARCH
+        target.architecture
     );
     let content = folder.join(&name);
-    files::gather(workspace, program, &content)?;
+    files::gather(workspace, files, &content)?;
     let path = folder.join(format!("{name}.tar.gz"));
     let mut tar = workspace.command("tar");
     tar.args(["--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
@@ -106,14 +129,22 @@ fn tar(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf> 
 }
 
 /// Makes the Debian package, as `package.metadata.deb` in the server's manifest describes it.
-fn deb(workspace: &Workspace, folder: &Path) -> Result<PathBuf> {
+fn deb(
+    workspace: &Workspace,
+    folder: &Path,
+    target: &PackageTarget,
+    files: &PackageContent,
+) -> Result<PathBuf> {
     let tools = tools::ensure_cargo_deb(workspace)?;
-    let program = build::program(workspace)?;
     // cargo-deb finds files at this path for any target directory.
-    let content = workspace.target().join("release/package");
-    files::gather(workspace, &program, &content)?;
+    let content = workspace
+        .target()
+        .join(&target.triple)
+        .join("release/package");
+    files::gather(workspace, files, &content)?;
     files::compress_for_debian(workspace, &content)?;
-    let path = folder.join(format!("conclave_{}_amd64.deb", env!("CARGO_PKG_VERSION")));
+    let (version, architecture) = (env!("CARGO_PKG_VERSION"), target.debian_architecture);
+    let path = folder.join(format!("conclave_{version}_{architecture}.deb"));
     let mut cargo = workspace.command(tools.join("cargo-deb"));
     cargo
         .args([
@@ -123,14 +154,19 @@ fn deb(workspace: &Workspace, folder: &Path) -> Result<PathBuf> {
             "--package",
             "conclave-server",
         ])
-        .arg("--output")
+        .args(["--target", &target.triple, "--output"])
         .arg(&path);
     run(cargo)?;
     Ok(path)
 }
 
 /// Makes the image, as an archive that `docker load` and `podman load` read.
-fn image(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf> {
+fn image(
+    workspace: &Workspace,
+    folder: &Path,
+    target: &PackageTarget,
+    files: &PackageContent,
+) -> Result<PathBuf> {
     if which("buildah").is_none() {
         debian::install(workspace, "buildah")?;
     }
@@ -139,9 +175,10 @@ fn image(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf
         fs::remove_dir_all(&content).context("clearing the image's content")?;
     }
     fs::create_dir_all(content.join("data")).context("the image's content")?;
-    files::strip(workspace, program, &content.join("conclave"))?;
+    files.write(workspace, &content)?;
     let name = format!("{IMAGE}:{}", env!("CARGO_PKG_VERSION"));
-    let path = folder.join(format!("conclave-{}-image.tar", env!("CARGO_PKG_VERSION")));
+    let (version, architecture) = (env!("CARGO_PKG_VERSION"), target.architecture);
+    let path = folder.join(format!("conclave-{version}-{architecture}-image.tar"));
     if path.exists() {
         fs::remove_file(&path).context("removing the last image")?;
     }
@@ -157,7 +194,8 @@ fn image(workspace: &Workspace, folder: &Path, program: &Path) -> Result<PathBuf
     };
     let mut build = buildah();
     build
-        .args(["build", "--isolation", "chroot", "--tag", &name, "--file"])
+        .args(["build", "--arch", target.debian_architecture])
+        .args(["--isolation", "chroot", "--tag", &name, "--file"])
         .arg(workspace.root().join("packaging/Containerfile"))
         .arg(&content);
     run(build)?;

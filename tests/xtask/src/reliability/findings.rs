@@ -104,7 +104,7 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
         what: "An `EventSource` that lost its connection before the first change missed all \
                changes until it reconnected.",
         found_by: "reading the code",
-        guards: &["tests/it/watch_requests.rs::a_stream_begins_at_once_with_hello"],
+        guards: &["tests/api/watch_requests.rs::a_stream_begins_at_once_with_hello"],
     },
     FixedBug {
         what: "A dashboard tab opened in the background later showed its outdated first read as \
@@ -147,7 +147,7 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
                cluster silently missed all changes up to that revision.",
         found_by: "reading the code and following the README",
         guards: &[
-            "tests/it/watch_requests.rs::a_place_that_the_cluster_has_not_come_to_is_refused",
+            "tests/api/watch_requests.rs::a_place_that_the_cluster_has_not_come_to_is_refused",
         ],
     },
     FixedBug {
@@ -168,8 +168,8 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
                retried with the same id reported a lock that it had since lost.",
         found_by: "reading the code and following the README",
         guards: &[
-            "tests/it/lock_connections.rs::a_claim_through_a_follower_is_granted_once",
-            "tests/it/locks.rs::a_repeated_claim_says_how_it_stands_now",
+            "tests/api/lock_connections.rs::a_claim_through_a_follower_is_granted_once",
+            "tests/api/locks.rs::a_repeated_claim_says_how_it_stands_now",
         ],
     },
     FixedBug {
@@ -209,7 +209,7 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
         found_by: "measuring idle nodes",
         guards: &[
             "server/src/node/contact.rs::memory_is_bounded_while_the_state_lags",
-            "tests/it/cluster.rs::a_follower_that_nobody_has_read_for_long_knows_how_old_its_state_is",
+            "tests/it/unread_follower.rs::a_follower_that_nobody_has_read_for_long_knows_how_old_its_state_is",
         ],
     },
     FixedBug {
@@ -356,14 +356,14 @@ pub(super) const FINDINGS: [FixedBug; 52] = [
         what: "A completely corrupt key history was treated as new, because sled opens such a log \
                as empty.",
         found_by: "`key_history::a_damaged_history_is_set_aside_and_the_node_serves`",
-        guards: &["tests/it/key_history.rs::a_damaged_history_is_set_aside_and_the_node_serves"],
+        guards: &["tests/api/key_history.rs::a_damaged_history_is_set_aside_and_the_node_serves"],
     },
     FixedBug {
         what: "A JSON array was accepted in place of an object whose fields are all optional.",
         found_by: "tests for invalid request bodies in `transactions::` and `locks::`",
         guards: &[
-            "tests/it/transactions.rs::what_is_no_transaction_is_refused_clearly",
-            "tests/it/locks.rs::names_and_times_have_their_limits",
+            "tests/api/transactions.rs::what_is_no_transaction_is_refused_clearly",
+            "tests/api/locks.rs::names_and_times_have_their_limits",
         ],
     },
     FixedBug {
@@ -436,14 +436,15 @@ mod tests {
 
     #[test]
     fn every_test_that_found_something_is_there() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../it");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let words = FINDINGS
             .iter()
             .flat_map(|finding| finding.found_by.split('`'));
         for named in words.filter(|word| word.contains("::")) {
             let (module, name) = named.split_once("::").unwrap();
             let file = format!("{module}.rs");
-            let text = fs::read_to_string(root.join(&file));
+            let read = |folder: &str| fs::read_to_string(root.join(folder).join(&file));
+            let text = read("it").or_else(|_| read("api"));
             let text = text.unwrap_or_else(|error| panic!("{file}: {error}"));
             assert!(
                 name.is_empty() || declares(&text, &file, name),

@@ -21,10 +21,10 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 use crate::{
-    debian,
     gates::SIMULATION,
-    machine,
+    machine, needs,
     process::{ExitKind, run, run_within},
+    suites,
     workspace::Workspace,
 };
 
@@ -194,17 +194,9 @@ impl<'a> Laboratory<'a> {
             workspace.dev_server()
         };
         run(build)?;
-        let tests = [
-            "test",
-            "--locked",
-            "--package",
-            "conclave-tests",
-            "--test",
-            "it",
-            "--no-run",
-        ];
+        let tests = ["test", "--locked", "--test", "it", "--no-run"];
         run(workspace.cargo(&tests))?;
-        debian::try_libfaketime(workspace);
+        needs::install(workspace, |step| step == "faults");
         let logs = workspace.target().join("reliability");
         fs::create_dir_all(&logs).context("creating a folder for the logs")?;
         Ok(Self {
@@ -261,22 +253,17 @@ impl<'a> Laboratory<'a> {
     fn program(&self, check: &Check) -> Result<(Command, PathBuf)> {
         match check.program {
             Program::Test(name) => {
-                let start = [
-                    "test",
-                    "--locked",
-                    "--package",
-                    "conclave-tests",
-                    "--test",
-                    "it",
-                ];
+                let start = ["test", "--locked", "--test", "it"];
                 let mut cargo = self.workspace.cargo(&start);
                 cargo.args(["--", "--exact", name, "--nocapture"]);
                 cargo.env("CONCLAVE_BIN", &self.server);
+                suites::draw_seeds(&mut cargo);
                 Ok((cargo, self.server.clone()))
             }
             Program::Simulation => {
                 let mut cargo = self.workspace.cargo(&["test"]);
                 cargo.args(SIMULATION).args(["--", "--nocapture", SEEDS]);
+                suites::draw_seeds(&mut cargo);
                 Ok((cargo, self.workspace.dev_server()))
             }
             Program::Bench(arguments) => {

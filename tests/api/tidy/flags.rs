@@ -7,7 +7,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use super::sources;
-use crate::tools::run;
+use conclave_tests::tools::run;
 
 const PAGE: &str = "docs/configuration.md";
 

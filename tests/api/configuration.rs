@@ -4,10 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use conclave_tests::cluster::run::{Exit, run_in};
+use conclave_tests::tools::{DONE_WITHIN, run, text};
 use conclave_tests::{Cluster, TestNode};
 use tempfile::TempDir;
-
-use crate::tools::{DONE_WITHIN, run, text};
 
 /// Returns the output of `conclave config` without the comments that name each value's source.
 fn values(exit: &Exit) -> Vec<String> {

@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_tests::api::watch::{SOON, open, put};
 use conclave_tests::http::assert_problem;
 use conclave_tests::sse::{Event, EventStream, SseItem, SseResponse, Subscription};
 use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 
-use crate::watch::{IDLE, SOON, open, put};
+/// Timeout for a node to notice a closed stream, which it writes to every five seconds.
+const FORGOTTEN_WITHIN: Duration = Duration::from_secs(9);
 
 async fn refused(node: &TestNode, request: &Request) -> Response {
     match EventStream::open(&node.http_address(), request).await {
@@ -47,24 +49,6 @@ async fn a_stream_begins_at_once_with_hello() {
         assert!(body["revision"].as_u64() >= Some(newest), "{hello:?}");
         assert!(body["oldest"].is_u64(), "{hello:?}");
     }
-}
-
-#[tokio::test]
-async fn heartbeats_come_only_to_those_who_want_them() {
-    let cluster = Cluster::single().await;
-    let mut request = Subscription::all().request();
-    request.target.push_str("?heartbeat=true");
-    let mut stream = open(&cluster[0], &request).await;
-    for _ in 0..2 {
-        let beat = stream.expect("hb", SOON).await;
-        assert_eq!(beat.id, None, "{beat:?}");
-        assert!(beat.json().is_object(), "{beat:?}");
-    }
-    let mut plain = open(&cluster[0], &Subscription::all().request()).await;
-    let events = plain
-        .expect_until("progress", IDLE, |event| event.name == "progress")
-        .await;
-    assert!(events.iter().all(|event| event.name != "hb"), "{events:?}");
 }
 
 /// Members are polled concurrently with the stream, so a slow poll does not delay heartbeats.
@@ -147,12 +131,14 @@ async fn a_watcher_that_leaves_is_forgotten() {
     }
     assert_eq!(node.status_number("watchers").await, 20);
     streams.truncate(3);
-    wait_for("three watchers are left", IDLE, async || {
-        match node.status_number("watchers").await {
+    wait_for(
+        "three watchers are left",
+        FORGOTTEN_WITHIN,
+        async || match node.status_number("watchers").await {
             3 => Ok(()),
             watchers => Err(watchers.to_string()),
-        }
-    })
+        },
+    )
     .await;
 }
 

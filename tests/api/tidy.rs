@@ -2,18 +2,20 @@
 //! the rule.
 //!
 //! `tidy/tables.rs` lists the allowed dependencies of each `server/src` module. Add a new
-//! dependency there first. Unit tests are exempt.
+//! dependency there first. Test modules are exempt.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tables::{EVERYTHING, FORBIDDEN, MODULES, OWNED_CRATES};
+use tables::{EVERYTHING, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
 
 mod flags;
 mod links;
+mod modules;
 mod names;
 mod tables;
+mod test_modules;
 
 /// Maximum lines per file, excluding tests.
 const LINES: usize = 500;
@@ -31,13 +33,10 @@ struct SourceFile {
 }
 
 impl SourceFile {
-    /// Returns the numbered lines before the tests, without comments.
+    /// Returns the numbered lines outside test modules, without comments.
     fn code(&self) -> impl Iterator<Item = (usize, &str)> {
-        let before_tests = self
-            .text
-            .lines()
-            .take_while(|line| line.trim() != "#[cfg(test)]");
-        (1..).zip(before_tests.map(without_comment))
+        let lines = test_modules::without(&self.text).into_iter();
+        lines.map(|(number, line)| (number, without_comment(line)))
     }
 
     fn is_rust(&self) -> bool {
@@ -216,7 +215,7 @@ fn modules_of_the_server_use_only_what_the_table_allows() {
         let top = first_word(&module);
         let lines = MODULES.iter().filter(|(name, _)| is_within(&module, name));
         let Some((_, allowed)) = lines.max_by_key(|(name, _)| name.len()) else {
-            let rule = format!("module `{top}` is missing from tests/it/tidy/tables.rs");
+            let rule = format!("module `{top}` is missing from tests/api/tidy/tables.rs");
             violations.push(source.violation(1, rule));
             continue;
         };
@@ -277,6 +276,26 @@ fn the_state_machine_is_the_same_function_on_every_node() {
 }
 
 #[test]
+fn only_the_platform_module_needs_linux() {
+    let mut violations = Vec::new();
+    for source in sources() {
+        if source
+            .server_module()
+            .is_none_or(|module| is_within(&module, "platform"))
+        {
+            continue;
+        }
+        for (line, code) in source.code() {
+            for name in LINUX_ONLY.iter().filter(|name| code.contains(*name)) {
+                let rule = format!("`{name}` may only be used in `platform`");
+                violations.push(source.violation(line, rule));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
 fn the_wire_contract_knows_no_consensus_library() {
     let mut violations = Vec::new();
     for source in sources()
@@ -302,7 +321,7 @@ fn files_open_with_what_they_own_and_are_short() {
         let lines = source.code().count();
         let is_tests = source.path.ends_with("tests.rs");
         if lines > LINES && !is_tests {
-            let rule = format!("{lines} lines before the tests; at most {LINES}");
+            let rule = format!("{lines} lines outside the tests; at most {LINES}");
             violations.push(source.violation(lines, rule));
         }
     }
@@ -332,35 +351,13 @@ fn nothing_is_left_for_later_and_no_test_is_switched_off() {
 fn tests_wait_on_conditions_and_on_nothing_else() {
     let sleep = concat!("sl", "eep(");
     let mut violations = Vec::new();
-    for source in sources()
-        .iter()
-        .filter(|source| source.path.starts_with("tests/it"))
-    {
+    for source in sources().iter().filter(|source| {
+        source.path.starts_with("tests/it") || source.path.starts_with("tests/api")
+    }) {
         for (line, text) in (1..).zip(source.text.lines()) {
             if text.contains(sleep) {
                 violations.push(source.violation(line, "a sleep; use `wait_for`"));
             }
-        }
-    }
-    assert_none(&violations);
-}
-
-#[test]
-fn every_file_of_tests_is_part_of_the_binary() {
-    let sources = sources();
-    let main = sources
-        .iter()
-        .find(|source| source.path == Path::new("tests/it/main.rs"));
-    let main = &main.expect("tests/it/main.rs").text;
-    let mut violations = Vec::new();
-    for source in &sources {
-        let Ok(name) = source.path.strip_prefix("tests/it") else {
-            continue;
-        };
-        let name = name.with_extension("").to_string_lossy().into_owned();
-        let is_top = source.is_rust() && !name.contains('/') && name != "main";
-        if is_top && !main.contains(&format!("mod {name};")) {
-            violations.push(source.violation(1, "not named in tests/it/main.rs"));
         }
     }
     assert_none(&violations);
@@ -391,7 +388,8 @@ fn the_reader_of_paths_sees_groups_and_parents() {
         text: text.to_owned(),
     };
     let text = "use crate::{\n    node::{Node, state},\n    state::Key, raft,\n};\n\
-                // crate::http\nlet x = super::super::storage::Wal;\n#[cfg(test)]\ncrate::app";
+                // crate::http\nlet x = super::super::storage::Wal;\n\
+                #[cfg(test)]\nmod tests {\n    crate::app\n}\ncrate::clock";
     let named = named_modules(&source(text), "a/b");
     let names: Vec<_> = named
         .iter()
@@ -399,6 +397,12 @@ fn the_reader_of_paths_sees_groups_and_parents() {
         .collect();
     assert_eq!(
         names,
-        [(1, "node"), (1, "state"), (1, "raft"), (6, "storage")]
+        [
+            (1, "node"),
+            (1, "state"),
+            (1, "raft"),
+            (6, "storage"),
+            (11, "clock")
+        ]
     );
 }

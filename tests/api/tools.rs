@@ -4,47 +4,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use conclave_tests::cluster::run::{Exit, run_in};
+use conclave_tests::tools::{DONE_WITHIN, contents, run, text};
 use conclave_tests::{Cluster, Ports, Request};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Timeout for one command, on a busy machine.
-pub(crate) const DONE_WITHIN: Duration = Duration::from_secs(60);
-
-pub(crate) fn text(path: &Path) -> String {
-    path.to_str()
-        .expect("a path of plain characters")
-        .to_owned()
-}
-
-/// Runs `conclave` in a folder and checks its exit code.
-pub(crate) async fn run(folder: &Path, args: &[&str], status: i32) -> Exit {
-    let exit = run_in(folder, args, &[], DONE_WITHIN).await;
-    assert_eq!(exit.status.code(), Some(status), "{args:?}: {exit:#?}");
-    exit
-}
-
 /// Runs a tool that must refuse, and checks that a line of stderr names everything in `names`.
 async fn refused(folder: &Path, args: &[&str], status: i32, names: &[&str]) {
     run(folder, args, status).await.assert_refused(names);
-}
-
-/// Returns the bytes of every file below a folder.
-pub(crate) fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).expect("a folder").flatten() {
-        let path = entry.path();
-        if path.is_dir() {
-            found.extend(contents(&path));
-        } else {
-            let bytes = fs::read(&path).expect("a file");
-            found.insert(path, bytes);
-        }
-    }
-    found
 }
 
 fn names(folder: &Path) -> Vec<String> {

@@ -9,20 +9,21 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("clock", &[]),
     ("encoding", &[]),
     ("hosts", &[]),
-    ("signals", &[]),
+    ("platform", &[]),
+    ("signals", &["platform"]),
     ("text", &[]),
     ("security", &["text"]),
     ("client", &["config", "network", "security"]),
     ("units", &[]),
     // Only records metrics, so any module may use it.
-    ("metrics", &["clock"]),
+    ("metrics", &["clock", "platform"]),
     // The runtime abstraction for the modules that also run in the simulation.
     ("runtime", &[]),
     ("raft", &["state", "runtime"]),
     // Pure logic, with no network or disk I/O.
     ("formation", &["raft"]),
     ("discovery", &[]),
-    ("events", &["state", "runtime"]),
+    ("events", &["state", "runtime", "clock"]),
     (
         "history",
         &["events", "state", "clock", "runtime", "encoding"],
@@ -38,6 +39,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "events",
             "formation",
             "encoding",
+            "platform",
         ],
     ),
     (
@@ -61,6 +63,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "multi",
             "security",
             "runtime",
+            "platform",
         ],
     ),
     // `node` declares the traits that `network` implements.
@@ -90,6 +93,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "security",
             "text",
             "units",
+            "platform",
         ],
     ),
     (
@@ -100,7 +104,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     (
         "tools",
         &[
-            "config", "storage", "raft", "clock", "multi", "security", "client",
+            "config", "storage", "raft", "clock", "multi", "security", "client", "platform",
         ],
     ),
     ("testing", &[]),
@@ -116,6 +120,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "clock",
     "encoding",
     "hosts",
+    "platform",
     "signals",
     "security",
     "client",
@@ -183,7 +188,23 @@ pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[(
         "rand",
         "SystemTime",
         "Instant",
+        "UNIX_EPOCH",
         "HashMap",
         "HashSet",
     ],
 )];
+
+/// Calls and files that only Linux has.
+pub(super) const LINUX_ONLY: &[&str] = &[
+    "target_os",
+    "os::linux",
+    "\"/proc/",
+    "\"/sys/",
+    "netlink",
+    "memfd_create",
+    "fallocate(",
+    "fadvise(",
+    "TMPFILE",
+    "set_tcp_user_timeout",
+    "SeekFrom::Hole",
+];

@@ -2,14 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_tests::api::locks::{LATE, SOON, is_free, page, waiting};
 use conclave_tests::http::assert_is_problem;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 use serde_json::{Value, json};
-
-pub(crate) const SOON: Duration = Duration::from_secs(5);
-/// How long a claim may outlive its TTL.
-pub(crate) const LATE: Duration = Duration::from_secs(3);
 
 fn claim(name: &str, owner: &str, ttl_ms: u64, wait_ms: u64) -> Request {
     let body = json!({"owner": owner, "ttl_ms": ttl_ms, "wait_ms": wait_ms});
@@ -81,29 +78,6 @@ async fn release(node: &TestNode, held: &Holding) -> Response {
         "/api/locks/{name}?session={session}&token={token}"
     ))
     .await
-}
-
-/// Fetches a lock's status.
-pub(crate) async fn page(node: &TestNode, name: &str) -> Response {
-    let request = Request::get(&format!("/api/locks/{name}?level=consistent"));
-    node.send(&request.header("Accept", "application/json"))
-        .await
-}
-
-pub(crate) async fn is_free(node: &TestNode, name: &str) -> bool {
-    let body = page(node, name).await.expect_status(200).json();
-    assert!(body.get("holder").is_some(), "{body}");
-    body["holder"].is_null()
-}
-
-/// Returns the owners that wait for a lock, in order.
-pub(crate) async fn waiting(node: &TestNode, name: &str) -> Vec<String> {
-    let body = page(node, name).await.expect_status(200).json();
-    let next = body["next"]
-        .as_array()
-        .unwrap_or_else(|| panic!("no `next` in {body}"));
-    let owner = |claim: &Value| claim["owner"].as_str().unwrap_or_default().to_owned();
-    next.iter().map(owner).collect()
 }
 
 #[tokio::test]

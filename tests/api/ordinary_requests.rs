@@ -1,33 +1,18 @@
 //! Requests as tools, proxies and Windows really send them: each works, or its error says what to
 //! change.
 
-use std::io::Read;
-
 use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::http::encodings::{gzip, read_all, utf16};
 use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::{Client, Cluster, Request, Response, TestNode, wait_for};
 use flate2::Compression;
-use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
+use flate2::read::{DeflateEncoder, ZlibEncoder};
 
 const KEY: &str = "/api/keys/a";
 const VALUE_ROUTES: [&str; 3] = [KEY, "/api/multi/keys/a", "/a"];
 const HELLO: &[u8] = b"hello hello hello hello";
 const HELLO_BROTLI: &[u8] =
     b"\x1f\x16\x00\xf8\x8d\x94\x6e\xde\x44\x55\x86\x96\x6c\x20\x6f\x21\x4f\x1c\xe0\x38";
-
-pub(crate) fn read_all(mut reader: impl Read) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    reader.read_to_end(&mut bytes).expect("valid data");
-    bytes
-}
-
-pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
-    read_all(GzEncoder::new(bytes, Compression::fast()))
-}
-
-pub(crate) fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
-    text.encode_utf16().flat_map(order).collect()
-}
 
 /// Writes a value and reads it back.
 async fn stored(node: &TestNode, write: &Request) -> Response {

@@ -1,8 +1,8 @@
-//! Request ids. A retried write returns its original outcome. Settling an id resolves an unknown
-//! outcome for good: it returns the write's result, or withdraws a write not yet applied.
+//! Request ids while leaders change, links are cut and answers are lost.
 
 use std::time::Duration;
 
+use conclave_tests::api::requests::{assert_withdrawn, look_up, settle};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::repeats::{
@@ -13,104 +13,52 @@ use conclave_tests::{Cluster, Links, Request, Response, TestNode, Writers, wait_
 /// Timeout for enough writes to trigger a log purge, on a busy machine.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(120);
 
-#[tokio::test]
-async fn a_repeated_write_of_any_kind_gets_its_first_outcome() {
-    let mut cluster = Cluster::single().await;
-    let sent = send_every_kind(&cluster[0], "first").await;
-    assert_repeated(&cluster[0], &sent).await;
-    let before = state_hash(&cluster[0]).await;
+/// Starts three nodes whose links can be cut.
+async fn linked() -> (Cluster, Links) {
+    let cluster = Cluster::builder().links().start().await;
+    let links = cluster.links();
+    (cluster, links)
+}
 
-    // Request ids are recovered from the log.
-    cluster.restart_all().await;
-    assert_eq!(state_hash(&cluster[0]).await, before);
-    assert_repeated(&cluster[0], &sent).await;
+/// Makes a node connect to the leader now, which is impossible once the link is cut.
+async fn connect(node: &TestNode) {
+    let written = node.put("/api/keys/connected", "1").await;
+    let written = written.expect_status(201);
+    assert_eq!(written.expect_header("conclave-forwarded"), "true");
+}
 
-    // Request ids are also recovered from a snapshot plus the log after it.
-    let snapshot = cluster[0].post("/api/cluster/snapshot", "").await;
-    let index = snapshot.expect_status(200).json()["snapshot_index"].as_u64();
-    let later = send_every_kind(&cluster[0], "later").await;
-    cluster.restart_all().await;
-    let status = cluster[0].status().await;
-    assert_eq!(status["snapshot_index"].as_u64(), index, "{status}");
-    assert_repeated(&cluster[0], &sent).await;
-    assert_repeated(&cluster[0], &later).await;
+async fn new_leader(cluster: &Cluster, among: &[usize]) {
+    wait_for("another leader", RECOVERED_WITHIN, async || {
+        let mut roles = Vec::new();
+        for &index in among {
+            roles.push(cluster[index].try_status().await?["role"].clone());
+        }
+        if roles.iter().any(|role| role == "leader") {
+            Ok(())
+        } else {
+            Err(format!("{roles:?}"))
+        }
+    })
+    .await;
+}
+
+/// Repeats all requests at each running node.
+async fn assert_repeated_everywhere(cluster: &Cluster, sent: &[SentWrite]) {
+    for node in cluster.nodes().iter().filter(|node| node.is_started()) {
+        cluster.assert_converged().await;
+        assert_repeated(node, sent).await;
+    }
     cluster.assert_converged().await;
 }
 
-#[tokio::test]
-async fn an_id_stands_for_one_request_only() {
-    let cluster = Cluster::single().await;
-    let node = &cluster[0];
-    let write = |id: &str| under(id, Request::put("/api/keys/a", "1"));
-    node.send(&write("once")).await.expect_status(201);
-    let before = state_hash(node).await;
-    for other in [
-        Request::put("/api/keys/a", "2"),
-        Request::put("/api/keys/b", "1"),
-        Request::put("/api/keys/a?cas=0", "1"),
-        Request::put("/api/keys/a?prev=true", "1"),
-        Request::put("/api/keys/a", "1").header("Content-Type", "text/html"),
-        Request::delete("/api/keys/a"),
-        Request::delete("/api/keys/a?recursive=true"),
-        Request::post("/key", r#"{"a": "1"}"#),
-        Request::put("/a", "2"),
-    ] {
-        let answer = node.send(&under("once", other)).await;
-        assert_problem(&answer, 422, "idempotency_key_reused");
-        assert_eq!(answer.json()["applied"], "no", "{answer:?}");
-    }
-    assert_eq!(state_hash(node).await, before);
-    // The header may be a quoted string; the quotes are not part of the id.
-    let quoted = node.send(&write("\"once\"")).await.expect_status(201);
-    assert_eq!(quoted.expect_header("conclave-replayed"), "true");
-    let long = "i".repeat(64);
-    node.send(&write(&long)).await.expect_status(200);
-    for bad in ["", "two words", &format!("{long}i")] {
-        let answer = node.send(&write(bad)).await;
-        assert_problem(&answer, 400, "invalid_argument");
-    }
-}
-
-#[tokio::test]
-async fn a_withdrawn_id_is_refused_for_good() {
-    let mut cluster = Cluster::single().await;
-    let node = &cluster[0];
-    assert_eq!(look_up(node, "never").await["status"], "unknown");
-    let settled = settle(node, "never").await;
-    assert_eq!(settled["status"], "not_applied", "{settled}");
-    assert!(settled["outcome"].is_null(), "{settled}");
-    let write = under("never", Request::put("/api/keys/a", "1"));
-    let before = state_hash(node).await;
-    for request in [
-        write.clone(),
-        under("never", Request::delete("/api/keys/a")),
-    ] {
-        assert_withdrawn(&node.send(&request).await, "never");
-    }
-    // Settling a completed write, applied or refused, returns its outcome and withdraws nothing.
-    node.send(&under("done", Request::put("/api/keys/b", "1")))
-        .await
-        .expect_status(201);
-    let absent = under("absent", Request::delete("/api/keys/none"));
-    node.send(&absent).await.expect_status(404);
-    for (id, status, outcome) in [("done", "applied", 201), ("absent", "not_applied", 404)] {
-        let settled = settle(node, id).await;
-        assert_eq!(settled["status"], status, "{settled}");
-        assert_eq!(settled["outcome"]["status"], outcome, "{settled}");
-        assert_eq!(look_up(node, id).await, settled);
-    }
-    assert_ne!(state_hash(node).await, before, "the writes changed nothing");
-
-    cluster.restart_all().await;
-    let node = &cluster[0];
-    assert_withdrawn(&node.send(&write).await, "never");
-    assert_eq!(settle(node, "never").await, settled);
-    assert_eq!(node.get("/api/keys/a").await.status, 404);
-    assert_problem(
-        &node.get("/api/requests/two%20words").await,
-        400,
-        "invalid_argument",
-    );
+/// Checks that a write's outcome is unknown, and returns its request id.
+fn assert_unclear(answer: &Response) -> String {
+    assert_problem(answer, 504, "outcome_unknown");
+    let body = answer.json();
+    assert_eq!(body["applied"], "unknown", "{answer:?}");
+    let id = body["request_id"].as_str().unwrap_or_default();
+    assert_eq!(answer.expect_header("conclave-request-id"), id);
+    id.to_owned()
 }
 
 #[tokio::test]
@@ -311,87 +259,4 @@ async fn what_an_isolated_leader_proposed_is_settled_by_the_majority() {
     let again = cluster[old].send(&dropped).await.expect_status(201);
     assert_eq!(again.header("conclave-replayed"), None, "{again:?}");
     cluster.assert_converged().await;
-}
-
-/// Starts three nodes whose links can be cut.
-async fn linked() -> (Cluster, Links) {
-    let cluster = Cluster::builder().links().start().await;
-    let links = cluster.links();
-    (cluster, links)
-}
-
-/// Makes a node connect to the leader now, which is impossible once the link is cut.
-async fn connect(node: &TestNode) {
-    let written = node.put("/api/keys/connected", "1").await;
-    let written = written.expect_status(201);
-    assert_eq!(written.expect_header("conclave-forwarded"), "true");
-}
-
-async fn new_leader(cluster: &Cluster, among: &[usize]) {
-    wait_for("another leader", RECOVERED_WITHIN, async || {
-        let mut roles = Vec::new();
-        for &index in among {
-            roles.push(cluster[index].try_status().await?["role"].clone());
-        }
-        if roles.iter().any(|role| role == "leader") {
-            Ok(())
-        } else {
-            Err(format!("{roles:?}"))
-        }
-    })
-    .await;
-}
-
-/// Repeats all requests at each running node.
-async fn assert_repeated_everywhere(cluster: &Cluster, sent: &[SentWrite]) {
-    for node in cluster.nodes().iter().filter(|node| node.is_started()) {
-        cluster.assert_converged().await;
-        assert_repeated(node, sent).await;
-    }
-    cluster.assert_converged().await;
-}
-
-async fn state_hash(node: &TestNode) -> String {
-    // After a restart, this read waits until the whole log is applied.
-    node.get("/api/keys/none?level=consistent").await;
-    let status = node.status().await;
-    let hash = status["state_hash"]["hash"].as_str();
-    hash.unwrap_or_else(|| panic!("no hash in {status}"))
-        .to_owned()
-}
-
-async fn look_up(node: &TestNode, id: &str) -> serde_json::Value {
-    answered(node, Request::get(&format!("/api/requests/{id}"))).await
-}
-
-/// Settles a request id, retrying if the node has just lost its leader. The result is final.
-async fn settle(node: &TestNode, id: &str) -> serde_json::Value {
-    answered(node, Request::delete(&format!("/api/requests/{id}"))).await
-}
-
-async fn answered(node: &TestNode, request: Request) -> serde_json::Value {
-    wait_for(&request.to_string(), RECOVERED_WITHIN, async || {
-        let answer = node.send(&request).await;
-        match answer.status {
-            503 | 504 => Err(format!("{answer:?}")),
-            _ => Ok(answer.expect_status(200).json()),
-        }
-    })
-    .await
-}
-
-/// Checks that a write's outcome is unknown, and returns its request id.
-fn assert_unclear(answer: &Response) -> String {
-    assert_problem(answer, 504, "outcome_unknown");
-    let body = answer.json();
-    assert_eq!(body["applied"], "unknown", "{answer:?}");
-    let id = body["request_id"].as_str().unwrap_or_default();
-    assert_eq!(answer.expect_header("conclave-request-id"), id);
-    id.to_owned()
-}
-
-fn assert_withdrawn(answer: &Response, id: &str) {
-    assert_problem(answer, 409, "request_withdrawn");
-    assert_eq!(answer.json()["applied"], "no", "{answer:?}");
-    assert_eq!(answer.expect_header("conclave-request-id"), id);
 }

@@ -2,62 +2,12 @@
 
 use std::time::Duration;
 
+use conclave_tests::api::watch::{SOON, changes, open, put, revision};
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::sse::{Event, EventStream, Subscription};
+use conclave_tests::sse::{Event, Subscription};
 use conclave_tests::watch::{Message, ReferenceLog};
-use conclave_tests::{Cluster, Request, Response, TestNode};
+use conclave_tests::{Cluster, Request};
 use serde_json::Value;
-
-pub(crate) const SOON: Duration = Duration::from_secs(5);
-/// Timeout for a `progress` event, which an idle stream sends every five seconds.
-pub(crate) const IDLE: Duration = Duration::from_secs(9);
-
-pub(crate) async fn open(node: &TestNode, request: &Request) -> EventStream {
-    EventStream::expect_open(&node.http_address(), request).await
-}
-
-/// Writes, and returns the revision.
-pub(crate) async fn put(node: &TestNode, key: &str, value: &str) -> u64 {
-    let written = node.put(&format!("/api/keys/{key}"), value).await;
-    assert!(matches!(written.status, 200 | 201), "{written:?}");
-    revision(&written)
-}
-
-fn revision(written: &Response) -> u64 {
-    let revision = written.json()["revision"].as_u64();
-    revision.unwrap_or_else(|| panic!("no revision in {written:?}"))
-}
-
-fn is_change(event: &Event) -> bool {
-    matches!(
-        event.name.as_str(),
-        "put" | "delete" | "expire" | "lock" | "member"
-    )
-}
-
-/// Reads `wanted` changes, as (event name, key or lock name, revision, whether the event had an
-/// id).
-async fn changes(stream: &mut EventStream, wanted: usize) -> Vec<(String, String, u64, bool)> {
-    let mut seen = 0;
-    let events = stream
-        .expect_until("changes", SOON, |event| {
-            seen += usize::from(is_change(event));
-            seen == wanted
-        })
-        .await;
-    let changes = events.iter().filter(|event| is_change(event));
-    let told = changes.map(|event| {
-        let body = event.json();
-        let revision = body["revision"].as_u64().unwrap_or(0);
-        if let Some(id) = &event.id {
-            assert_eq!(*id, revision.to_string(), "{event:?}");
-        }
-        let name = body["key"].as_str().or(body["lock"].as_str());
-        let name = name.unwrap_or_default().to_owned();
-        (event.name.clone(), name, revision, event.id.is_some())
-    });
-    told.collect()
-}
 
 #[tokio::test]
 async fn a_put_a_delete_and_an_expiry_show_the_records_before_and_after() {
@@ -351,31 +301,6 @@ async fn a_stream_from_a_revision_that_its_node_has_not_come_to_waits_for_it() {
     let next = put(&cluster[leader], "k", "1").await;
     let seen = stream.expect("put", RECOVERED_WITHIN).await.json();
     assert_eq!(seen["revision"], next, "{seen}");
-}
-
-#[tokio::test]
-async fn an_idle_stream_tells_the_revision_that_it_has_reached() {
-    let cluster = Cluster::start().await;
-    let newest = put(&cluster[0], "other", "x").await;
-    let mut streams = Vec::new();
-    for node in cluster.nodes() {
-        streams.push(open(node, &Subscription::all().prefix("mine/").request()).await);
-    }
-    for (at, stream) in streams.iter_mut().enumerate() {
-        let progress = stream.expect("progress", IDLE).await;
-        let body = progress.json();
-        assert!(body["revision"].as_u64() >= Some(newest), "{progress:?}");
-        assert_eq!(
-            progress.id.as_deref(),
-            Some(body["revision"].to_string().as_str())
-        );
-        // The event is a valid resume point.
-        let key = format!("own/{at}");
-        let own = put(&cluster[0], &key, "x").await;
-        let resumed = Subscription::all().prefix(&key).after(stream.last_id());
-        let mut resumed = open(&cluster[1], &resumed).await;
-        assert_eq!(changes(&mut resumed, 1).await[0].2, own);
-    }
 }
 
 #[tokio::test]

@@ -2,30 +2,9 @@
 
 use std::fs;
 
+use conclave_tests::api::key_history::{history, put, value_at};
 use conclave_tests::http::assert_problem;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
-use serde_json::Value;
-
-async fn put(node: &TestNode, key: &str, value: &str) -> u64 {
-    let answer = node.put(&format!("/api/keys/{key}"), value).await;
-    assert!(matches!(answer.status, 200 | 201), "{answer:?}");
-    answer.json()["revision"].as_u64().expect("a number")
-}
-
-async fn history(node: &TestNode, key: &str) -> Value {
-    let target = format!("/api/keys/{key}?history=true&level=consistent");
-    node.get(&target).await.expect_status(200).json()
-}
-
-async fn value_at(node: &TestNode, key: &str, revision: u64) -> Option<String> {
-    let answer = node
-        .get(&format!("/api/keys/{key}?revision={revision}"))
-        .await;
-    match answer.status {
-        404 => None,
-        _ => Some(answer.expect_status(200).text()),
-    }
-}
 
 #[tokio::test]
 async fn a_value_is_read_as_it_was_and_written_back_as_a_new_revision() {
@@ -172,47 +151,6 @@ async fn history_survives_a_restart_and_a_kill() {
     }
     let all = history(&cluster[0], "k").await;
     assert_eq!(all["versions"].as_array().unwrap().len(), 51);
-}
-
-#[tokio::test]
-async fn older_than_what_is_kept_is_410_with_what_is() {
-    let args = ["-history-revisions", "200"];
-    let cluster = Cluster::builder().nodes(1).args(&args).start().await;
-    let node = &cluster[0];
-    let first = put(node, "k", "old").await;
-    put(node, "untouched", "old").await;
-    for i in 0..2_000 {
-        put(node, &format!("fill/{}", i % 10), &"x".repeat(500)).await;
-    }
-    put(node, "k", "new").await;
-    let wanted = format!("/api/keys/k?revision={first}");
-    let gone = wait_for(
-        "old revisions to be compacted",
-        std::time::Duration::from_secs(30),
-        async || {
-            let answer = node.get(&wanted).await;
-            if answer.status == 410 {
-                Ok(answer)
-            } else {
-                Err(answer.status.to_string())
-            }
-        },
-    )
-    .await;
-    assert_problem(&gone, 410, "revision_gone");
-    let oldest = gone.json()["oldest"].as_u64().unwrap();
-    assert!(oldest > first, "{}", gone.text());
-    let restore = Request::post(&format!("/api/keys/k?restore={first}"), "");
-    assert_problem(&node.send(&restore).await, 410, "revision_gone");
-    let all = history(node, "k").await;
-    assert_eq!(all["complete"], false, "{all}");
-    assert_eq!(value_at(node, "k", oldest).await.as_deref(), Some("old"));
-    // An existing key is found even when none of its history is kept.
-    let untouched = history(node, "untouched").await;
-    assert_eq!(untouched["versions"].as_array().unwrap().len(), 0);
-    assert_eq!(untouched["complete"], false, "{untouched}");
-    let never = node.get("/api/keys/never?history=true").await;
-    assert_problem(&never, 404, "key_not_found");
 }
 
 #[tokio::test]

@@ -1,0 +1,189 @@
+//! The Linux implementations of the functions in [`super`].
+
+use std::fs::{self, File};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::SocketAddr as UnixAddr;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use rustix::fs::{
+    Advice, FallocateFlags, MemfdFlags, SeekFrom, fadvise, fallocate, memfd_create, seek,
+};
+use rustix::io::Errno;
+use rustix::net::{
+    AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket, sockopt,
+};
+
+use super::{Interface, SocketCounts};
+
+/// Returns false when a test has selected the fallbacks.
+pub(super) fn is_selected() -> bool {
+    #[expect(clippy::disallowed_methods, reason = "a switch for tests")]
+    static IS_SELECTED: LazyLock<bool> = LazyLock::new(|| {
+        std::env::var_os("CONCLAVE_TEST_PORTABLE").is_none_or(|value| value != "1")
+    });
+    *IS_SELECTED
+}
+
+pub(super) fn limit_unacknowledged(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
+    let ms = u32::try_from(limit.as_millis()).map_err(io::Error::other)?;
+    Ok(sockopt::set_tcp_user_timeout(socket, ms)?)
+}
+
+/// Reads a socket's counters through `sock_diag(7)`.
+pub(super) fn socket_counts(local: SocketAddr, remote: SocketAddr) -> Option<SocketCounts> {
+    const SOCK_DIAG_BY_FAMILY: u16 = 20;
+    const REQUEST: u16 = 1;
+    const TCP: u8 = 6;
+    /// `INET_DIAG_INFO`, as an attribute's type and as a bit of the request.
+    const INFO: u16 = 2;
+    const INFO_BIT: u8 = 1 << (INFO - 1);
+    /// The sizes of `struct nlmsghdr` and `struct inet_diag_msg`, and the offset of `idiag_wqueue`
+    /// in the reply.
+    const HEADER: usize = 16;
+    const MESSAGE: usize = 72;
+    const WAITING: usize = HEADER + 60;
+    /// Offset of `tcpi_bytes_acked` in `struct tcp_info`.
+    const TAKEN: usize = 120;
+
+    let family = match local.ip() {
+        IpAddr::V4(_) => AddressFamily::INET,
+        IpAddr::V6(_) => AddressFamily::INET6,
+    };
+    let mut body = vec![u8::try_from(family.as_raw()).ok()?, TCP, INFO_BIT, 0];
+    body.extend(u32::MAX.to_ne_bytes()); // in any state
+    body.extend(local.port().to_be_bytes());
+    body.extend(remote.port().to_be_bytes());
+    body.extend(address(local.ip()));
+    body.extend(address(remote.ip()));
+    body.extend([0; 4]); // on any interface
+    body.extend([0xFF; 8]); // with any cookie
+    let mut request = Vec::from(u32::try_from(HEADER + body.len()).ok()?.to_ne_bytes());
+    request.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
+    request.extend(REQUEST.to_ne_bytes());
+    request.extend([0; 8]);
+    request.extend(body);
+    let diag = socket(
+        AddressFamily::NETLINK,
+        SocketType::RAW,
+        Some(netlink::SOCK_DIAG),
+    )
+    .ok()?;
+    send(&diag, &request, SendFlags::empty()).ok()?;
+    let mut reply = [0; 1_024];
+    // The kernel queues its reply or an error before `send` returns, so there is no need to block.
+    let (_, length) = recv(&diag, &mut reply[..], RecvFlags::DONTWAIT).ok()?;
+    let reply = reply.get(..length)?;
+    if u16::from_ne_bytes(reply.get(4..6)?.try_into().ok()?) != SOCK_DIAG_BY_FAMILY {
+        return None;
+    }
+    let waiting = u32::from_ne_bytes(reply.get(WAITING..WAITING + 4)?.try_into().ok()?);
+    let mut attributes = reply.get(HEADER + MESSAGE..)?;
+    loop {
+        let (length, kind) = (attributes.get(..2)?, attributes.get(2..4)?);
+        let length = usize::from(u16::from_ne_bytes(length.try_into().ok()?));
+        if u16::from_ne_bytes(kind.try_into().ok()?) == INFO {
+            let taken = attributes.get(4 + TAKEN..4 + TAKEN + 8)?;
+            let taken = u64::from_ne_bytes(taken.try_into().ok()?);
+            return Some(SocketCounts { taken, waiting });
+        }
+        // Attributes are 4-byte aligned. Always advance, or a zero length would loop forever.
+        attributes = attributes.get(length.max(4).next_multiple_of(4)..)?;
+    }
+}
+
+/// Encodes an IPv4 or IPv6 address as the 16-byte field that `sock_diag` expects.
+fn address(ip: IpAddr) -> [u8; 16] {
+    let mut bytes = [0; 16];
+    match ip {
+        IpAddr::V4(ip) => bytes[..4].copy_from_slice(&ip.octets()),
+        IpAddr::V6(ip) => bytes = ip.octets(),
+    }
+    bytes
+}
+
+pub(super) fn abstract_socket(name: &[u8]) -> io::Result<UnixAddr> {
+    UnixAddr::from_abstract_name(name)
+}
+
+pub(super) fn multicast_interfaces() -> Vec<Interface> {
+    // Flags of an interface, as in `linux/if.h`.
+    const UP: u32 = 0x1;
+    const LOOPBACK: u32 = 0x8;
+    const MULTICAST: u32 = 0x1000;
+
+    let number = |path: PathBuf| {
+        let text = fs::read_to_string(path).ok()?;
+        match text.trim().strip_prefix("0x") {
+            Some(hex) => u32::from_str_radix(hex, 16).ok(),
+            None => text.trim().parse().ok(),
+        }
+    };
+    let entries = fs::read_dir("/sys/class/net").into_iter().flatten();
+    let usable = entries.flatten().filter_map(|entry| {
+        let flags = number(entry.path().join("flags"))?;
+        // Loopback supports multicast without setting the flag.
+        let is_usable = flags & UP != 0 && flags & (LOOPBACK | MULTICAST) != 0;
+        let interface = Interface {
+            name: entry.file_name().to_string_lossy().into_owned(),
+            index: number(entry.path().join("ifindex"))?,
+            address: Ipv4Addr::UNSPECIFIED,
+            is_loopback: flags & LOOPBACK != 0,
+        };
+        is_usable.then_some(interface)
+    });
+    usable.collect()
+}
+
+pub(super) fn preallocate(file: &File, range: Range<u64>) -> io::Result<()> {
+    let length = range.end - range.start;
+    match fallocate(file, FallocateFlags::KEEP_SIZE, range.start, length) {
+        // Not every file system supports preallocation.
+        Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
+    // Drop clean cached pages, in case another process has read the file. If this fails, a hole may
+    // be missed and the log is refused as damaged.
+    if let Err(error) = fadvise(file, 0, None, Advice::DontNeed) {
+        tracing::debug!(%error, "cannot drop a file from the page cache");
+    }
+    let length = file.metadata()?.len();
+    let mut written = Vec::new();
+    let mut at = 0;
+    while at < length {
+        let start = match seek(file, SeekFrom::Data(at)) {
+            Ok(start) => start,
+            // The rest is a hole.
+            Err(Errno::NXIO) => break,
+            // The file system does not report holes.
+            Err(_unknown) => at,
+        };
+        at = seek(file, SeekFrom::Hole(start)).unwrap_or(length);
+        written.push(start..at.min(length));
+    }
+    Ok(written)
+}
+
+pub(super) fn memory_file() -> io::Result<File> {
+    Ok(memfd_create("conclave-snapshot", MemfdFlags::CLOEXEC)?.into())
+}
+
+pub(super) fn ignores_hangup() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    // Signal n is bit n - 1 of the mask, and SIGHUP is signal 1.
+    mask.is_some_and(|mask| mask & 1 == 1)
+}
+
+pub(super) const fn descriptor_folder() -> &'static str {
+    "/proc/self/fd"
+}

@@ -1,0 +1,126 @@
+//! The calls that only Linux has, each with a fallback for other Unix systems such as macOS.
+//!
+//! No other module may use a Linux-only call or file. A fallback may be slower or notice a fault
+//! later, but must never weaken a guarantee. `CONCLAVE_TEST_PORTABLE=1` selects the fallbacks on
+//! Linux, so that they can be tested there.
+
+#[cfg(target_os = "linux")]
+mod linux;
+mod portable;
+
+use std::fs::File;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
+use std::os::fd::AsFd;
+use std::os::unix::net::SocketAddr as UnixAddr;
+use std::time::Duration;
+
+/// Calls a function of `linux`, or its fallback of the same name in `portable`.
+macro_rules! by_platform {
+    ($function:ident($($argument:expr),*)) => {{
+        #[cfg(target_os = "linux")]
+        if linux::is_selected() {
+            return linux::$function($($argument),*);
+        }
+        portable::$function($($argument),*)
+    }};
+}
+
+/// The kernel's send counters for one connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SocketCounts {
+    /// Bytes acknowledged by the peer since the connection was opened.
+    pub taken: u64,
+    /// Bytes not yet acknowledged.
+    pub waiting: u32,
+}
+
+/// A network interface that is up and can send multicast packets.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Interface {
+    pub name: String,
+    pub index: u32,
+    /// Unspecified on Linux, where the index selects the interface.
+    pub address: Ipv4Addr,
+    pub is_loopback: bool,
+}
+
+/// Ends a TCP connection when sent bytes stay unacknowledged for `limit`. The fallback keeps the
+/// system's retransmission timeout.
+///
+/// # Errors
+///
+/// The socket option cannot be set.
+pub fn limit_unacknowledged(socket: &impl AsFd, limit: Duration) -> io::Result<()> {
+    by_platform!(limit_unacknowledged(socket.as_fd(), limit))
+}
+
+/// Returns a TCP connection's send counters; `None` if they are unavailable, as in the fallback.
+#[must_use]
+pub fn socket_counts(local: SocketAddr, remote: SocketAddr) -> Option<SocketCounts> {
+    by_platform!(socket_counts(local, remote))
+}
+
+/// Returns the address of an abstract Unix socket.
+///
+/// # Errors
+///
+/// The name is too long, or the system has no abstract sockets.
+pub fn abstract_socket(name: &[u8]) -> io::Result<UnixAddr> {
+    by_platform!(abstract_socket(name))
+}
+
+/// Returns the interfaces that multicast DNS can use, including loopback.
+#[must_use]
+pub fn multicast_interfaces() -> Vec<Interface> {
+    by_platform!(multicast_interfaces())
+}
+
+/// Reserves disk space for a range of a file, without changing the file's length. Does nothing
+/// where that is not supported.
+///
+/// # Errors
+///
+/// The disk is full or fails.
+pub fn preallocate(file: &File, range: Range<u64>) -> io::Result<()> {
+    by_platform!(preallocate(file, range))
+}
+
+/// Returns the ranges of a file that are not holes. Call it before reading the file: cached pages
+/// count as data. The fallback reports no holes.
+///
+/// # Errors
+///
+/// The file's length cannot be read.
+pub fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
+    by_platform!(written_ranges(file))
+}
+
+/// Creates a file without a name in memory. The fallback uses the temporary folder.
+///
+/// # Errors
+///
+/// The file cannot be created.
+pub fn memory_file() -> io::Result<File> {
+    by_platform!(memory_file())
+}
+
+/// Returns whether this process was started with SIGHUP ignored, as by `nohup`. Call it before
+/// installing a handler.
+#[must_use]
+pub fn ignores_hangup() -> bool {
+    by_platform!(ignores_hangup())
+}
+
+/// Returns the number of open file descriptors.
+#[must_use]
+pub fn open_files() -> Option<u64> {
+    let open = std::fs::read_dir(descriptor_folder()).ok()?.count() as u64;
+    // One of them is used for counting.
+    Some(open.saturating_sub(1))
+}
+
+fn descriptor_folder() -> &'static str {
+    by_platform!(descriptor_folder())
+}

@@ -1,0 +1,68 @@
+//! The fallbacks of the functions in [`super`], for Unix systems other than Linux.
+
+use std::fs::File;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
+use std::os::fd::BorrowedFd;
+use std::os::unix::net::SocketAddr as UnixAddr;
+use std::process::Command;
+use std::time::Duration;
+
+use super::{Interface, SocketCounts};
+
+pub(super) const fn limit_unacknowledged(_: BorrowedFd<'_>, _: Duration) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) const fn socket_counts(_: SocketAddr, _: SocketAddr) -> Option<SocketCounts> {
+    None
+}
+
+pub(super) fn abstract_socket(_: &[u8]) -> io::Result<UnixAddr> {
+    let text = "abstract sockets need Linux";
+    Err(io::Error::new(io::ErrorKind::Unsupported, text))
+}
+
+pub(super) fn multicast_interfaces() -> Vec<Interface> {
+    let all = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let usable = all.filter(|interface| interface.is_oper_up() && !interface.is_p2p());
+    let with_ipv4 = usable.filter_map(|interface| match interface.ip() {
+        IpAddr::V4(address) => Some(Interface {
+            index: interface.index?,
+            address,
+            is_loopback: interface.is_loopback(),
+            name: interface.name,
+        }),
+        IpAddr::V6(_) => None,
+    });
+    with_ipv4.collect()
+}
+
+/// Does nothing: the portable call, `posix_fallocate`, would lengthen the log with zeros.
+pub(super) const fn preallocate(_: &File, _: Range<u64>) -> io::Result<()> {
+    Ok(())
+}
+
+/// Reports the whole file as written. The log is cut at its first hole, so a wrongly reported hole
+/// would lose writes. Without holes, a log that a power cut has torn is refused as damaged.
+pub(super) fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
+    let whole = 0..file.metadata()?.len();
+    Ok(vec![whole])
+}
+
+pub(super) fn memory_file() -> io::Result<File> {
+    tempfile::tempfile()
+}
+
+/// A child process inherits ignored signals, so it survives its own SIGHUP only under `nohup`.
+pub(super) fn ignores_hangup() -> bool {
+    let status = Command::new("/bin/sh")
+        .args(["-c", "kill -HUP $$"])
+        .status();
+    status.is_ok_and(|status| status.success())
+}
+
+pub(super) const fn descriptor_folder() -> &'static str {
+    "/dev/fd"
+}

@@ -1,0 +1,24 @@
+//! Quick tests of the real binary, and checks of the repository's conventions. `cargo test` runs
+//! them, so they need neither root nor other programs. A test that takes more than 5 s belongs in
+//! `tests/it`. To run one topic: `cargo test --test api -- locks::`.
+
+mod cluster;
+mod compatibility;
+mod configuration;
+mod dashboard;
+mod http_input;
+mod key_history;
+mod listing;
+mod lock_connections;
+mod locks;
+mod metrics;
+mod ordinary_requests;
+mod permissions;
+mod platform;
+mod read_only;
+mod requests;
+mod tidy;
+mod tools;
+mod transactions;
+mod watch;
+mod watch_requests;
