@@ -8,10 +8,9 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use conclave_tests::Ports;
 use conclave_tests::cluster::conclave;
 use conclave_tests::report::skipped;
-use tempfile::TempDir;
+use conclave_tests::{Cluster, Ports};
 use tokio::process::Command;
 
 const RUN: &str = "```sh run";
@@ -81,19 +80,20 @@ async fn run(name: &str) {
             writeln!(script, "echo '== {name}:{line}'\n{}", block.join("\n")).expect("a text");
         }
     }
+    // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
+    let reserved = Cluster::builder().prepare().await;
     for node in 0..NODES {
         let ports = Ports::reserve();
         script = script.replace(&format!("1100{node}"), &ports.http.to_string());
         script = script.replace(&format!("1200{node}"), &ports.raft.to_string());
     }
-    let folder = TempDir::new().expect("a temporary folder");
     // `timeout` kills the whole process group.
     let mut timeout = Command::new("timeout");
     timeout
         .args([LIMIT, "bash", "-c", &script])
-        .env("HOME", folder.path())
+        .env("HOME", reserved.folder())
         .env("CONCLAVE", conclave())
-        .current_dir(folder.path())
+        .current_dir(reserved.folder())
         .kill_on_drop(true);
     let output = timeout.output().await.expect("bash and timeout");
     let [out, errors] =

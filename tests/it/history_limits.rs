@@ -1,8 +1,8 @@
 //! Reads of revisions that the history no longer keeps.
 
-use conclave_tests::Cluster;
-use conclave_tests::api::key_history::{history, put};
+use conclave_tests::api::key_history::{history, put, value_at};
 use conclave_tests::http::assert_problem;
+use conclave_tests::{Cluster, Request, wait_for};
 
 #[tokio::test]
 async fn older_than_what_is_kept_is_410_with_what_is() {

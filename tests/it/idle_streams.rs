@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_tests::Cluster;
-use conclave_tests::api::watch::{SOON, changes, open, put, revision};
+use conclave_tests::api::watch::{SOON, changes, open, put};
 use conclave_tests::sse::Subscription;
 
 /// Timeout for a `progress` event, which an idle stream sends every five seconds.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::Cluster;
-use conclave_tests::api::locks::{LATE, SOON, connect, connection};
+use conclave_tests::api::locks::{LATE, SOON, connect, connection, page};
 use conclave_tests::sse::SseItem;
 
 /// The TTL of an open connection's claim.

@@ -1,8 +1,8 @@
 //! Metrics and their series while a node is paused or dead.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use conclave_tests::api::metrics::{SOON, points, scrape, series};
+use conclave_tests::api::metrics::{SOON, assert_shape, points, scrape, series};
 use conclave_tests::{Cluster, wait_for};
 use serde_json::Value;
 

@@ -21,6 +21,17 @@ pub(crate) async fn room(nodes: u32) -> SemaphorePermit<'static> {
     permit.expect("the semaphore is never closed")
 }
 
+/// Waits until no other cluster runs or waits. This does not queue: the other tests would have to
+/// wait until the longest running one has ended.
+async fn whole_machine() -> SemaphorePermit<'static> {
+    loop {
+        if let Ok(permit) = ALIVE.try_acquire_many(NODES_ALIVE) {
+            return permit;
+        }
+        crate::wait::before_retry().await;
+    }
+}
+
 /// How much of the machine a test needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Share {
@@ -138,13 +149,14 @@ impl Builder {
     ///
     /// The directories cannot be created.
     pub async fn prepare(self) -> Cluster {
-        let wanted = match self.share {
-            Share::OwnNodes => u32::try_from(self.nodes)
-                .unwrap_or(NODES_ALIVE)
-                .min(NODES_ALIVE),
-            Share::Whole => NODES_ALIVE,
+        let permit = match self.share {
+            // A single node counts as two, because its clients load the machine too.
+            Share::OwnNodes => {
+                let nodes = u32::try_from(self.nodes).unwrap_or(NODES_ALIVE);
+                room(nodes.clamp(2, NODES_ALIVE)).await
+            }
+            Share::Whole => whole_machine().await,
         };
-        let permit = room(wanted).await;
         let root = TempDir::with_prefix("conclave-test-").expect("a temporary folder");
         let secret = self.is_secured.then(|| {
             let binary = self

@@ -1,9 +1,9 @@
 //! The steps of `cargo xtask test`, which CI also runs.
 //!
-//! Steps overlap. The simulation compiles while the dashboard links on one core. While the fault
-//! tests wait, later steps compile and the simulation runs, at the lowest priority. Browser tests
-//! are CPU-heavy, so they run last. A failed step does not stop the next, so one run reports every
-//! failure. No test is retried.
+//! Steps overlap, so that both cores stay busy. The test programs compile while the dashboard links
+//! on one core. While tests wait for their nodes, the simulation runs and later steps compile, at
+//! the lowest priority. Browser tests are CPU-heavy, so they run last. A failed step does not stop
+//! the next, so one run reports every failure. No test is retried.
 
 use std::{fs, process::Command, time::Instant};
 
@@ -33,7 +33,7 @@ const STEPS: [GateStep; 14] = [
     ("scripts", "lints of scripts", scripts::lint),
     (DASHBOARD, "dashboard: build and size", build_dashboard),
     ("build", "build and lints of server and tests", build),
-    ("test", "cargo test", quick_tests),
+    (QUICK, "cargo test", quick_tests),
     (FAULTS, "slow tests, and tests with faults", faults),
     (
         "packaging",
@@ -47,8 +47,9 @@ const STEPS: [GateStep; 14] = [
     ("browser", "browser tests", browser::test),
 ];
 
-/// The two steps during which later steps compile in the background.
+/// The steps during which work for later steps runs in the background.
 const DASHBOARD: &str = "dashboard";
+const QUICK: &str = "test";
 const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
 const SIMULATED: &str = "simulation";
@@ -68,22 +69,25 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
     let whole = Instant::now();
     needs::install(workspace, is_wanted);
     let mut report = StepReport::default();
-    let mut ahead = None;
+    let (mut ahead, mut builds) = (None, None);
     for (name, title, check) in STEPS.into_iter().filter(|(name, ..)| is_wanted(name)) {
         println!("\n==> {name}: {title}");
         let begin = Instant::now();
         let found = match name {
             DASHBOARD if only.is_empty() => {
-                let simulation =
-                    BackgroundJobs::start(vec![only_compiled(simulated_clusters(workspace))]);
+                // These programs do not depend on the server, which must wait for the dashboard.
+                let mut tests = simulated_clusters(workspace);
+                tests.args(WITH_NODES);
+                let tests = BackgroundJobs::start(vec![only_compiled(tests)]);
                 let built = check(workspace);
-                simulation.wait();
+                tests.wait();
                 built
             }
+            QUICK if only.is_empty() => Ok(suites::run_and(tests(workspace), || {
+                ahead = Some(BackgroundJobs::start(vec![simulation_run(workspace)]));
+            })),
             FAULTS if only.is_empty() => Ok(suites::run_and(fault_tests(workspace), || {
-                let mut jobs = later_builds(workspace);
-                jobs.push(simulation_run(workspace));
-                ahead = Some(BackgroundJobs::start(jobs));
+                builds = Some(BackgroundJobs::start(later_builds(workspace)));
             })),
             SIMULATED => match ahead.take().and_then(BackgroundJobs::wait) {
                 Some(output) => lint_and_count(simulated_clusters(workspace), || {
@@ -93,6 +97,9 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
             },
             _ => check(workspace),
         };
+        if let Some(builds) = builds.take() {
+            builds.wait();
+        }
         let tally = found.unwrap_or_else(|error| {
             println!("    {error:#}");
             Tally::FAIL
@@ -149,11 +156,15 @@ fn lints_ui(workspace: &Workspace) -> Command {
 /// reuses the compiled macros.
 const PAGES: [&str; 6] = ["--package", PACKAGE, "--profile", PROFILE, "--target", WASM];
 
-/// Compiles the server and all test programs in one build, which keeps every core busy.
+/// Cargo arguments that select the test programs that start nodes. `--tests` leaves out `it`.
+const WITH_NODES: [&str; 2] = ["--test", "*"];
+
 fn build(workspace: &Workspace) -> Result<Tally> {
-    let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
-    cargo.args(["--bins", "--tests", "--test", "it"]);
-    compile(cargo)?;
+    for targets in [["--bins", "--tests"], WITH_NODES] {
+        let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
+        cargo.args(targets);
+        compile(cargo)?;
+    }
     Ok(Tally::PASS)
 }
 
@@ -168,7 +179,9 @@ fn faults(workspace: &Workspace) -> Result<Tally> {
 
 fn fault_tests(workspace: &Workspace) -> Command {
     let mut cargo = tests(workspace);
-    cargo.args(["--test", "it"]);
+    // The harness limits the running nodes. About half of these threads only wait: their tests
+    // need the machine alone, and run last.
+    cargo.args(["--test", "it", "--", "--test-threads=20"]);
     cargo
 }
 
