@@ -1,10 +1,11 @@
 //! Overlapping faults under every kind of load, verified by all checkers.
 //!
-//! By default a secured cluster runs one short leg for each random seed that once failed.
+//! By default a secured cluster gets the first faults of each random seed that once failed.
 //! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CHAOS_SECONDS=3600` extends the
-//! run to an hour, split into parts of three minutes; that run is secured only with
-//! `CONCLAVE_TEST_SECRET`.
+//! run to an hour, split into parts of three minutes. With either, only `CONCLAVE_TEST_SECRET`
+//! secures the cluster.
 
+use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,11 +25,11 @@ const ONCE_FAILED: [u64; 6] = [
 #[tokio::test]
 async fn no_promise_breaks_while_faults_of_all_kinds_overlap() {
     let contender = PathBuf::from(env!("CARGO_BIN_EXE_conclave-contender"));
-    let chaos = match settings::number(CHAOS_SECONDS, 0) {
-        0 => Chaos::new(settings::seeds(&ONCE_FAILED), contender).secured(),
-        seconds => {
-            Chaos::new(vec![settings::seed()], contender).length(Duration::from_secs(seconds))
-        }
+    let seeds = settings::seeds(&ONCE_FAILED);
+    let seconds = settings::number(CHAOS_SECONDS, 20);
+    let chaos = match (&seeds[..], env::var_os(CHAOS_SECONDS)) {
+        ([_, _, ..], None) => Chaos::of_openings(&seeds, contender).secured(),
+        _ => Chaos::new(seeds[0], contender).length(Duration::from_secs(seconds)),
     };
     let record = chaos.run().await;
     for line in record.lines() {

@@ -82,6 +82,8 @@ async fn run(name: &str) {
     }
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
     let reserved = Cluster::builder().prepare().await;
+    let home = reserved.folder().join("home");
+    fs::create_dir(&home).expect("a folder");
     for node in 0..NODES {
         let ports = Ports::reserve();
         script = script.replace(&format!("1100{node}"), &ports.http.to_string());
@@ -91,9 +93,9 @@ async fn run(name: &str) {
     let mut timeout = Command::new("timeout");
     timeout
         .args([LIMIT, "bash", "-c", &script])
-        .env("HOME", reserved.folder())
+        .env("HOME", &home)
         .env("CONCLAVE", conclave())
-        .current_dir(reserved.folder())
+        .current_dir(&home)
         .kill_on_drop(true);
     let output = timeout.output().await.expect("bash and timeout");
     let [out, errors] =

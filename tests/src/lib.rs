@@ -41,7 +41,7 @@
 //! - `CONCLAVE_TEST_SNAPSHOT_KILLS`: how often a snapshot's sender or receiver is killed; 2 by
 //!   default, or 20 with `CONCLAVE_TEST_FULL`, which also enlarges the snapshot.
 //! - `CONCLAVE_TEST_CHAOS_SECONDS`: length of the campaign with several faults at once; by
-//!   default one short leg for each fixed random seed.
+//!   default it has the first faults of each fixed random seed.
 //! - `CONCLAVE_RELEASED_RECORD`: makes `--test released` record the responses of `CONCLAVE_BIN` in
 //!   this directory instead of comparing them. `CONCLAVE_RELEASED_COMMIT` is that server's commit.
 

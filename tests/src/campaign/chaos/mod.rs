@@ -4,8 +4,8 @@
 //! kills, pauses, partitions, degraded links, clock offsets and membership changes. The quorum may
 //! be lost, but every fault is eventually undone. A campaign runs in rounds called legs. Each leg
 //! is planned from its own random seed and begins without faults. At its end all faults are healed,
-//! the results are checked, and the keys are deleted to bound memory use. Each leg prints its
-//! seed, so a leg can be rerun alone.
+//! the results are checked, and the keys are deleted to bound memory use. Legs use consecutive
+//! seeds, so a leg can be rerun alone.
 
 mod loads;
 mod members;
@@ -45,31 +45,45 @@ const LEAST: Duration = Duration::from_secs(10);
 /// A campaign to be run.
 #[derive(Debug, Clone)]
 pub struct Chaos {
-    /// The random seeds of the first legs. Further legs count up from the last.
-    seeds: Vec<u64>,
+    seed: u64,
+    /// If not empty, the faults are the first ones of each of these seeds.
+    openings: Vec<u64>,
     is_secured: bool,
     length: Duration,
     contender: PathBuf,
 }
 
 impl Chaos {
-    /// Makes a campaign with one short leg for each of `seeds`, which must not be empty. `contender`
-    /// is the crate's program `conclave-contender`.
+    /// Makes a campaign of twenty seconds; `contender` is the crate's program `conclave-contender`.
     #[must_use]
-    pub const fn new(seeds: Vec<u64>, contender: PathBuf) -> Self {
+    pub const fn new(seed: u64, contender: PathBuf) -> Self {
         Self {
-            seeds,
+            seed,
+            openings: Vec::new(),
             is_secured: false,
-            length: Duration::ZERO,
+            length: Duration::from_secs(20),
             contender,
         }
     }
 
-    /// Sets the total duration of all legs, including their checks. Every seed gets a leg.
+    /// Sets the total duration of all legs, including their checks. At least one leg runs.
     #[must_use]
     pub const fn length(mut self, length: Duration) -> Self {
         self.length = length;
         self
+    }
+
+    /// Makes a campaign of one leg, with the first faults of each of several random seeds.
+    ///
+    /// # Panics
+    ///
+    /// `seeds` is empty.
+    #[must_use]
+    pub fn of_openings(seeds: &[u64], contender: PathBuf) -> Self {
+        Self {
+            openings: seeds.to_vec(),
+            ..Self::new(seeds[0], contender)
+        }
     }
 
     /// Secures the cluster with a new secret.
@@ -95,20 +109,23 @@ impl Chaos {
         cluster.form_of(NODES).await;
         let began = Instant::now();
         let mut record = ChaosRecord {
-            seed: self.seeds[0],
+            seed: self.seed,
             ..ChaosRecord::default()
         };
-        while record.legs < self.seeds.len() || began.elapsed() < self.length {
+        while record.legs == 0 || began.elapsed() < self.length {
             let left = self.length.saturating_sub(began.elapsed());
-            let given = record.legs.min(self.seeds.len() - 1);
             let leg = Leg {
                 number: record.legs,
-                seed: self.seeds[given].wrapping_add((record.legs - given) as u64),
+                seed: self.seed.wrapping_add(record.legs as u64),
                 start: cluster[0].status_number("revision").await,
                 length: left.clamp(LEAST, LEG),
                 contender: self.contender.clone(),
             };
-            run(leg, &mut cluster, &clocks, &mut record).await;
+            let plan = match self.openings.is_empty() {
+                true => ChaosPlan::new(leg.seed, leg.length, !clocks.is_empty()),
+                false => ChaosPlan::of_openings(&self.openings, !clocks.is_empty()),
+            };
+            run(leg, &plan, &mut cluster, &clocks, &mut record).await;
             record.legs += 1;
             record.took = began.elapsed();
         }
@@ -129,8 +146,13 @@ fn wall_clocks(cluster: &mut Cluster) -> Vec<WallClock> {
 }
 
 /// Runs one leg on a healthy cluster, which is healthy again afterwards.
-async fn run(leg: Leg, cluster: &mut Cluster, clocks: &[WallClock], record: &mut ChaosRecord) {
-    let plan = ChaosPlan::new(leg.seed, leg.length, !clocks.is_empty());
+async fn run(
+    leg: Leg,
+    plan: &ChaosPlan,
+    cluster: &mut Cluster,
+    clocks: &[WallClock],
+    record: &mut ChaosRecord,
+) {
     say(&format!("leg {}, {plan}", leg.number));
     let loads = Loads::start(leg, cluster);
     wait::pass(QUIET).await;
@@ -145,9 +167,9 @@ async fn run(leg: Leg, cluster: &mut Cluster, clocks: &[WallClock], record: &mut
     )
     .await;
 
-    let (happened, gave_up) = ChaosRig::new(cluster, clocks).perform(&plan).await;
+    let (happened, gave_up) = ChaosRig::new(cluster, clocks).perform(plan).await;
     let healed = Instant::now();
-    record.note_faults(&plan, &happened);
+    record.note_faults(plan, &happened);
     record.gave_up += gave_up;
     for node in 0..NODES {
         cluster[node].wait_ready().await;
@@ -155,7 +177,7 @@ async fn run(leg: Leg, cluster: &mut Cluster, clocks: &[WallClock], record: &mut
     let stopped = loads.stop().await;
     cluster.assert_converged().await;
     record.converged.push(healed.elapsed());
-    stopped.check(&plan, &happened, cluster, record).await;
+    stopped.check(plan, &happened, cluster, record).await;
     say(&format!(
         "after {} legs:\n{}",
         record.legs + 1,

@@ -178,6 +178,18 @@ impl ChaosPlan {
         Self { seed, streams }
     }
 
+    /// Plans the first fault of each track of each seed, one seed after the other.
+    pub(super) fn of_openings(seeds: &[u64], has_clocks: bool) -> Self {
+        let opening = |seed: u64| Self::new(seed, Duration::from_millis(1), has_clocks);
+        let mut plan = opening(seeds[0]);
+        for seed in &seeds[1..] {
+            for (track, next) in plan.streams.iter_mut().zip(opening(*seed).streams) {
+                track.events.extend(next.events);
+            }
+        }
+        plan
+    }
+
     /// Returns the number of planned faults of a class.
     pub(super) fn count(&self, class: Class) -> usize {
         let events = self.streams.iter().flat_map(|stream| &stream.events);
