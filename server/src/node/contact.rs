@@ -149,7 +149,8 @@ impl Contact {
         inner.covered = inner.covered.max(round_began);
     }
 
-    /// Returns the upper bound on the age of a state that has applied `applied_index`.
+    /// Returns the upper bound on the age of the node's state, which has applied `applied_index`.
+    /// Call it while that state is locked: the bound never moves back for a lower index.
     #[must_use]
     pub fn age(&self, applied_index: u64) -> Option<Duration> {
         let mut inner = self.0.lock();

@@ -297,15 +297,19 @@ impl Node {
         let leads = self.0.consensus.last_known_role() == Role::Leader;
         let round = leads.then(|| self.0.consensus.quorum()).flatten();
         let published = self.0.consensus.published();
-        let (value, position) = published.read(|view| (read(view), view.position()));
-        let led = round
-            .filter(|(term, _)| *term == position.applied_term)
-            .map(|(_, age)| age + clock::since(asked));
-        DatedRead {
-            value,
-            position,
-            age: led.or_else(|| self.0.contact.age(position.applied_index)),
-        }
+        // The state stays locked until its age is known. Otherwise a reader of a newer state could
+        // advance the bound in between, and this older state would get the newer state's age.
+        published.read(|view| {
+            let (value, position) = (read(view), view.position());
+            let led = round
+                .filter(|(term, _)| *term == position.applied_term)
+                .map(|(_, age)| age + clock::since(asked));
+            DatedRead {
+                value,
+                position,
+                age: led.or_else(|| self.0.contact.age(position.applied_index)),
+            }
+        })
     }
 
     /// Records the latest quorum round, to bound staleness after losing leadership. Call
