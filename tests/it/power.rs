@@ -201,6 +201,10 @@ async fn a_power_cut_finds_a_server_that_does_not_sync() {
 
 #[tokio::test]
 async fn power_cuts_find_acknowledgements_before_the_sync() {
+    // A cut must come within 20 ms of an acknowledgement, which takes minutes on a busy machine.
+    if rounds(0, 1) == 0 {
+        return skipped("power cuts with late syncs run only with CONCLAVE_TEST_FULL=1");
+    }
     if let Some(what) = loop_disk::missing() {
         return skipped(&format!("power cuts with late syncs need {what}"));
     }

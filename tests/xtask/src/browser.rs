@@ -20,8 +20,8 @@ use crate::{
 const FILES_AT_ONCE: &str = "--test-concurrency=2";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
-/// Runs all browser tests against the dev server's embedded dashboard, then a smoke test against
-/// the committed dashboard build.
+/// Runs all browser tests against the dev server's embedded dashboard. If that is not the committed
+/// build, a smoke test of the committed build follows.
 ///
 /// # Errors
 ///
@@ -29,8 +29,10 @@ const TIMEOUT: &str = "--test-timeout=600000";
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     needs::with(&["node", "npm", needs::CHROMIUM], || {
         let mut tally = run_tests(workspace, &[], Pages::OfTheServer)?;
-        println!("    smoke test of the committed dashboard build:");
-        tally.add(run_tests(workspace, &[SMOKE.to_owned()], Pages::Kept)?);
+        if !dashboard::is_kept_current(workspace) {
+            println!("    smoke test of the committed dashboard build:");
+            tally.add(run_tests(workspace, &[SMOKE.to_owned()], Pages::Kept)?);
+        }
         Ok(tally)
     })
 }

@@ -64,11 +64,11 @@ pub(crate) fn cargo(workspace: &Workspace, target: &str) -> Result<Command> {
     let tools = tools::ensure_python(workspace, ZIGBUILD)?;
     let mut cargo = workspace.command(tools.join("cargo-zigbuild"));
     // cargo-zigbuild finds zig through the `python3` on PATH.
-    cargo.arg("zigbuild").env("PATH", path_with(&[tools])?);
+    cargo.arg("rustc").env("PATH", path_with(&[tools])?);
     Ok(cargo)
 }
 
-/// Builds the release server with a `cargo build` or [`cargo`] command, and returns its path.
+/// Builds the release server with a `cargo rustc` or [`cargo`] command, and returns its path.
 ///
 /// # Errors
 ///
@@ -82,6 +82,11 @@ pub(crate) fn build(workspace: &Workspace, mut cargo: Command, target: &str) -> 
         "--target",
         target,
     ]);
+    cargo.args(["--package", "conclave-server"]);
+    if target.ends_with("darwin") {
+        // A description of the one framework that the program links replaces Apple's SDK.
+        cargo.args(["--", "-Lframework=tests/xtask/macos"]);
+    }
     run(cargo)?;
     Ok(workspace.target().join(target).join("release/conclave"))
 }

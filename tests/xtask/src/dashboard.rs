@@ -2,7 +2,7 @@
 //! committed in `server/dashboard`, so that plain `cargo build` includes the dashboard.
 //!
 //! The stamp in `ui/dist` is a digest of the sources, used to skip rebuilds. The stamp in
-//! `server/dashboard` is a digest of the API.
+//! `server/dashboard` has a digest of the API, and one of the dashboard's own sources.
 
 use std::{
     collections::BTreeMap,
@@ -33,9 +33,17 @@ const KEPT: &str = "server/dashboard";
 /// Environment variable that overrides the dashboard folder embedded by the
 /// server build and used by browser tests.
 pub(crate) const EMBEDDED: &str = "CONCLAVE_UI_DIST";
-/// The file that holds the digest of the API for which the committed dashboard was built.
+/// The file that holds the digests of `API` and `OWN_SOURCES` for the committed dashboard.
 const STAMP: &str = "STAMP";
 const API: &str = "shared/src";
+const OWN_SOURCES: [&str; 6] = [
+    "ui",
+    "assets",
+    "Trunk.toml",
+    "tests/xtask/compress.mjs",
+    "tests/xtask/src/dashboard.rs",
+    "tests/xtask/src/program.rs",
+];
 /// Also committed uncompressed, because the server's build reads this file as text.
 const PAGE: &str = "index.html";
 /// The inputs of the dashboard build.
@@ -89,8 +97,9 @@ pub(crate) fn kept(workspace: &Workspace) -> PathBuf {
 ///
 /// # Errors
 ///
-/// When a file cannot be read or written.
+/// When the build exceeds its size budget, or a file cannot be read or written.
 pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
+    check_size(workspace)?;
     let (dist, folder) = (workspace.root().join(BUILT), kept(workspace));
     let files = files_below(&dist, Path::new(""))?;
     if folder.exists() {
@@ -104,7 +113,7 @@ pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
         fs::create_dir_all(copy.parent().context("a file is in a folder")?).context(KEPT)?;
         fs::copy(path, &copy).with_context(|| name.clone())?;
     }
-    fs::write(folder.join(STAMP), api(workspace)?).context(STAMP)?;
+    fs::write(folder.join(STAMP), kept_stamp(workspace)?).context(STAMP)?;
     println!("==> copied the build to {KEPT}");
     Ok(())
 }
@@ -116,16 +125,31 @@ pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
 /// When the committed build is outdated or missing.
 pub(crate) fn check_kept(workspace: &Workspace) -> Result<()> {
     let stamp = kept(workspace).join(STAMP);
-    if fs::read_to_string(stamp).is_ok_and(|stamp| stamp == api(workspace).unwrap_or_default()) {
+    let api = digest(workspace, &[API])?;
+    if fs::read_to_string(stamp).is_ok_and(|stamp| stamp.starts_with(&api)) {
         return Ok(());
     }
     bail!("{KEPT} is out of date with the API in {API}: run `cargo xtask dashboard`");
 }
 
-/// Hashes the API's source files with FNV-1a, which is stable across Rust versions.
-fn api(workspace: &Workspace) -> Result<String> {
+/// Returns whether the committed build was made from the present sources.
+pub(crate) fn is_kept_current(workspace: &Workspace) -> bool {
+    let found = fs::read_to_string(kept(workspace).join(STAMP));
+    found.is_ok_and(|found| kept_stamp(workspace).is_ok_and(|stamp| stamp == found))
+}
+
+fn kept_stamp(workspace: &Workspace) -> Result<String> {
+    Ok(digest(workspace, &[API])? + &digest(workspace, &OWN_SOURCES)?)
+}
+
+/// Hashes source files with FNV-1a, which is stable across Rust versions.
+fn digest(workspace: &Workspace, sources: &[&str]) -> Result<String> {
+    let mut files = BTreeMap::new();
+    for source in sources {
+        files.extend(files_below(workspace.root(), Path::new(source))?);
+    }
     let mut digest = 0xcbf2_9ce4_8422_2325_u64;
-    for (name, path) in files_below(workspace.root(), Path::new(API))? {
+    for (name, path) in files {
         let content = fs::read(&path).with_context(|| name.clone())?;
         for byte in name.bytes().chain(content) {
             digest = (digest ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);

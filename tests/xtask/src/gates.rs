@@ -123,6 +123,10 @@ fn deny(workspace: &Workspace) -> Result<Tally> {
 }
 
 fn build_dashboard(workspace: &Workspace) -> Result<Tally> {
+    if dashboard::is_kept_current(workspace) {
+        println!("    the committed build is of the present sources, and is tested");
+        return Ok(Tally::PASS);
+    }
     dashboard::build(workspace)?;
     dashboard::check_size(workspace)?;
     dashboard::check_kept(workspace)?;
@@ -141,6 +145,7 @@ fn only_compiled(mut tests: Command) -> Command {
 }
 
 fn clippy_ui(workspace: &Workspace) -> Result<Tally> {
+    tools::rust_target(workspace, WASM)?;
     pass(lints_ui(workspace))
 }
 

@@ -18,7 +18,10 @@ pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Comman
     cargo.env("RUSTC_WORKSPACE_WRAPPER", driver);
     // Normally set by `cargo clippy`; without this variable the driver does not lint.
     cargo.env("CLIPPY_ARGS", "");
-    cargo.env(dashboard::EMBEDDED, workspace.root().join(dashboard::BUILT));
+    match dashboard::is_kept_current(workspace) {
+        true => cargo.env_remove(dashboard::EMBEDDED),
+        false => cargo.env(dashboard::EMBEDDED, workspace.root().join(dashboard::BUILT)),
+    };
     cargo
 }
 

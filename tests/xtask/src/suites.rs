@@ -8,8 +8,9 @@ use std::{
 use crate::{process::run_reading, report::Tally};
 
 /// Tests that skip themselves unless `CONCLAVE_TEST_FULL=1` is set. They are not counted.
-const LONG_ONLY: [&str; 2] = [
+const LONG_ONLY: [&str; 3] = [
     "etcd::etcd_is_judged_as_its_documents_say",
+    "power::power_cuts_find_acknowledgements_before_the_sync",
     "watch_gaps::a_watcher_that_does_not_read_for_half_a_minute_is_closed",
 ];
 

@@ -67,7 +67,7 @@ pub(super) fn program(workspace: &Workspace) -> Result<PathBuf> {
 pub(crate) fn static_program(workspace: &Workspace, target: &str) -> Result<PathBuf> {
     let is_native = target.starts_with(ARCH) && (target.ends_with("gnu") || has_musl(workspace));
     let mut cargo = match is_native {
-        true => workspace.cargo(&["build"]),
+        true => workspace.cargo(&["rustc"]),
         false => cross::cargo(workspace, target)?,
     };
     cargo.env("RUSTFLAGS", STATIC);
