@@ -51,6 +51,8 @@ const ribbonRow = (page, id) => page.locator(`[data-testid="ribbon-row"][data-no
 const chord = (page, id) => page.locator(`[data-testid="chord"][data-node="${id}"]`);
 const beats = async (page, id) => Number(await chord(page, id).getAttribute('data-beats'));
 const hasRole = (page, id, role) => page.waitForSelector(`[data-testid="seat"][data-node="${id}"][data-role="${role}"]`);
+const hasAttribute = (page, id, name, value) =>
+  page.waitForSelector(`[data-testid="${id}"][${name}="${value}"]`, { state: 'attached' });
 const write = (n, via) => cluster.api('PUT', `/api/keys/jobs/${n}`, 'again', via);
 
 test('OV-1 the first sentence says what the cluster can lose', async () => {
@@ -416,7 +418,8 @@ test('OV-6 an election is told with its term and its time, and its end moves the
     await says(page, 'reign', new RegExp(`^${next} leader for [<\\d]`));
     await eventually('a later term', async () => Number(await text(page, 'term')) > term);
     await hasRole(page, leader, 'unreachable');
-    assert.equal(await page.getByTestId('seal').getAttribute('data-shown'), 'true');
+    // A new leader can be shown as unconfirmed for one poll, after it was already shown as leader.
+    await hasAttribute(page, 'seal', 'data-shown', 'true');
     for (let n = 0; n < 40; n += 1) await write(n, next);
     await page.locator('.ov-rule').first().waitFor();
     await page.screenshot({ path: join(artefacts, 'overview-new-term.png') });
@@ -434,7 +437,7 @@ test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => 
   cluster.cut(shown);
   try {
     await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} is the leader, the cluster works\\.$`));
-    assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'warn');
+    await hasAttribute(page, 'headline', 'data-tone', 'warn');
     await says(page, 'reign', /^No majority, \d+\.\d s$/);
     assert.equal(await page.getByTestId('chord').count(), 0, 'no chord without a leader');
     await hasRole(page, leader, 'unreachable');
