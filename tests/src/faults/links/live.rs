@@ -12,6 +12,10 @@ use tokio::net::TcpStream;
 
 use super::lock;
 use crate::faults::native::{DEAFEN, has_compiler};
+use crate::report::skipped;
+
+/// Exit code of the packet-dropping program when the kernel refuses its filter.
+const NOT_PERMITTED: i32 = 2;
 
 /// A connection between two nodes.
 #[derive(Debug)]
@@ -96,6 +100,10 @@ impl LiveConnections {
             let started: Vec<_> = connections.iter().map(|it| it.deafen(path)).collect();
             for mut child in started.into_iter().flatten() {
                 let status = child.wait().expect("a child");
+                if status.code() == Some(NOT_PERMITTED) {
+                    skipped("forgotten connections still acknowledge packets without root");
+                    continue;
+                }
                 assert!(
                     status.success(),
                     "cannot attach the socket filter: {status}"

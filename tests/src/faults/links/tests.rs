@@ -299,7 +299,7 @@ async fn forgotten_connections_stay_silent_and_new_ones_pass() {
     pair.links.forget(1, 0);
     first.write_all(b"b").await.unwrap();
     expect_nothing(&mut first).await;
-    if has_compiler() {
+    if has_compiler() && rustix::process::geteuid().is_root() {
         assert_eq!(unacknowledged(&first), 1);
     }
     let mut second = pair.dial().await;

@@ -1,5 +1,6 @@
 /* Lets the sockets that are its standard input and output take nothing more from the network: no byte, no
  * acknowledgement, no reset. To the other side it is as if its packets were dropped on their way. */
+#include <errno.h>
 #include <linux/filter.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -10,6 +11,9 @@ int main(void)
     struct sock_fprog program = { .len = 1, .filter = &drop };
     for (int socket = 0; socket < 2; socket++) {
         if (setsockopt(socket, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program) != 0) {
+            /* Some kernels allow a filter on a TCP socket only to root. */
+            if (errno == EPERM)
+                return 2;
             perror("SO_ATTACH_FILTER");
             return 1;
         }
