@@ -249,6 +249,7 @@ fn docs(workspace: &Workspace) -> Command {
 }
 
 fn doc_ui(workspace: &Workspace) -> Result<Tally> {
+    tools::rust_target(workspace, WASM)?;
     pass(docs_ui(workspace))
 }
 
