@@ -61,6 +61,7 @@ impl PackageContent {
         // Unlike the system's `strip`, the toolchain's objcopy reads every architecture.
         let mut strip = workspace.command(libraries.with_file_name("bin").join("rust-objcopy"));
         strip
+            .env("LD_LIBRARY_PATH", libraries.join("../../.."))
             .arg("--strip-all")
             .arg(&self.program)
             .arg(folder.join("conclave"));
