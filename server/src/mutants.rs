@@ -63,6 +63,13 @@ pub enum Mutant {
     NoPrefixCheck = 22,
     /// M23: streams and held locks continue after their token was revoked.
     StreamOutlivesToken = 23,
+    /// M24: a vote that arrives after an election timeout does not count. The simulation detects
+    /// M24 to M26.
+    LateVotesIgnored = 24,
+    /// M25: a new election begins while votes are being synced.
+    NoWaitForVotes = 25,
+    /// M26: a leader waits forever for the target of its transfer.
+    TransferWithoutEnd = 26,
 }
 
 /// Returns whether this process has the defect.

@@ -77,6 +77,29 @@ pub async fn timeout<T>(
         .map_err(|_elapsed| Elapsed)
 }
 
+/// As [`timeout`], for a limit that may grow during the wait. The error has the final limit.
+///
+/// # Errors
+///
+/// The time limit expired. The future is dropped.
+pub async fn timeout_growing<T>(
+    limit: impl Fn() -> Duration + Send,
+    future: impl Future<Output = T> + Send,
+) -> Result<T, Duration> {
+    let mut future = std::pin::pin!(future);
+    let mut waited = Duration::ZERO;
+    loop {
+        let more = limit().saturating_sub(waited);
+        if more.is_zero() {
+            return Err(waited);
+        }
+        if let Ok(result) = timeout(more, future.as_mut()).await {
+            return Ok(result);
+        }
+        waited += more;
+    }
+}
+
 /// Runs a blocking function on the blocking thread pool; the simulation runs it inline.
 ///
 /// # Errors

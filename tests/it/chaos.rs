@@ -2,8 +2,8 @@
 //!
 //! By default a secured cluster gets the first faults of each random seed that once failed.
 //! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CHAOS_SECONDS=3600` extends the
-//! run to an hour, split into parts of three minutes. With either, only `CONCLAVE_TEST_SECRET`
-//! secures the cluster.
+//! run to an hour, split into parts of three minutes. With either, disks are slow at times, and
+//! only `CONCLAVE_TEST_SECRET` secures the cluster.
 
 use std::env;
 use std::path::PathBuf;
@@ -29,7 +29,9 @@ async fn no_promise_breaks_while_faults_of_all_kinds_overlap() {
     let seconds = settings::number(CHAOS_SECONDS, 20);
     let chaos = match (&seeds[..], env::var_os(CHAOS_SECONDS)) {
         ([_, _, ..], None) => Chaos::of_openings(&seeds, contender).secured(),
-        _ => Chaos::new(seeds[0], contender).length(Duration::from_secs(seconds)),
+        _ => Chaos::new(seeds[0], contender)
+            .slow_disks()
+            .length(Duration::from_secs(seconds)),
     };
     let record = chaos.run().await;
     for line in record.lines() {

@@ -140,3 +140,26 @@ async fn two_environments_on_one_network_stay_two_clusters() {
     let odd = cluster.wait_formed(&[1, 3], HEALED_WITHIN).await;
     assert_ne!(even, odd);
 }
+
+#[tokio::test]
+async fn a_node_that_cannot_bind_the_mdns_port_says_so() {
+    if let Some(what) = far_host::missing() {
+        return skipped(&format!("a host of its own needs {what}"));
+    }
+    let bridge = Bridge::create(1);
+    let mut cluster = Cluster::builder().nodes(1).prepare().await;
+    let node = &mut cluster[0];
+    node.live_on(&bridge.hosts()[0]);
+    discover(node, &environment());
+    node.add_args(["-expect", "1"]);
+    node.start().await;
+    node.stop().await;
+    let _occupied = bridge.hosts()[0].bind_udp("[::]:5353");
+    node.start().await;
+    node.wait_logs(&["new nodes cannot find this member", "5353"])
+        .await;
+    wipe(node);
+    assert_eq!(node.wait_exit(HEALED_WITHIN).await.code(), Some(1));
+    node.wait_logs(&["conclave: -discover mdns: cannot use UDP port 5353"])
+        .await;
+}

@@ -1,23 +1,46 @@
 //! How long writes pause when the leader is killed.
 //!
-//! CI kills 8 leaders; `CONCLAVE_TEST_FULL=1` kills 200.
+//! CI kills 8 leaders; `CONCLAVE_TEST_FULL=1` kills 200. With `CONCLAVE_EARLIER_BIN`, the pause is
+//! compared with that of the earlier server.
 
+use std::path::Path;
 use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::report::measured;
-use conclave_tests::settings::rounds;
+use conclave_tests::settings::{self, rounds};
 use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Writers};
 
 /// Limit for the 99th percentile of the write pause.
 const PAUSE: Duration = Duration::from_secs(3);
+/// Limit for the median pause, relative to that of the earlier server.
+const RELATIVE_PAUSE: f64 = 1.1;
 /// Acknowledged writes of each client before and after a kill.
 const AROUND: u64 = 20;
 
 #[tokio::test]
 async fn writes_pause_only_briefly_when_the_leader_is_killed() {
-    let mut cluster = Cluster::builder().alone().start().await;
+    let pauses = measure_pauses(None).await;
+    measured(&format!(
+        "writes paused after {} kills of the leader: {pauses}",
+        pauses.count()
+    ));
+    assert!(pauses.percentile(99) <= PAUSE, "{pauses:?}");
+    if let Some(earlier) = settings::earlier_binary() {
+        let before = measure_pauses(Some(&earlier)).await;
+        let ratio = pauses
+            .percentile(50)
+            .div_duration_f64(before.percentile(50));
+        measured(&format!(
+            "the median pause is {ratio:.2} times that of the earlier server: {before}"
+        ));
+        assert!(ratio <= RELATIVE_PAUSE, "{pauses:?}, {before:?}");
+    }
+}
+
+async fn measure_pauses(binary: Option<&Path>) -> Spread {
+    let mut cluster = Cluster::builder().binary(binary).alone().start().await;
     let mut pauses = Vec::new();
     let mut kept = None;
     for _ in 0..rounds(8, 200) {
@@ -45,15 +68,10 @@ async fn writes_pause_only_briefly_when_the_leader_is_killed() {
         cluster[leader].start().await;
         cluster.assert_converged().await;
     }
-    let pauses = Spread::of(pauses);
-    measured(&format!(
-        "writes paused after {} kills of the leader: {pauses}",
-        pauses.count()
-    ));
     kept.expect("a round")
         .assert_kept(&cluster[0], "consistent")
         .await;
-    assert!(pauses.percentile(99) <= PAUSE, "{pauses:?}");
+    Spread::of(pauses)
 }
 
 async fn acknowledged(clients: &[Writers]) {

@@ -125,3 +125,26 @@ fn doctor_finds_ports_that_are_shared_mixed_up_or_closed() {
     );
     assert!(!report.contains("MTU"), "{report}");
 }
+
+#[tokio::test]
+async fn a_low_limit_of_open_files_gets_a_warning() {
+    let mut cluster = Cluster::builder().nodes(1).prepare().await;
+    let script = cluster.folder().join("limited");
+    let server = conclave();
+    let text = format!(
+        "#!/bin/sh\nulimit -n 1024\nexec '{}' \"$@\"\n",
+        server.display()
+    );
+    // Another thread's child could inherit a descriptor that writes the script, and block its start.
+    let write = format!(
+        "cat > '{0}' <<'END'\n{text}END\nchmod +x '{0}'",
+        script.display()
+    );
+    let written = Command::new("sh").args(["-c", &write]).status();
+    assert!(written.unwrap().success());
+    cluster[0].set_binary(Some(&script));
+    cluster[0].start().await;
+    cluster[0]
+        .wait_logs(&["WARN", "the limit of open files is only 1024"])
+        .await;
+}

@@ -1,5 +1,6 @@
 //! Rolling upgrade under load from an earlier commit's server. No acknowledged write is lost,
-//! consistent reads stay correct, and a downgrade works or is refused with a reason.
+//! consistent reads stay correct, and a downgrade works or is refused with a reason. Leadership is
+//! transferred in each direction while versions are mixed.
 //!
 //! `CONCLAVE_EARLIER_BIN` names the earlier server; `cargo xtask rolling COMMIT` builds one and runs
 //! this test. Without it, the server under test is restarted once to itself, which tests the
@@ -88,6 +89,20 @@ async fn settle(cluster: &Cluster, writers: &Writers) {
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
 }
 
+/// Makes `target` the leader. On a busy machine, another voter may win the election first.
+async fn transfer(cluster: &Cluster, target: usize) {
+    let name = cluster[target].name();
+    let body = format!(r#"{{"to": "{name}"}}"#);
+    wait_for("the transfer", RECOVERED_WITHIN, async || {
+        let answer = cluster[target].post("/api/cluster/transfer", &body).await;
+        match answer.status == 200 && cluster.leader().await == target {
+            true => Ok(()),
+            false => Err(format!("{answer:?}")),
+        }
+    })
+    .await;
+}
+
 /// Returns a log line with a refusal reason, searching each node's log from its offset in `before`.
 fn refusal(cluster: &Cluster, before: &[usize]) -> Option<String> {
     let nodes = cluster.nodes().iter().zip(before);
@@ -143,6 +158,14 @@ async fn roll(
         left.retain(|other| *other != node);
         restart(cluster, node, None).await;
         settle(cluster, &writers).await;
+        if let [other, _] = left[..] {
+            // To the earlier version, to this one, and back; then as before.
+            let leader = cluster.leader().await;
+            for target in [other, node, other, leader] {
+                transfer(cluster, target).await;
+                settle(cluster, &writers).await;
+            }
+        }
     }
     let node = random.below(NODES);
     let back = downgrade(cluster, node, earlier).await;
@@ -235,11 +258,29 @@ fn has_security(server: &Path) -> bool {
     String::from_utf8_lossy(&help.expect("the earlier server starts").stdout).contains("--secure")
 }
 
+/// Each version forms a cluster with the other, and then joins one as a new node.
+async fn versions_discover_each_other(earlier: &Path) {
+    let mut cluster = Cluster::builder().nodes(4).prepare().await;
+    let environment = format!("rolling-{}", cluster[0].ports().http);
+    for (index, node) in cluster.nodes_mut().iter_mut().enumerate() {
+        node.set_binary((index % 2 == 0).then_some(earlier));
+        node.add_args(["-discover", "mdns", "-env", &environment, "-expect", "2"]);
+    }
+    cluster[0].spawn();
+    for last in 1..4 {
+        cluster[last].spawn();
+        let nodes: Vec<_> = (0..=last).collect();
+        cluster.wait_formed(&nodes, READY_WITHIN).await;
+    }
+    measured("both versions find each other by multicast DNS");
+}
+
 #[tokio::test]
 async fn a_rolling_restart_loses_nothing() {
     let earlier = settings::earlier_binary();
     let earlier = earlier.as_deref();
-    if earlier.is_some() {
+    if let Some(server) = earlier {
+        versions_discover_each_other(server).await;
         for order in [
             RestartOrder::LeaderFirst,
             RestartOrder::LeaderLast,

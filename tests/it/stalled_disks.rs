@@ -19,9 +19,7 @@ const WATCHED: Duration = Duration::from_secs(5);
 /// Starts three nodes on disks that can be stalled.
 async fn start() -> (Cluster, Vec<StalledDisk>) {
     let mut cluster = Cluster::builder().prepare().await;
-    let folder = cluster.folder().to_owned();
-    let nodes = cluster.nodes_mut().iter_mut();
-    let disks = nodes.map(|node| StalledDisk::of(node, &folder)).collect();
+    let disks = StalledDisk::of_all(&mut cluster);
     cluster.form().await;
     (cluster, disks)
 }

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 
 use crate::disk::SimDisk;
 use crate::ledger::Ledger;
+use crate::liveness::{FAILED_TRANSFER, ONE_LINK, SLOW_DISKS};
 use crate::network::{Endpoint, Network, Rtts, SimLinks, SimNode, WeakNet};
 
 /// A deliberate defect that the checks must detect.
@@ -41,7 +42,7 @@ pub(crate) enum Sabotage {
 
 impl Sabotage {
     /// All deliberate defects.
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::LeaderRestore,
         Self::NoSilence,
         Self::AppliedAhead,
@@ -52,6 +53,9 @@ impl Sabotage {
         Self::Mutant(Mutant::ReleaseByAnybody),
         Self::Mutant(Mutant::ResumeOffByOne),
         Self::Mutant(Mutant::SilentLag),
+        Self::Mutant(Mutant::LateVotesIgnored),
+        Self::Mutant(Mutant::NoWaitForVotes),
+        Self::Mutant(Mutant::TransferWithoutEnd),
     ];
 
     /// Returns the mutant to enable in the server code.
@@ -67,14 +71,13 @@ impl Sabotage {
         match self.mutant() {
             Some(Mutant::TokenPerLock | Mutant::ReleaseByAnybody) => "locks",
             Some(Mutant::ResumeOffByOne | Mutant::SilentLag) => "watcher",
+            Some(Mutant::LateVotesIgnored | Mutant::NoWaitForVotes) => SLOW_DISKS,
+            Some(Mutant::TransferWithoutEnd) => FAILED_TRANSFER,
             None if matches!(self, Self::NeverSilent) => ONE_LINK,
             _ => "",
         }
     }
 }
-
-/// The violation reported when a connected majority is blocked by a leader with one link left.
-pub(crate) const ONE_LINK: &str = "a leader with one link left stops all writes";
 
 /// The parts of a node that survive a restart.
 struct SimMachine {
@@ -111,7 +114,7 @@ pub(crate) struct SimPlan {
     pub(crate) sabotage: Sabotage,
 }
 
-fn member(id: NodeId) -> Member {
+pub(crate) fn member(id: NodeId) -> Member {
     Member {
         name: format!("node{id}"),
         http: format!("host{id}:1"),
@@ -209,7 +212,8 @@ impl SimCluster {
         if self.plan.sabotage != Sabotage::NoSilence && bound.unwrap_or(true) {
             runtime::sleep(options.lease()).await;
         }
-        let mut consensus = Consensus::new(raft.clone(), id, &options, published);
+        let mut consensus =
+            Consensus::new(raft.clone(), id, &options, published).monitoring(log.monitor);
         if self.plan.sabotage != Sabotage::OwnLease {
             consensus = consensus.among(reported.others.clone());
         }
@@ -218,7 +222,7 @@ impl SimCluster {
         let peers = Arc::new(endpoint.clone());
         let node = Node::new(
             node_options(id, options),
-            consensus,
+            consensus.clone(),
             peers,
             Contact::default(),
         );
@@ -226,7 +230,7 @@ impl SimCluster {
         let mut machines = self.machines.lock();
         if let Some(machine) = machines.get_mut(&id).filter(|_| endpoint.is_alive()) {
             machine.background_tasks = Some(background_tasks);
-            let process = SimNode::new(number, node, raft, snapshots, reported);
+            let process = SimNode::new(number, node, (raft, consensus), snapshots, reported);
             self.network.start(id, process);
         }
     }
@@ -268,9 +272,16 @@ impl SimCluster {
         self.network.remains()
     }
 
+    /// Makes every sync of these nodes take this much longer.
+    pub(crate) fn slow_down_disks(&self, ids: &[NodeId], by: Duration) {
+        let machines = self.machines.lock();
+        ids.iter().for_each(|id| machines[id].disk.slow_down(by));
+    }
+
     /// Heals all faults and stops injecting new ones.
     pub(crate) fn calm_down(&self) {
         self.network.heal();
+        self.slow_down_disks(&self.ids, Duration::ZERO);
         self.calm.store(true, Ordering::SeqCst);
     }
 

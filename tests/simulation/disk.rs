@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use conclave_server::raft::{Entry, LogId, TypeConfig, Vote};
 use conclave_server::runtime;
+use conclave_server::storage::{SyncMonitor, must_sync_vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
@@ -75,6 +76,8 @@ struct SimDiskInner {
     ledger: Ledger,
     /// Fault injection has ended.
     calm: Arc<AtomicBool>,
+    /// Extra time that every sync takes.
+    slow: Duration,
 }
 
 enum SyncCallback {
@@ -124,11 +127,17 @@ impl SimDisk {
         inner.life += 1;
     }
 
+    /// Makes every later sync take this much longer.
+    pub(crate) fn slow_down(&self, by: Duration) {
+        self.0.lock().slow = by;
+    }
+
     /// Opens the log for a new process.
     pub(crate) fn open(&self) -> DiskLog {
         DiskLog {
             life: self.0.lock().life,
             disk: self.clone(),
+            monitor: SyncMonitor::default(),
         }
     }
 }
@@ -138,6 +147,7 @@ impl SimDisk {
 pub(crate) struct DiskLog {
     disk: SimDisk,
     life: u64,
+    pub(crate) monitor: SyncMonitor,
 }
 
 impl DiskLog {
@@ -174,11 +184,13 @@ fn sync_micros(is_calm: bool) -> u64 {
 /// Syncs until no sync request is pending.
 async fn sync(log: DiskLog) {
     loop {
-        let (taken, is_calm) = {
+        let (taken, duration) = {
             let inner = log.disk.0.lock();
-            (inner.pending.len(), inner.calm.load(Ordering::SeqCst))
+            let usual = Duration::from_micros(sync_micros(inner.calm.load(Ordering::SeqCst)));
+            (inner.pending.len(), usual + inner.slow)
         };
-        runtime::sleep(Duration::from_micros(sync_micros(is_calm))).await;
+        runtime::sleep(duration).await;
+        log.monitor.record(duration);
         let mut inner = log.disk.0.lock();
         if inner.life != log.life {
             return;
@@ -233,6 +245,10 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        let stored = self.disk.0.lock().cache.vote;
+        if !must_sync_vote(stored, vote) {
+            return self.write(DiskWrite::Vote(*vote), None);
+        }
         let (done, synced) = tokio::sync::oneshot::channel();
         self.write(DiskWrite::Vote(*vote), Some(SyncCallback::Vote(done)))?;
         synced.await.map_err(io::Error::other)

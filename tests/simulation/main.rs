@@ -1,6 +1,6 @@
 //! Deterministic simulation of whole clusters. The real state machine, read path, forwarding,
 //! locks, change streams and Raft run on a virtual clock. The network drops, delays and partitions;
-//! the disk loses unsynced writes. A run depends only on its random seed, which is printed on
+//! the disk is slow and loses unsynced writes. A run depends only on its random seed, which is printed on
 //! failure.
 //!
 //! ```text
@@ -13,7 +13,9 @@
 mod checks;
 mod cluster;
 mod disk;
+mod faults;
 mod ledger;
+mod liveness;
 mod lock_checks;
 mod lockers;
 mod network;
@@ -31,15 +33,15 @@ use std::time::{Duration, Instant};
 
 use conclave_server::clock;
 use conclave_server::mutants;
-use conclave_server::node::{ReadOptions, WriteRequest};
+use conclave_server::node::ReadOptions;
 use conclave_server::raft::{NodeId, RaftOptions};
 use conclave_server::runtime;
-use conclave_server::state::{Op, StateView};
+use conclave_server::state::StateView;
 use conclave_shared::ReadLevel;
 use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
 
-use cluster::{ONE_LINK, Sabotage, SimCluster, SimPlan};
+use cluster::{Sabotage, SimCluster, SimPlan};
 use lockers::Locker;
 use network::WeakNet;
 use watchers::{Delivery, SimWatcher, WATCHERS};
@@ -52,7 +54,7 @@ const ONCE_FAILED: [u64; 6] = [83, 708, 715, 3_548, 5_129, 5_512];
 /// Each deliberate defect must be detected within this many runs.
 const SABOTAGED: u64 = 300;
 /// Random seeds that reveal the rarest defects. Trying them first saves hundreds of runs.
-const REVEALING: [u64; 2] = [163, 255];
+const REVEALING: [u64; 2] = [163, 78];
 /// Duration of fault injection, in virtual time.
 const TROUBLE: Duration = Duration::from_secs(12);
 /// Virtual time after the faults, within which all nodes must converge.
@@ -60,7 +62,7 @@ const PEACE: Duration = Duration::from_secs(8);
 /// Number of key-value clients in every run.
 const CLIENTS: u64 = 6;
 /// Number of lock clients. Only every second run has them: the leader commits ticks while any claim
-/// exists, and [`cut_off_and_forget`] needs a period without writes.
+/// exists, and `faults::cut_off_and_forget` needs a period without writes.
 const LOCKERS: u64 = 4;
 /// Changes that a node retains in some runs, so that slow or disconnected watchers lose their
 /// resume point.
@@ -70,8 +72,6 @@ const ALIKE: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(20);
 /// The round-trip setting that some runs roll out node by node.
 const LONGER_ROUND_TRIP: Duration = Duration::from_millis(125);
-/// Time for a majority to resume writes when the leader has one link left.
-const PAST_ONE_LINK: Duration = Duration::from_secs(15);
 
 /// The result of a run.
 #[derive(Debug, PartialEq, Eq)]
@@ -160,12 +160,12 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     let started = start_clients(&cluster, &notes, seed, end);
     while clock::now() < end {
         runtime::sleep(Duration::from_millis(20 + random::below(400))).await;
-        trouble(&cluster).await;
+        faults::trouble(&cluster, seed % 7 < 2).await;
     }
     cluster.calm_down();
     runtime::sleep(PEACE).await;
-    let takes_writes = takes_writes(&cluster, &cluster.ids).await;
-    let gets_past = cluster.ids.len() != 4 || gets_past_one_link(&cluster).await;
+    let takes_writes = liveness::takes_writes(&cluster, &cluster.ids).await;
+    let outage = liveness::check(&cluster, seed).await;
     let views = last_views(&cluster).await;
     runtime::sleep(LOOK).await;
     let history = cluster.ledger.history().await;
@@ -177,9 +177,7 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     if !takes_writes {
         wrong.push("no node takes a write in the end".to_owned());
     }
-    if !gets_past {
-        wrong.push(ONE_LINK.to_owned());
-    }
+    wrong.extend(outage);
     if notes.done != started {
         let done = notes.done;
         wrong.push(format!("{done} of {started} clients finished"));
@@ -218,40 +216,6 @@ fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end
     CLIENTS + lockers
 }
 
-/// Returns whether writes continue when the leader reaches only one follower, then heals the links.
-/// With four voters, the other three need each other's votes, including that follower's.
-async fn gets_past_one_link(cluster: &SimCluster) -> bool {
-    let Some(leader) = cluster.leader() else {
-        return false;
-    };
-    let others = cluster.ids.iter().copied();
-    let others: Vec<_> = others.filter(|id| *id != leader).collect();
-    leave_one_link(cluster, leader);
-    let began = clock::now();
-    let mut is_past = false;
-    while !is_past && clock::since(began) < PAST_ONE_LINK {
-        runtime::sleep(LOOK).await;
-        is_past = takes_writes(cluster, &others).await;
-    }
-    cluster.network.heal();
-    runtime::sleep(Duration::from_secs(3)).await;
-    is_past
-}
-
-/// Returns whether one of these nodes accepts a write. The checks ignore that write.
-async fn takes_writes(cluster: &SimCluster, ids: &[NodeId]) -> bool {
-    for id in ids {
-        if let Some(process) = cluster.network.process(*id) {
-            let name = "nobody".into();
-            let request = WriteRequest::own(Op::AllocateNode { name });
-            if process.node.write(request).await.is_ok() {
-                return true;
-            }
-        }
-    }
-    false
-}
-
 /// Returns the final state of each reachable node, at the same log index if they converge.
 async fn last_views(cluster: &SimCluster) -> BTreeMap<NodeId, StateView> {
     let began = clock::now();
@@ -273,92 +237,6 @@ async fn last_views(cluster: &SimCluster) -> BTreeMap<NodeId, StateView> {
         }
         runtime::sleep(LOOK).await;
     }
-}
-
-/// Injects or heals one fault.
-async fn trouble(cluster: &SimCluster) {
-    let node = random::pick(&cluster.ids);
-    let other = random::pick(&cluster.ids);
-    match random::below(18) {
-        0 => isolate(cluster, node),
-        1 => isolate(cluster, cluster.leader().unwrap_or(node)),
-        2 => cluster.network.cut(node, other),
-        3 => cluster.network.slow_down(node),
-        4..=7 => cluster.network.heal(),
-        8 => crash(cluster, &[node], random::below(1_500)).await,
-        9 => {
-            let leader = cluster.leader().unwrap_or(node);
-            crash(cluster, &[leader], random::below(20)).await;
-        }
-        10 if random::once_in(3) => crash(cluster, &cluster.ids.clone(), random::below(500)).await,
-        11 => cut_off_and_forget(cluster).await,
-        // Connections can also close without a crash.
-        12 => {
-            let leader = cluster.leader().unwrap_or(node);
-            cluster.network.end_connections(leader, &cluster.ids);
-        }
-        13 => leave_one_link(cluster, cluster.leader().unwrap_or(node)),
-        14 => cluster.network.limit_rate(node, 1 + random::below(200)),
-        15 => {
-            let leader = cluster.leader().unwrap_or(node);
-            cluster.network.lose_larger(leader, random::below(3));
-        }
-        16 => cluster.network.forget(),
-        _ => {}
-    }
-}
-
-fn isolate(cluster: &SimCluster, node: u64) {
-    for other in cluster.ids.iter().filter(|other| **other != node) {
-        cluster.network.cut(node, *other);
-        cluster.network.cut(*other, node);
-    }
-}
-
-/// Cuts a node off from all others but one.
-fn leave_one_link(cluster: &SimCluster, node: u64) {
-    let others = cluster.ids.iter().filter(|other| **other != node);
-    for other in others.skip(1) {
-        cluster.network.cut(node, *other);
-        cluster.network.cut(*other, node);
-    }
-}
-
-async fn crash(cluster: &SimCluster, ids: &[u64], away_ms: u64) {
-    for id in ids {
-        cluster.crash(*id).await;
-    }
-    runtime::sleep(Duration::from_millis(away_ms)).await;
-    for id in ids {
-        let (cluster, id) = (cluster.clone(), *id);
-        runtime::detach(async move { cluster.boot(id).await });
-    }
-}
-
-/// Tries to get a second leader elected during the first leader's lease. Isolates the leader and
-/// restarts a voter that granted the lease. A third voter is ready to campaign, and its log is up
-/// to date because writes are paused.
-async fn cut_off_and_forget(cluster: &SimCluster) {
-    let Some(leader) = cluster.leader() else {
-        return;
-    };
-    let followers: Vec<_> = cluster
-        .ids
-        .iter()
-        .copied()
-        .filter(|id| *id != leader)
-        .collect();
-    let (forgetful, away) = (followers[0], followers[1]);
-    cluster.network.heal();
-    cluster.quiet.store(true, Ordering::SeqCst);
-    runtime::sleep(Duration::from_millis(500)).await;
-    isolate(cluster, away);
-    runtime::sleep(Duration::from_millis(1_000 + random::below(1_000))).await;
-    cluster.network.heal();
-    isolate(cluster, leader);
-    cluster.quiet.store(false, Ordering::SeqCst);
-    crash(cluster, &[forgetful], 0).await;
-    runtime::sleep(Duration::from_millis(900)).await;
 }
 
 #[expect(clippy::disallowed_methods, reason = "no node is configured here")]
@@ -497,6 +375,21 @@ mod tests {
     #[test]
     fn a_leader_with_one_link_left_that_never_gives_way_is_noticed() {
         assert_noticed(Sabotage::NeverSilent);
+    }
+
+    #[test]
+    fn late_votes_that_do_not_count_are_noticed() {
+        assert_noticed(Sabotage::Mutant(Mutant::LateVotesIgnored));
+    }
+
+    #[test]
+    fn an_election_that_does_not_wait_for_syncs_is_noticed() {
+        assert_noticed(Sabotage::Mutant(Mutant::NoWaitForVotes));
+    }
+
+    #[test]
+    fn a_transfer_without_an_end_is_noticed() {
+        assert_noticed(Sabotage::Mutant(Mutant::TransferWithoutEnd));
     }
 
     #[test]

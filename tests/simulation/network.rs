@@ -14,7 +14,9 @@ use conclave_server::node::{
 };
 use conclave_server::raft::{Member, NodeId, TypeConfig, Vote};
 use conclave_server::runtime;
-use conclave_server::storage::{Raft, Snapshot, SnapshotFile, Snapshots, take_heartbeat};
+use conclave_server::storage::{
+    Raft, Snapshot, SnapshotFile, Snapshots, take_heartbeat, take_snapshot,
+};
 use futures::future::BoxFuture;
 use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -38,6 +40,7 @@ pub(crate) struct SimNode {
     pub(crate) number: u64,
     pub(crate) node: Node,
     pub(crate) raft: Raft,
+    consensus: Consensus,
     pub(crate) snapshots: Snapshots,
     reported: Rtts,
     /// The receiving ends of heartbeat connections.
@@ -55,7 +58,7 @@ impl SimNode {
     pub(crate) fn new(
         number: u64,
         node: Node,
-        raft: Raft,
+        (raft, consensus): (Raft, Consensus),
         snapshots: Snapshots,
         reported: Rtts,
     ) -> Self {
@@ -63,6 +66,7 @@ impl SimNode {
             number,
             node,
             raft,
+            consensus,
             snapshots,
             reported,
             beats: Arc::default(),
@@ -78,6 +82,8 @@ struct Fabric {
     alive: Mutex<BTreeMap<NodeId, u64>>,
     /// Ordered pairs whose messages are held or lost.
     cuts: Mutex<BTreeSet<(NodeId, NodeId)>>,
+    /// Nodes that answer requests but cannot open a connection, as behind a firewall.
+    walled: Mutex<BTreeSet<NodeId>>,
     /// Nodes whose messages take much longer.
     slow: Mutex<BTreeSet<NodeId>>,
     /// Bandwidth limits by node, in log entries per second.
@@ -149,6 +155,11 @@ impl Network {
         self.0.cuts.lock().insert((from, to));
     }
 
+    /// Keeps a node from sending requests. Its responses still arrive.
+    pub(crate) fn wall_in(&self, id: NodeId) {
+        self.0.walled.lock().insert(id);
+    }
+
     pub(crate) fn slow_down(&self, id: NodeId) {
         self.0.slow.lock().insert(id);
     }
@@ -170,6 +181,7 @@ impl Network {
 
     pub(crate) fn heal(&self) {
         self.0.cuts.lock().clear();
+        self.0.walled.lock().clear();
         self.0.slow.lock().clear();
         self.0.rates.lock().clear();
         self.0.largest.lock().clear();
@@ -232,7 +244,7 @@ impl Endpoint {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        if !self.is_alive() {
+        if !self.is_alive() || self.network.0.walled.lock().contains(&self.id) {
             return Err(NetLoss);
         }
         let (answer, answered) = oneshot::channel();
@@ -392,8 +404,11 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         let entries = rpc.entries.len() as u64;
         let (from, reported) = (self.links.endpoint.id, self.links.reported.own);
         let is_heartbeat = self.is_for_heartbeats;
+        let slow_sync = consensus.map_or(Duration::ZERO, |it| it.syncs().slowest_in_cluster());
         let serve = move |process: SimNode| async move {
             process.reported.others.note(from, Some(reported));
+            let syncs = process.consensus.syncs();
+            syncs.note_member(from, slow_sync);
             let arrived = conclave_server::clock::now();
             let reply = match is_heartbeat {
                 true => take_heartbeat(&process.raft, rpc).await,
@@ -410,10 +425,13 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
                 receiver.received(beat, &contact);
             }
             receiver.replying();
-            reply.map(|reply| (reply, process.reported.own))
+            reply.map(|reply| (reply, process.reported.own, syncs.slowest()))
         };
-        let (reply, theirs) = self.exchange(entries, &option, serve).await?;
+        let (reply, theirs, slow_sync) = self.exchange(entries, &option, serve).await?;
         self.links.reported.others.note(self.to, Some(theirs));
+        if let Some(consensus) = consensus {
+            consensus.syncs().note_member(self.to, slow_sync);
+        }
         sender.replied();
         self.connection = Some((connection, sender));
         Ok(reply)
@@ -424,8 +442,19 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, SimError> {
-        let serve = |process: SimNode| async move { process.raft.vote(rpc).await };
-        self.exchange(0, &option, serve).await
+        let handshake = |_process| std::future::ready(Ok::<_, io::Error>(()));
+        self.exchange(0, &option, handshake).await?;
+        let (endpoint, to, request) = (self.links.endpoint.clone(), self.to, rpc.clone());
+        let serve = |process: SimNode| async move { process.raft.vote(request).await };
+        let reply = async move {
+            let reply = endpoint.exchange(to, 0, Consensus::VOTE_WAIT, serve).await;
+            reply.ok().and_then(Result::ok).ok_or_else(lost)
+        };
+        let consensus = self.links.consensus.get().ok_or_else(lost)?;
+        consensus
+            .collect_vote(to, rpc, reply)
+            .await
+            .ok_or_else(lost)?
     }
 
     async fn pre_vote(
@@ -433,7 +462,11 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, SimError> {
-        let serve = |process: SimNode| async move { process.raft.pre_vote(rpc).await };
+        let consensus = self.links.consensus.get();
+        if consensus.is_some_and(|consensus| !consensus.may_ask_pre_vote(&rpc)) {
+            return Err(lost());
+        }
+        let serve = |process: SimNode| async move { process.consensus.answer_pre_vote(rpc).await };
         self.exchange(0, &option, serve).await
     }
 
@@ -461,7 +494,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
                 meta: snapshot.meta,
                 snapshot: file,
             };
-            let installed = process.raft.install_full_snapshot(vote, snapshot).await;
+            let installed = take_snapshot(&process.raft, vote, snapshot).await;
             installed.map_err(|error| error.to_string())
         };
         let transfer = self.exchange(SNAPSHOT_ENTRIES, &option, serve);

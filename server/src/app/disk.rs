@@ -1,4 +1,4 @@
-//! Monitors free disk space and logs changes of the disk state.
+//! Monitors the free space and the speed of the disk, and logs their changes.
 
 use std::time::Duration;
 
@@ -29,9 +29,14 @@ pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
 
 /// Polls the free space until dropped. When space is short, preallocates space for the Raft log
 /// before other writers use it up.
-pub(super) async fn watch(disk: DiskSpace, log: LogStore) {
-    let mut logged = DiskState::Ok;
+pub(super) async fn watch(config: Config, disk: DiskSpace, log: LogStore) {
+    let (mut logged, mut was_slow) = (DiskState::Ok, false);
+    let syncs = log.monitor();
     loop {
+        let sync = syncs.slowest_or_running();
+        if std::mem::replace(&mut was_slow, !sync.is_zero()) != was_slow {
+            log_speed(&config, sync);
+        }
         let state = disk.look();
         if state != logged {
             log_state(&disk, state);
@@ -53,6 +58,20 @@ async fn secure(log: &LogStore) {
     let secured = runtime::blocking(move || log.secure()).await;
     if let Err(error) = secured.and_then(|secured| secured) {
         tracing::debug!(%error, "cannot preallocate space for the log: {error}");
+    }
+}
+
+fn log_speed(config: &Config, sync: Duration) {
+    let Some(directory) = &config.data_dir else {
+        return;
+    };
+    let (name, directory) = (&config.name, directory.display());
+    match sync.is_zero() {
+        true => tracing::info!("the disk of `{name}` is fast again"),
+        false => tracing::warn!(
+            "the disk of `{name}` is slow: a sync in `{directory}` took at least {sync:.0?}. Writes \
+             and elections wait for syncs; check for throttling or other load on the disk"
+        ),
     }
 }
 

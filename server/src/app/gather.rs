@@ -54,7 +54,7 @@ fn candidates<'a>(parts: &'a NodeParts<'_>) -> Candidates<'a> {
             }
         }
         (_, Some(discovery)) => Candidates::Found(discovery),
-        // Not reached: `FormationMode::Alone` has no group.
+        // Multicast DNS is unavailable, which was logged at the start.
         (_, None) => Candidates::List {
             others: Vec::new(),
             learnt: std::collections::BTreeMap::new(),

@@ -13,16 +13,26 @@ use crate::config::{Config, HostPort};
 
 /// File descriptors reserved for the log, snapshots, history and peers.
 const OWN_FILES: u64 = 1_024;
+/// A lower limit of open files gets a warning.
+const ENOUGH_FILES: u64 = 8_192;
 /// How long to wait for the machine's network, and the retry interval.
 const NETWORK_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Caps the client connection limit to leave file descriptors free: a node exits if it cannot open
-/// a log file.
+/// a log file. Warns if the limit of open files is too low for a large log.
 pub(super) fn connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(Resource::Nofile).current;
     let Some(files) = files else { return wanted };
     let free = files.saturating_sub(OWN_FILES).max(files / 4);
+    if files < ENOUGH_FILES {
+        tracing::warn!(
+            "the limit of open files is only {files}. The log keeps one file open per 4 MiB or \
+             8,192 writes, and the node stops if it cannot open another. Raise the hard limit to \
+             65536: `LimitNOFILE` for systemd, `--ulimit nofile` for a container, `ulimit -n` in a \
+             shell"
+        );
+    }
     usize::try_from(free).map_or(wanted, |free| free.min(wanted))
 }
 

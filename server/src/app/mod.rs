@@ -21,6 +21,7 @@ mod systemd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -34,6 +35,7 @@ use crate::network::PeerServer;
 use crate::node::MissingEntries;
 use crate::runtime;
 use crate::storage::DataDirectory;
+use crate::storage::IDENTITY_FILE;
 use crate::telemetry;
 use form::NodeParts;
 use presence::Presence;
@@ -291,7 +293,18 @@ fn discover(config: &Config) -> anyhow::Result<Option<Discovery>> {
             config.raft
         );
     }
-    Ok(Some(Discovery::start(&advert(config, None))?))
+    let started = Discovery::start(&advert(config, None)).context(
+        "-discover mdns: cannot use UDP port 5353 (free the port, or use -join or -cluster)",
+    );
+    let directory = config.data_dir.as_ref();
+    match started {
+        // A member knows the other members' addresses.
+        Err(error) if directory.is_some_and(|it| it.join(IDENTITY_FILE).exists()) => {
+            tracing::warn!("new nodes cannot find this member: {error:#}");
+            Ok(None)
+        }
+        started => started.map(Some),
+    }
 }
 
 fn advert(config: &Config, cluster: Option<String>) -> Advert {

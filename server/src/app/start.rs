@@ -122,6 +122,7 @@ pub(super) async fn start_node(
     let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
         .measured(metrics.clone())
+        .following(&storage.log)
         .on_disk(disk.clone());
     let published = machine.published();
     let (late, full_disks) = (Arc::default(), FullDisks::default());
@@ -134,6 +135,7 @@ pub(super) async fn start_node(
     outlast_lease(&storage.log, &published, id, options.lease()).await?;
     let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
         .on_disk(disk.clone(), full_disks)
+        .monitoring(storage.log.monitor())
         .among(addresses.round_trips().clone());
     drop(late.set(consensus.clone()));
     raft.run();
@@ -148,19 +150,17 @@ pub(super) async fn start_node(
     node.attach_history(recorder.history.clone());
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
-    // Set the initial membership before serving the other founding members: Raft refuses it once
-    // this node has voted.
+    // Before serving the other founders: Raft refuses the first membership once this node has voted.
     if identity.formation == Formation::Formed {
-        consensus
-            .form(founders(config, &identity))
-            .await
-            .map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
+        let formed = consensus.form(founders(config, &identity)).await;
+        formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
     }
     let sharing = share(multi.clone(), local.clone(), addresses.clone());
     peers.run(PeerServices {
         local,
         invited: identity.unconfirmed.then(|| member_of(config, &identity)),
         raft,
+        consensus: consensus.clone(),
         snapshots: storage.snapshots,
         disk: disk.clone(),
         contact: node.contact(),
@@ -173,7 +173,7 @@ pub(super) async fn start_node(
     tasks.extend([
         runtime::spawn(sharing),
         runtime::spawn(sample(node.clone(), metrics.clone())),
-        runtime::spawn(disk::watch(disk, storage.log)),
+        runtime::spawn(disk::watch(config.clone(), disk, storage.log)),
     ]);
     Ok(RunningNode {
         tasks,
@@ -248,11 +248,13 @@ fn network(
     addresses: &Addresses,
     (late, returned): (&Arc<OnceLock<Consensus>>, mpsc::Sender<NodeId>),
 ) -> NetworkFactory {
-    let [leader, silent, notified] = [late.clone(), late.clone(), late.clone()];
-    NetworkFactory::new(local.clone(), addresses.clone(), local.stall(), move || {
-        leader.get()?.freshness()
-    })
-    .silent_while(move || silent.get().is_some_and(Consensus::is_silent))
+    let notified = late.clone();
+    NetworkFactory::new(
+        local.clone(),
+        addresses.clone(),
+        local.stall(),
+        late.clone(),
+    )
     .telling(move |member| {
         if returned.try_send(member).is_err() {
             tracing::debug!(

@@ -53,7 +53,7 @@ impl Advert {
 
 /// Multicast DNS cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[error("multicast DNS: {0}")]
+#[error(transparent)]
 pub struct DiscoveryError(#[from] mdns_sd::Error);
 
 /// Advertises this node until stopped, and searches for other nodes on demand.

@@ -122,6 +122,8 @@ families! {
         "Free space on the disk of the data directory.";
     DISK_RESERVE = Gauge "conclave_disk_reserve", "bytes",
         "Space that the node keeps free on the disk of the data directory.";
+    DISK_SLOW = Gauge "conclave_disk_slow_sync", "seconds",
+        "Longest recent or running sync of this node's log; 0 unless one took at least 250 ms.";
     BUILD = Info "conclave_build", "",
         "Build information.";
     RESIDENT = Gauge "process_resident_memory", "bytes",
@@ -377,7 +379,9 @@ impl Scrape {
             .flat_map(|disk| STATES.map(|it| (it.as_str(), u64::from(disk.state == it))));
         page.gauges(&DISK_STATE, "state", states)?;
         page.gauge(&DISK_FREE, disk.map(|disk| disk.free_bytes))?;
-        page.gauge(&DISK_RESERVE, disk.map(|disk| disk.reserve_bytes))
+        page.gauge(&DISK_RESERVE, disk.map(|disk| disk.reserve_bytes))?;
+        let slow = self.status.as_ref().map(|it| it.slow_sync_ms.unwrap_or(0));
+        page.gauge(&DISK_SLOW, slow.map(seconds))
     }
 
     fn process(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {

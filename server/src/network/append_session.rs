@@ -18,6 +18,7 @@ use super::raft_client::{RpcError, broken, unreachable};
 use super::unanswered::PendingAppends;
 use super::wire::{AppendReply, Connection, decode, encode};
 use crate::clock;
+use crate::raft::encoded::Encoded;
 use crate::raft::{NodeId, TypeConfig, Vote};
 use crate::security::socket_of;
 
@@ -55,7 +56,7 @@ async fn send_appends<S>(
                 () = alone.as_mut() => {}
             }
         }
-        let sent = match encode(&request) {
+        let sent = match encode(&Encoded(request)) {
             Ok(frame) => sink.send(frame).await,
             Err(error) => Err(error),
         };
@@ -119,7 +120,7 @@ impl AppendSession {
                 return (!self.unanswered.is_empty()).then_some((Err(ended), None));
             };
             let reply = match frame.and_then(|frame| decode(&frame)) {
-                Ok(reply) => reply,
+                Ok(Encoded::<AppendReply>(reply)) => reply,
                 Err(error) => return Some((Err(broken(error)), None)),
             };
             self.window.add_permits(1);

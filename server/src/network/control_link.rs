@@ -11,9 +11,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::SinkExt;
 
-use super::wire::{BeatRequest, Connection, ControlReply, ControlRequest, encode, receive};
+use super::wire::{
+    BeatRequest, Connection, ControlReply, ControlRequest, encode_control, receive_control,
+};
 use crate::clock;
-use crate::node::{BeatSender, Freshness};
+use crate::node::{BeatSender, Consensus};
 use crate::raft::TypeConfig;
 
 /// Maximum outstanding replies. Further requests wait.
@@ -60,12 +62,14 @@ impl ControlLink {
         }
     }
 
-    /// Sends a request and waits for its reply. Cancel safe: an abandoned reply is discarded.
+    /// Sends a request and waits for its reply, which comes with the peer's slow sync. Cancel safe:
+    /// an abandoned reply is discarded.
     pub(super) async fn exchange(
         &mut self,
         request: Control,
-        freshness: &(dyn Fn() -> Option<Freshness> + Send + Sync),
-    ) -> io::Result<ControlReply> {
+        consensus: Option<&Consensus>,
+    ) -> io::Result<(ControlReply, Duration)> {
+        let freshness = || consensus?.freshness();
         while self.unanswered >= UNDER_WAY {
             self.answer().await?;
         }
@@ -81,7 +85,8 @@ impl ControlLink {
                 },
             }),
         };
-        let frame = encode(&request)?;
+        let slow_sync = consensus.map_or(Duration::ZERO, |it| it.syncs().slowest_in_cluster());
+        let frame = encode_control(&request, slow_sync)?;
         self.connection.feed(frame).await?;
         // No await between buffering and counting the request, for cancel safety.
         if self.unanswered == 0 {
@@ -97,8 +102,8 @@ impl ControlLink {
         }
     }
 
-    async fn answer(&mut self) -> io::Result<ControlReply> {
-        let reply = receive(&mut self.connection).await?;
+    async fn answer(&mut self) -> io::Result<(ControlReply, Duration)> {
+        let (reply, slow_sync) = receive_control(&mut self.connection).await?;
         self.unanswered -= 1;
         self.last_contact = clock::now();
         self.has_answered = true;
@@ -108,6 +113,6 @@ impl ControlLink {
         ) {
             self.beats.replied();
         }
-        Ok(reply)
+        Ok((reply, slow_sync))
     }
 }

@@ -11,6 +11,7 @@ use super::wire::{
     Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame,
     SnapshotReply, codec, decode, encode,
 };
+use crate::raft::encoded::Encoded;
 
 /// Decodes the bytes as every kind of frame, and as a stream of frames.
 ///
@@ -30,8 +31,8 @@ fn every_message(frame: &[u8]) {
     same_again::<HelloAck>(frame);
     same_again::<ControlRequest>(frame);
     same_again::<ControlReply>(frame);
-    same_again::<AppendRequest>(frame);
-    same_again::<AppendReply>(frame);
+    same_again::<Encoded<AppendRequest>>(frame);
+    same_again::<Encoded<AppendReply>>(frame);
     same_again::<SnapshotFrame>(frame);
     same_again::<SnapshotReply>(frame);
     same_again::<CallFrame>(frame);
@@ -192,7 +193,9 @@ pub(crate) mod tests {
             ("vote", encode(&vote).unwrap().to_vec()),
             (
                 "append",
-                encode(&append(entries.collect())).unwrap().to_vec(),
+                encode(&Encoded(append(entries.collect())))
+                    .unwrap()
+                    .to_vec(),
             ),
             ("snapshot_begin", encode(&begin).unwrap().to_vec()),
         ]
@@ -263,7 +266,7 @@ pub(crate) mod tests {
         for (name, bytes) in seeds() {
             let understood = match name {
                 "heartbeat" | "vote" => is::<ControlRequest>(&bytes),
-                "append" => is::<AppendRequest>(&bytes),
+                "append" => is::<Encoded<AppendRequest>>(&bytes),
                 "snapshot_begin" => is::<SnapshotFrame>(&bytes),
                 "reply" => is::<ReplyFrame>(&bytes),
                 "join" => is::<JoinFrame>(&bytes),

@@ -31,6 +31,7 @@ mod movement;
 mod multi;
 mod names;
 mod raft_client;
+mod raft_messages;
 mod raft_sessions;
 mod server;
 mod sessions;

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -21,15 +21,10 @@ use super::connect::Dialler;
 use super::control_link::{Control, ControlLink};
 use super::wire::{Connection, ControlReply, ControlRequest, LocalNode, Purpose};
 use super::{Addresses, snapshot_transfer};
-use crate::node::{Freshness, FullDisks};
+use crate::node::{Consensus, FullDisks};
 use crate::raft::{Member, NodeId, TypeConfig, Vote};
 use crate::storage::{Snapshot, SnapshotFile};
 
-/// Returns this leader's freshness guarantee, once it has committed in its own term.
-type FreshnessSource = Arc<dyn Fn() -> Option<Freshness> + Send + Sync>;
-/// Returns true while this leader pauses its heartbeats, so that the other voters can elect a
-/// leader.
-type SilenceCheck = Arc<dyn Fn() -> bool + Send + Sync>;
 /// Called when a member replies to the first heartbeat on a connection.
 type ReconnectHook = Arc<dyn Fn(NodeId) + Send + Sync>;
 
@@ -37,9 +32,9 @@ type ReconnectHook = Arc<dyn Fn(NodeId) + Send + Sync>;
 #[derive(Clone)]
 pub struct NetworkFactory {
     dialler: Dialler,
-    freshness: FreshnessSource,
+    /// Set before Raft runs; it cannot be built without this factory.
+    consensus: Arc<OnceLock<Consensus>>,
     returned: ReconnectHook,
-    is_silent: SilenceCheck,
     /// A connection that makes no progress for this long is closed.
     stall: Duration,
     full_disks: FullDisks,
@@ -60,13 +55,12 @@ impl NetworkFactory {
         local: LocalNode,
         addresses: Addresses,
         stall: Duration,
-        freshness: impl Fn() -> Option<Freshness> + Send + Sync + 'static,
+        consensus: Arc<OnceLock<Consensus>>,
     ) -> Self {
         Self {
             dialler: Dialler::new(local, addresses),
-            freshness: Arc::new(freshness),
+            consensus,
             returned: Arc::new(|_member| {}),
-            is_silent: Arc::new(|| false),
             stall,
             full_disks: FullDisks::default(),
             confirmed: ConfirmedEntries::default(),
@@ -85,13 +79,6 @@ impl NetworkFactory {
     #[must_use]
     pub fn telling(mut self, returned: impl Fn(NodeId) + Send + Sync + 'static) -> Self {
         self.returned = Arc::new(returned);
-        self
-    }
-
-    /// Suppresses heartbeats while `is_silent` returns true.
-    #[must_use]
-    pub fn silent_while(mut self, is_silent: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        self.is_silent = Arc::new(is_silent);
         self
     }
 
@@ -175,6 +162,14 @@ impl PeerLink {
         }
     }
 
+    async fn connect_control(&mut self, limit: Duration) -> Result<(), RpcError> {
+        if self.control.is_none() {
+            let connection = self.connect(Purpose::Control, limit).await;
+            self.control = Some(ControlLink::new(connection.map_err(unreachable)?));
+        }
+        Ok(())
+    }
+
     /// Sends one request on the control connection and waits for the reply.
     async fn control(
         &mut self,
@@ -182,19 +177,14 @@ impl PeerLink {
         limit: Duration,
     ) -> Result<ControlReply, RpcError> {
         self.replace_late_control();
-        if self.control.is_none() {
-            let connection = self.connect(Purpose::Control, limit).await;
-            let connection = connection.map_err(unreachable)?;
-            self.control = Some(ControlLink::new(connection));
-        }
+        self.connect_control(limit).await?;
         let Some(link) = &mut self.control else {
             return Err(unexpected());
         };
         let is_new = !link.has_answered();
-        let reply =
-            match tokio::time::timeout(limit, link.exchange(request, &*self.network.freshness))
-                .await
-            {
+        let consensus = self.network.consensus.get();
+        let (reply, slow_sync) =
+            match tokio::time::timeout(limit, link.exchange(request, consensus)).await {
                 Ok(Ok(reply)) => reply,
                 Ok(Err(error)) => {
                     self.control = None;
@@ -203,6 +193,9 @@ impl PeerLink {
                 // Keep the connection: the reply may only be late.
                 Err(_elapsed) => return Err(broken(io::ErrorKind::TimedOut.into())),
             };
+        if let Some(consensus) = consensus {
+            consensus.syncs().note_member(self.to, slow_sync);
+        }
         let is_beat = matches!(
             reply,
             ControlReply::Append(_) | ControlReply::AppendWithoutRoom(_)
@@ -223,12 +216,9 @@ impl PeerLink {
     async fn vote_call(
         &mut self,
         request: ControlRequest,
-        option: RPCOption,
+        limit: Duration,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        match self
-            .control(Control::Other(request), option.soft_ttl())
-            .await?
-        {
+        match self.control(Control::Other(request), limit).await? {
             ControlReply::Vote(reply) => Ok(reply),
             _ => Err(unexpected()),
         }
@@ -244,7 +234,12 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        if (self.network.is_silent)() {
+        if self
+            .network
+            .consensus
+            .get()
+            .is_some_and(Consensus::is_silent)
+        {
             let reason = "heartbeats are paused so that the other voters can elect a leader";
             return Err(broken(io::Error::other(reason)));
         }
@@ -304,7 +299,16 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.vote_call(ControlRequest::Vote(rpc), option).await
+        // Only a voter that completes the handshake in time is worth waiting for.
+        let mut link = self.network.client(self.to, &self.added_as, self.purpose);
+        link.connect_control(option.soft_ttl()).await?;
+        let request = ControlRequest::Vote(rpc.clone());
+        let reply = async move { link.vote_call(request, Consensus::VOTE_WAIT).await };
+        let Some(consensus) = self.network.consensus.get() else {
+            return reply.await;
+        };
+        let reply = consensus.collect_vote(self.to, rpc, reply).await;
+        reply.unwrap_or_else(|| Err(broken(io::ErrorKind::Interrupted.into())))
     }
 
     async fn pre_vote(
@@ -312,7 +316,12 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        self.vote_call(ControlRequest::PreVote(rpc), option).await
+        let consensus = self.network.consensus.get();
+        if consensus.is_some_and(|consensus| !consensus.may_ask_pre_vote(&rpc)) {
+            return Err(broken(io::Error::other("an election is in progress")));
+        }
+        self.vote_call(ControlRequest::PreVote(rpc), option.soft_ttl())
+            .await
     }
 
     async fn transfer_leader(
@@ -371,6 +380,7 @@ mod tests {
     };
     use super::*;
     use crate::clock;
+    use crate::raft::encoded::Encoded;
     use crate::raft::{ClusterId, Entry, LogId, Payload};
 
     /// Returns a peer link that dials `listener`.
@@ -385,7 +395,7 @@ mod tests {
             raft: listener.local_addr().unwrap().to_string(),
             ..Member::default()
         };
-        let mut factory = NetworkFactory::new(local, Addresses::default(), stall, || None);
+        let mut factory = NetworkFactory::new(local, Addresses::default(), stall, Arc::default());
         factory.new_client(2, &member).await
     }
 
@@ -405,6 +415,10 @@ mod tests {
             entries: (prev + 1..=last).map(blank).collect(),
             leader_commit: Some(log_id(prev)),
         }
+    }
+
+    async fn receive_append(peer: &mut Connection) -> io::Result<AppendRequest> {
+        receive(peer).await.map(|Encoded(request)| request)
     }
 
     async fn accept(listener: &TcpListener) -> Connection {
@@ -427,11 +441,11 @@ mod tests {
         let session = link.stream_append(requests, RPCOption::new(stall));
         let (session, mut peer) = tokio::join!(session, accept(&listener));
         let mut answered = session.unwrap().map(|reply| reply.unwrap().unwrap());
-        let answer = |index| -> AppendReply { Ok(Some(log_id(index))) };
+        let answer = |index| Encoded::<AppendReply>(Ok(Some(log_id(index))));
 
         // No later request exists, so the reply is passed on.
         let arrives = async {
-            let got: AppendRequest = receive(&mut peer).await.unwrap();
+            let got = receive_append(&mut peer).await.unwrap();
             assert_eq!(got.entries.len(), 6);
             send(&mut peer, &answer(10)).await.unwrap();
         };
@@ -445,7 +459,7 @@ mod tests {
         give.unbounded_send(request(20, 30)).unwrap();
         let arrives = async {
             for _ in 0..2 {
-                receive::<AppendRequest>(&mut peer).await.unwrap();
+                receive_append(&mut peer).await.unwrap();
             }
             send(&mut peer, &answer(20)).await.unwrap();
         };
@@ -458,7 +472,7 @@ mod tests {
         give.unbounded_send(request(30, 30)).unwrap();
         let mut waiting = answered.next();
         let arrives = async {
-            let news: AppendRequest = receive(&mut peer).await.unwrap();
+            let news = receive_append(&mut peer).await.unwrap();
             assert!(news.entries.is_empty());
             send(&mut peer, &answer(30)).await.unwrap();
         };
@@ -474,14 +488,14 @@ mod tests {
         // A request with entries replaces the commit index update issued before it.
         give.unbounded_send(request(30, 40)).unwrap();
         let mut waiting = answered.next();
-        let arrives = receive::<AppendRequest>(&mut peer);
+        let arrives = receive_append(&mut peer);
         tokio::select! {
             _ = &mut waiting => panic!("got a reply before the peer sent one"),
             got = arrives => assert_eq!(got.unwrap().entries.len(), 10),
         }
         give.unbounded_send(request(40, 40)).unwrap();
         give.unbounded_send(request(40, 50)).unwrap();
-        let arrives = receive::<AppendRequest>(&mut peer);
+        let arrives = receive_append(&mut peer);
         tokio::select! {
             _ = &mut waiting => panic!("got a reply before the peer sent one"),
             got = arrives => assert_eq!(got.unwrap().entries.len(), 10),
@@ -504,8 +518,8 @@ mod tests {
         let (session, mut peer) = tokio::join!(session, accept(&listener));
         let mut replies = session.unwrap();
         let arrives = async {
-            receive::<AppendRequest>(&mut peer).await.unwrap();
-            let answer: AppendReply = Ok(Some(log_id(10)));
+            receive_append(&mut peer).await.unwrap();
+            let answer = Encoded::<AppendReply>(Ok(Some(log_id(10))));
             send(&mut peer, &answer).await.unwrap();
         };
         assert!(tokio::join!(replies.next(), arrives).0.unwrap().is_ok());
@@ -532,9 +546,9 @@ mod tests {
             let (session, mut peer) = tokio::join!(session, accept(&listener));
             let mut replies = session.unwrap();
             let ends = async {
-                receive::<AppendRequest>(&mut peer).await.unwrap();
+                receive_append(&mut peer).await.unwrap();
                 if answers {
-                    let answer: AppendReply = Ok(Some(log_id(10)));
+                    let answer = Encoded::<AppendReply>(Ok(Some(log_id(10))));
                     send(&mut peer, &answer).await.unwrap();
                 }
                 drop(peer);

@@ -12,19 +12,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::server::PeerServices;
 use super::wire::{
-    AppendRequest, BeatRequest, Connection, ControlReply, ControlRequest, decode, encode, receive,
-    send,
+    AppendRequest, BeatRequest, Connection, ControlReply, ControlRequest, decode, encode,
+    encode_control, receive_control,
 };
 use crate::clock;
-use crate::node::{BeatReceiver, Contact};
+use crate::node::{BeatReceiver, Consensus, Contact};
+use crate::raft::encoded::Encoded;
 use crate::raft::{NodeId, Payload};
 use crate::storage::{DiskSpace, Raft, Reservation, WriterRole, approximate_size, take_heartbeat};
 
 /// Feeds pipelined appends to Raft and answers them in order.
 pub(super) async fn append_session(
     connection: Connection,
-    raft: &Raft,
-    disk: &DiskSpace,
+    running: &PeerServices,
 ) -> io::Result<()> {
     let (mut sink, frames) = connection.split();
     // Raft reads requests in its own task, which keeps the connection open until the request stream
@@ -32,20 +32,29 @@ pub(super) async fn append_session(
     let ended = CancellationToken::new();
     let _ended = ended.clone().drop_guard();
     let under_way = Arc::new(Reservations::default());
-    let (disk, requested) = (disk.clone(), under_way.clone());
+    let (disk, requested) = (running.disk.clone(), under_way.clone());
+    let syncs = running.consensus.syncs().clone();
     // The session ends on an unreadable frame, or on entries that do not fit on the disk. openraft
     // then backs off for up to a second before resending.
     let requests = frames
+        .then(move |frame| {
+            let syncs = syncs.clone();
+            async move {
+                syncs.wait_for_room().await;
+                frame
+            }
+        })
         .take_until(ended.cancelled_owned())
-        .map(|frame| frame.and_then(|frame| decode::<AppendRequest>(&frame)).ok())
+        .map(|frame| frame.and_then(|frame| decode(&frame)).ok())
+        .map(|request| request.map(|Encoded::<AppendRequest>(request)| request))
         .map(move |request| request.filter(|request| requested.admit(&disk, request)))
         .take_while(|request| std::future::ready(request.is_some()))
         .filter_map(std::future::ready);
-    let mut replies = std::pin::pin!(raft.stream_append(requests));
+    let mut replies = std::pin::pin!(running.raft.stream_append(requests));
     while let Some(reply) = replies.next().await {
         under_way.answered();
         let reply = reply.map_err(|fatal| io::Error::other(fatal.to_string()))?;
-        sink.send(encode(&reply)?).await?;
+        sink.send(encode(&Encoded(reply))?).await?;
     }
     sink.close().await
 }
@@ -87,7 +96,7 @@ pub(super) async fn control_session(
     running: &PeerServices,
 ) -> io::Result<()> {
     let mut beats = None;
-    let ended = answer_control(connection, &mut beats, running).await;
+    let ended = answer_control(connection, from, &mut beats, running).await;
     if beats.is_some() {
         running.handler.heartbeats_ended(from).await;
     }
@@ -97,19 +106,22 @@ pub(super) async fn control_session(
 /// Answers control requests until the connection ends. Sets `beats` on the first heartbeat.
 async fn answer_control(
     mut connection: Connection,
+    from: NodeId,
     beats: &mut Option<BeatReceiver>,
     running: &PeerServices,
 ) -> io::Result<()> {
     let PeerServices {
         raft,
+        consensus,
         contact,
         disk,
         ..
     } = running;
     loop {
-        let request = receive(&mut connection).await?;
+        let (request, slow_sync) = receive_control(&mut connection).await?;
         let reply = match request {
             ControlRequest::Heartbeat(heartbeat) => {
+                consensus.syncs().note_member(from, slow_sync);
                 let beats = beats.get_or_insert_default();
                 match beat(heartbeat, beats, raft, contact).await {
                     ControlReply::Append(reply) => {
@@ -124,19 +136,22 @@ async fn answer_control(
                     other => other,
                 }
             }
-            other => control(other, raft).await,
+            other => control(other, raft, consensus).await,
         };
-        send(&mut connection, &reply).await?;
+        let frame = encode_control(&reply, consensus.syncs().slowest())?;
+        connection.send(frame).await?;
     }
 }
 
-async fn control(request: ControlRequest, raft: &Raft) -> ControlReply {
+async fn control(request: ControlRequest, raft: &Raft, consensus: &Consensus) -> ControlReply {
     let reply = match request {
         ControlRequest::Heartbeat(BeatRequest { rpc, .. }) => {
             take_heartbeat(raft, rpc).await.map(ControlReply::Append)
         }
         ControlRequest::Vote(rpc) => raft.vote(rpc).await.map(ControlReply::Vote),
-        ControlRequest::PreVote(rpc) => raft.pre_vote(rpc).await.map(ControlReply::Vote),
+        ControlRequest::PreVote(rpc) => {
+            consensus.answer_pre_vote(rpc).await.map(ControlReply::Vote)
+        }
         ControlRequest::TransferLeader(rpc) => {
             return match raft.handle_transfer_leader(rpc).await {
                 Ok(reply) => ControlReply::TransferLeader(reply),

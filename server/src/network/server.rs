@@ -24,7 +24,7 @@ use super::wire::{
 use super::{Addresses, Callbacks, calls, multi, raft_sessions, snapshot_transfer};
 use crate::multi::Multi;
 use crate::node::Contact;
-use crate::node::{ForeignNode, Invitation, PeerHandler};
+use crate::node::{Consensus, ForeignNode, Invitation, PeerHandler};
 use crate::raft::Member;
 use crate::security::NodeSecurity;
 use crate::storage::{DiskSpace, Raft, Snapshots};
@@ -45,6 +45,7 @@ pub struct PeerServices {
     /// This node's name and addresses, if it was invited but not yet added when it started.
     pub invited: Option<Member>,
     pub raft: Raft,
+    pub consensus: Consensus,
     pub snapshots: Snapshots,
     pub disk: DiskSpace,
     pub contact: Contact,
@@ -357,9 +358,7 @@ async fn serve(
 ) -> io::Result<()> {
     let hello = &first.message;
     match hello.purpose {
-        Purpose::Append => {
-            raft_sessions::append_session(connection, &running.raft, &running.disk).await
-        }
+        Purpose::Append => raft_sessions::append_session(connection, running).await,
         Purpose::Control => raft_sessions::control_session(connection, hello.from, running).await,
         Purpose::Forward => {
             calls::serve_calls(connection, hello.from, running.handler.clone(), over).await

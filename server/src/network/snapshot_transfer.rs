@@ -13,7 +13,9 @@ use super::movement::Movement;
 use super::wire::{Connection, SnapshotFrame, SnapshotReply, receive, send, within};
 use crate::raft::{SnapshotMeta, TypeConfig, Vote};
 use crate::security::socket_of;
-use crate::storage::{DiskSpace, IncomingSnapshot, Raft, Snapshot, SnapshotFile, Snapshots};
+use crate::storage::{
+    DiskSpace, IncomingSnapshot, Raft, Snapshot, SnapshotFile, Snapshots, take_snapshot,
+};
 
 const CHUNK_BYTES: usize = 64 << 10;
 /// Timeout for the next chunk, after which the sender is considered disconnected.
@@ -216,7 +218,7 @@ pub(super) async fn receive_snapshot(
                 meta,
                 snapshot: file,
             };
-            match raft.install_full_snapshot(vote, snapshot).await {
+            match take_snapshot(raft, vote, snapshot).await {
                 Ok(response) => SnapshotReply::Installed(response),
                 Err(error) => SnapshotReply::Refused(error.to_string()),
             }

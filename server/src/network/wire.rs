@@ -21,6 +21,7 @@ use crate::encoding;
 use crate::node::{
     Beat, Invitation, JoinOutcome, JoinRequest, PeerReply, PeerRequest, ServiceError,
 };
+use crate::raft::encoded;
 use crate::raft::{ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote};
 use crate::security::{MaybeTls, NodeSecurity};
 
@@ -162,6 +163,7 @@ pub(super) enum HelloAck {
 /// A heartbeat with the data that bounds the follower's staleness.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct BeatRequest {
+    #[serde(with = "encoded")]
     pub(super) rpc: AppendEntriesRequest<TypeConfig>,
     pub(super) beat: Beat,
 }
@@ -170,24 +172,24 @@ pub(super) struct BeatRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ControlRequest {
     Heartbeat(BeatRequest),
-    Vote(VoteRequest<TypeConfig>),
-    PreVote(VoteRequest<TypeConfig>),
-    TransferLeader(TransferLeaderRequest<TypeConfig>),
+    Vote(#[serde(with = "encoded")] VoteRequest<TypeConfig>),
+    PreVote(#[serde(with = "encoded")] VoteRequest<TypeConfig>),
+    TransferLeader(#[serde(with = "encoded")] TransferLeaderRequest<TypeConfig>),
 }
 
 /// Replies on a control connection.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ControlReply {
-    Append(AppendEntriesResponse<TypeConfig>),
-    Vote(VoteResponse<TypeConfig>),
-    TransferLeader(TransferLeaderResponse<TypeConfig>),
+    Append(#[serde(with = "encoded")] AppendEntriesResponse<TypeConfig>),
+    Vote(#[serde(with = "encoded")] VoteResponse<TypeConfig>),
+    TransferLeader(#[serde(with = "encoded")] TransferLeaderResponse<TypeConfig>),
     /// Raft has stopped on the receiver.
     Stopped(String),
     /// As `Append`, but also reports that the replying node's disk is full or nearly full.
-    AppendWithoutRoom(AppendEntriesResponse<TypeConfig>),
+    AppendWithoutRoom(#[serde(with = "encoded")] AppendEntriesResponse<TypeConfig>),
 }
 
-/// Request and reply on an append connection; replies come in order.
+/// Request and reply on an append connection, sent as [`encoded::Encoded`]; replies come in order.
 pub(super) type AppendRequest = AppendEntriesRequest<TypeConfig>;
 pub(super) type AppendReply = StreamAppendResult<TypeConfig>;
 
@@ -195,7 +197,9 @@ pub(super) type AppendReply = StreamAppendResult<TypeConfig>;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum SnapshotFrame {
     Begin {
+        #[serde(with = "encoded")]
         vote: Vote,
+        #[serde(with = "encoded")]
         meta: SnapshotMeta,
         bytes: u64,
     },
@@ -206,7 +210,7 @@ pub(super) enum SnapshotFrame {
 /// The receiver's replies during a snapshot transfer.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum SnapshotReply {
-    Installed(SnapshotResponse<TypeConfig>),
+    Installed(#[serde(with = "encoded")] SnapshotResponse<TypeConfig>),
     Refused(String),
     /// Reply to `Begin`: the byte offset at which to resume. Sent only if the handshake had an
     /// `Introduction`, because earlier versions do not expect it.
@@ -289,6 +293,36 @@ pub(super) fn decode<T: DeserializeOwned>(frame: &BytesMut) -> io::Result<T> {
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }
 
+/// Encodes a control message, followed by the duration of a slow sync in milliseconds unless that
+/// is zero. Earlier versions neither send nor read the duration.
+pub(super) fn encode_control<T: Serialize>(message: &T, slow_sync: Duration) -> io::Result<Bytes> {
+    match crate::clock::millis(slow_sync) {
+        0 => encode(message),
+        ms => encode(&(message, ms)),
+    }
+}
+
+/// Receives a control message and the duration after it; see [`encode_control`].
+pub(super) async fn receive_control<T: DeserializeOwned>(
+    connection: &mut Connection,
+) -> io::Result<(T, Duration)> {
+    let (message, ms) = receive_extended(connection).await?;
+    Ok((message, Duration::from_millis(ms.unwrap_or(0))))
+}
+
+/// Receives a message and the extension after it, which earlier versions do not send.
+async fn receive_extended<T: DeserializeOwned, E: DeserializeOwned>(
+    connection: &mut Connection,
+) -> io::Result<(T, Option<E>)> {
+    let frame = match connection.next().await {
+        Some(frame) => frame?,
+        None => return Err(io::ErrorKind::UnexpectedEof.into()),
+    };
+    let (message, rest) = postcard::take_from_bytes(&frame)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
+    Ok((message, postcard::from_bytes(rest).ok()))
+}
+
 /// A first frame and the sender's introduction, if any.
 #[derive(Debug)]
 pub(super) struct FirstFrame<T> {
@@ -314,15 +348,10 @@ pub(super) async fn send_introduced<T: Serialize>(
 pub(super) async fn receive_introduced<T: DeserializeOwned>(
     connection: &mut Connection,
 ) -> io::Result<FirstFrame<T>> {
-    let frame = match connection.next().await {
-        Some(frame) => frame?,
-        None => return Err(io::ErrorKind::UnexpectedEof.into()),
-    };
-    let (message, rest) = postcard::take_from_bytes(&frame)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
+    let (message, introduction) = receive_extended(connection).await?;
     Ok(FirstFrame {
         message,
-        introduction: postcard::from_bytes(rest).ok(),
+        introduction,
     })
 }
 

@@ -2,21 +2,21 @@
 //! `node` never sees openraft's types or errors.
 
 mod changes;
+mod elections;
 mod facts;
 mod silence;
+mod submit;
+mod transfer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{ReadLevel, Role};
-use futures::{StreamExt, stream};
-use openraft::errors::{
-    ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
-};
+use openraft::errors::{ForwardReason, LinearizableReadError, RaftError};
 use openraft::metrics::RaftServerMetrics;
 use openraft::rt::WatchReceiver;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
@@ -24,13 +24,12 @@ use parking_lot::Mutex;
 
 use super::contact::Freshness;
 use super::disk::FullDisks;
-use super::proposals::Outcomes;
 use super::round_trips::RoundTrips;
 use crate::mutants::{self, Mutant};
 use crate::raft::{Member, NodeId, RaftOptions, TypeConfig};
 use crate::runtime;
-use crate::state::{Command, Outcome};
-use crate::storage::{DiskSpace, PublishedState, Raft, WriterRole};
+use crate::state::Outcome;
+use crate::storage::{DiskSpace, PublishedState, Raft, SyncMonitor};
 
 pub(super) use changes::Swap;
 use facts::MembershipVersion;
@@ -93,6 +92,12 @@ pub struct Consensus {
     raft: Raft,
     id: NodeId,
     lease: Duration,
+    /// Time that the winner of an election may need to connect and send its first heartbeat.
+    first_heartbeat: Duration,
+    election: Arc<Mutex<elections::Election>>,
+    /// Number of transfers that are waiting for their target to catch up.
+    pauses: Arc<AtomicUsize>,
+    syncs: SyncMonitor,
     round_trips: RoundTrips,
     first_quorum: Arc<Mutex<silence::FirstQuorum>>,
     facts: Arc<ArcSwap<Facts>>,
@@ -126,6 +131,10 @@ impl Consensus {
             raft,
             id,
             lease: options.lease(),
+            first_heartbeat: options.election_min / 2,
+            election: Arc::default(),
+            pauses: Arc::default(),
+            syncs: SyncMonitor::default(),
             round_trips: RoundTrips::default(),
             first_quorum: Arc::default(),
             facts,
@@ -171,6 +180,19 @@ impl Consensus {
         self.disk = disk;
         self.full_disks = full_disks;
         self
+    }
+
+    /// Sets the monitor of the log's syncs.
+    #[must_use]
+    pub fn monitoring(mut self, syncs: SyncMonitor) -> Self {
+        self.syncs = syncs;
+        self
+    }
+
+    /// Returns the monitor of the log's syncs.
+    #[must_use]
+    pub const fn syncs(&self) -> &SyncMonitor {
+        &self.syncs
     }
 
     /// Returns this node's disk space tracker.
@@ -237,6 +259,7 @@ impl Consensus {
     pub(super) fn refresh_facts(&self) {
         let _order = self.refreshing.lock();
         let metrics = self.raft.server_metrics().borrow_watched().clone();
+        self.election.lock().note(&metrics.vote);
         let membership = metrics.membership_config.membership();
         let members: BTreeMap<NodeId, Member> = membership
             .nodes()
@@ -385,35 +408,6 @@ impl Consensus {
         state.err().map(|error| error.to_string()).or_else(ended)
     }
 
-    /// Submits commands to Raft as one batch. The stream yields one outcome per command, in order.
-    pub(super) async fn submit(&self, commands: Vec<Command>) -> Outcomes {
-        let count = commands.len();
-        let bytes = commands.iter().map(|command| command.op.bytes()).sum();
-        let Some(admitted) = self.disk.admit(count, bytes, WriterRole::Leader) else {
-            return Box::pin(stream::iter(vec![Err(ProposeError::DiskFull); count]));
-        };
-        let commands = commands.into_iter().map(Arc::new);
-        match self.raft.client_write_many(commands).await {
-            Ok(outcomes) => Box::pin(outcomes.map(move |outcome| {
-                // The disk space stays reserved until all outcomes are known.
-                let _admitted = &admitted;
-                match outcome {
-                    Ok(Ok(written)) => Ok(AppliedProposal {
-                        index: written.log_id.index(),
-                        term: written.log_id.leader_id.term,
-                        outcome: written.response,
-                    }),
-                    Ok(Err(error)) => Err(propose_error(RaftError::APIError(error))),
-                    Err(fatal) => Err(ProposeError::Unknown(fatal.to_string())),
-                }
-            })),
-            Err(fatal) => {
-                let stopped = ProposeError::Unknown(fatal.to_string());
-                Box::pin(stream::iter(vec![Err(stopped); count]))
-            }
-        }
-    }
-
     /// Returns the log index that a state must have applied to satisfy `level` as of this call.
     /// This node has applied the index on return.
     ///
@@ -452,26 +446,5 @@ impl Consensus {
                 "timed out waiting for a quorum".to_owned(),
             )),
         }
-    }
-}
-
-type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
-
-fn propose_error(error: WriteError) -> ProposeError {
-    match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => not_appended(&forward),
-        RaftError::APIError(error @ ClientWriteError::LogEntryDiscarded(_)) => {
-            ProposeError::Unknown(error.to_string())
-        }
-        RaftError::APIError(error) => ProposeError::Refused(error.to_string()),
-        // Raft has stopped, but other nodes may still commit the entries that it appended.
-        RaftError::Fatal(error) => ProposeError::Unknown(error.to_string()),
-    }
-}
-
-fn not_appended(forward: &ForwardToLeader<TypeConfig>) -> ProposeError {
-    match forward.reason {
-        ForwardReason::NotLeader => ProposeError::NotLeader,
-        ForwardReason::LeaseExpired | ForwardReason::LeadershipTransfer => ProposeError::Busy,
     }
 }

@@ -100,7 +100,7 @@ impl Node {
         let followers = consensus.followers().into_iter();
         followers
             .filter(|it| facts.voters.contains(&it.id) && consensus.has_room(it.id))
-            .filter(|it| self.is_caught_up(it.id))
+            .filter(|it| self.is_caught_up(it.id) && !self.has_failed_to_take_over(it.id))
             .max_by_key(|it| it.match_index)
             .map(|it| it.id)
     }

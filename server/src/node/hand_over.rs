@@ -1,20 +1,30 @@
-//! Leadership transfer: on request, before the leader's removal, and at shutdown.
+//! Leadership transfer: on request, before the leader's removal, on a low disk, and at shutdown.
+//!
+//! The leader pauses proposals until the target has the whole log, then asks it to campaign. If no
+//! election has begun after an election timeout, the leader steps down and campaigns again.
 
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{Either, select};
+use tokio::sync::oneshot;
 
-use super::consensus::Facts;
+use super::consensus::{Facts, Leader};
 use super::membership::unexpected;
-use super::{CallError, Node, PeerReply, PeerRequest, ServiceError};
+use super::{CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, ServiceError};
 use crate::clock;
+use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
 use crate::runtime;
 
-/// Longest wait for a new leader during a requested leadership transfer.
-const TRANSFER_WAIT: Duration = Duration::from_secs(2);
+/// Interval between checks that the target has the whole log.
+const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
+/// How long the target of a failed transfer is not chosen automatically. Each attempt interrupts
+/// the service.
+const AVOIDED_FOR: Duration = Duration::from_secs(30);
+/// Timeout for checking that another voter is still running.
+const PROBE_WAIT: Duration = Duration::from_secs(2);
 /// Interval between checks that another voter is still reachable.
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -25,14 +35,15 @@ impl Node {
     /// # Errors
     ///
     /// `MemberNotFound`, or `MembershipConflict` when no voter can take over. `NoLeader` when the
-    /// transfer times out: writes are then refused until the next election.
+    /// target does not take over.
     pub async fn transfer_leader(&self, to: Option<String>) -> Result<String, ServiceError> {
         let facts = self.facts();
         match facts.remote_leader(self.0.consensus.id()) {
             None => self.transfer_here(to.as_deref()).await,
             Some(leader) => {
                 let request = PeerRequest::TransferLeader { to };
-                match self.ask_leader(leader, request, 2 * TRANSFER_WAIT).await? {
+                let wait = 2 * self.successor_wait() + self.0.options.raft.election_max;
+                match self.ask_leader(leader, request, wait).await? {
                     PeerReply::Transferred(name) => Ok(name),
                     _ => Err(unexpected()),
                 }
@@ -68,44 +79,116 @@ impl Node {
         // Skip unreachable voters, even if they have the highest match index.
         let answers = |ack: Option<Duration>| ack.is_some_and(|age| age < lease);
         let voters = self.0.consensus.followers().into_iter();
-        voters
+        let (failed, others): (Vec<_>, Vec<_>) = voters
             .filter(|follower| facts.voters.contains(&follower.id) && answers(follower.last_ack))
+            .partition(|follower| self.has_failed_to_take_over(follower.id));
+        others
+            .into_iter()
             .max_by_key(|follower| (self.0.consensus.has_room(follower.id), follower.match_index))
             .map(|follower| follower.id)
             .ok_or_else(|| {
-                ServiceError::MembershipConflict("no other voter is reachable".to_owned())
+                ServiceError::MembershipConflict(match failed.first() {
+                    Some(failed) => format!(
+                        "no other voter can take over: a transfer to `{}` has just failed",
+                        facts.name_of(failed.id)
+                    ),
+                    None => "no other voter is reachable".to_owned(),
+                })
             })
     }
 
+    /// Returns whether a transfer to this voter has failed recently.
+    pub(super) fn has_failed_to_take_over(&self, id: NodeId) -> bool {
+        let failed = self.0.failed_transfers.lock();
+        failed
+            .get(&id)
+            .is_some_and(|at| clock::since(*at) < AVOIDED_FOR)
+    }
+
     /// Transfers leadership and waits for a new leader. The caller holds the membership lock.
+    /// Dropping the future does not cancel the transfer.
     pub(super) async fn hand_over(
         &self,
         facts: &Facts,
         target: NodeId,
     ) -> Result<String, ServiceError> {
-        let (me, name) = (self.0.consensus.id(), facts.name_of(target));
-        if target == me {
+        let (term, name) = (facts.term, facts.name_of(target));
+        if target == self.0.consensus.id() {
             return Ok(name);
         }
+        let (node, (done, result)) = (self.clone(), oneshot::channel());
+        runtime::detach(async move {
+            let result = node.run_transfer(term, target).await.map_err(|cause| {
+                node.0.failed_transfers.lock().insert(target, clock::now());
+                tracing::warn!(to = %name, "leadership transfer failed: `{name}` {cause}");
+                node.no_leader(&format!("`{name}` {cause}"))
+            });
+            drop(done.send(result));
+        });
+        let stopping = |_dropped| Err(self.no_leader("this node is stopping"));
+        result.await.unwrap_or_else(stopping)
+    }
+
+    /// Returns the name of the new leader, or what the target has failed to do.
+    async fn run_transfer(&self, term: u64, target: NodeId) -> Result<String, String> {
+        let consensus = &self.0.consensus;
+        let timeout = || self.0.options.raft.election_max + consensus.syncs().allowance();
+        let pause = consensus.pause_proposals();
+        let caught_up = async {
+            while !consensus.has_whole_log(target).await && self.facts().term == term {
+                runtime::sleep(CATCH_UP_LOOK).await;
+            }
+        };
+        let caught_up = runtime::timeout_growing(timeout, caught_up).await;
+        caught_up.map_err(|limit| format!("has not caught up within {limit:.1?}"))?;
         // From now on another leader may be elected before this leader's lease expires.
-        self.0.handing_over.store(facts.term, Ordering::SeqCst);
         self.0
-            .consensus
-            .hand_over(target)
-            .await
-            .map_err(ServiceError::Internal)?;
-        let deadline = clock::now() + TRANSFER_WAIT;
-        loop {
-            let now = self.facts();
-            if let Some(leader) = now.remote_leader(me).filter(|_| now.term > facts.term) {
+            .handing_over
+            .store(consensus.facts().term, Ordering::SeqCst);
+        let started = consensus.start_transfer(target).await;
+        drop(pause);
+        let given_up = started.map_err(|error| format!("was not asked: {error}"))?;
+        let term = given_up.unwrap_or(term);
+        let end_term = async {
+            runtime::sleep(timeout()).await;
+            if given_up.is_some() && !mutants::is(Mutant::TransferWithoutEnd) {
+                consensus.step_down(term, target).await;
+            }
+            std::future::pending().await
+        };
+        let elected = async {
+            select(pin!(self.leader_after(term)), pin!(end_term))
+                .await
+                .factor_first()
+                .0
+        };
+        match runtime::timeout_growing(|| self.successor_wait(), elected).await {
+            Ok(leader) if leader.id != consensus.id() => {
                 tracing::info!(leader = %leader.name, "handed leadership over to `{}`", leader.name);
-                return Ok(leader.name.to_string());
+                Ok(leader.name.to_string())
             }
-            let failure = self.no_leader("no other voter has taken over");
-            if self.pause(deadline, failure).await.is_err() {
-                let reason = format!("`{name}` has not taken over within {TRANSFER_WAIT:?}");
-                return Err(self.no_leader(&reason));
+            Ok(_) => Err(format!(
+                "has not taken over, and `{}` is the leader again",
+                self.name()
+            )),
+            Err(limit) => Err(format!("has not taken over within {limit:.1?}")),
+        }
+    }
+
+    /// Longest wait for a leader after a transfer has started: an election timeout for the target,
+    /// another for this node, and their elections.
+    fn successor_wait(&self) -> Duration {
+        self.0.options.raft.election_max * 5 / 2 + 2 * self.0.consensus.syncs().allowance()
+    }
+
+    /// Waits, without a timeout, for the leader of a term after `term`.
+    async fn leader_after(&self, term: u64) -> Leader {
+        loop {
+            let facts = self.facts();
+            if let Some(leader) = facts.leader.as_ref().filter(|_| facts.term > term) {
+                return leader.clone();
             }
+            runtime::sleep(LEADER_PAUSE).await;
         }
     }
 
@@ -144,7 +227,7 @@ impl Node {
             // Only a reachability probe; this request is answered at once.
             let asked = others.map(|id| {
                 let question = PeerRequest::IdStatus { id };
-                self.0.peers.call(id, question, TRANSFER_WAIT)
+                self.0.peers.call(id, question, PROBE_WAIT)
             });
             let answers = futures::future::join_all(asked).await;
             if answers

@@ -52,6 +52,7 @@ pub mod watch;
 mod without_entries;
 mod writes;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -62,7 +63,7 @@ use tokio::sync::{Mutex, Notify, Semaphore};
 
 use crate::clock;
 use crate::metrics::Metrics;
-use crate::raft::{ClusterId, Member, RaftOptions};
+use crate::raft::{ClusterId, Member, NodeId, RaftOptions};
 use crate::runtime;
 use crate::state::{Position, RequestId};
 
@@ -94,7 +95,7 @@ use rounds::Rounds;
 
 /// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
 const WRITE_KIB: usize = 64 << 10;
-/// Proposal timeout, after which the outcome is reported as unknown.
+/// Proposal timeout on fast disks, after which the outcome is reported as unknown.
 const WRITE_WAIT: Duration = Duration::from_secs(5);
 /// Pause between attempts to find a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(20);
@@ -139,6 +140,8 @@ struct NodeInner {
     /// The term in which this leader started a leadership transfer, or 0. The lease cannot be
     /// trusted for the rest of that term.
     handing_over: AtomicU64,
+    /// When the latest transfer to each voter has failed.
+    failed_transfers: parking_lot::Mutex<BTreeMap<NodeId, Instant>>,
     /// This node was removed from the cluster, which is permanent.
     removed: AtomicBool,
     foreign_peers: foreign::ForeignPeers,
@@ -207,6 +210,7 @@ impl Node {
             write_kib: Arc::new(Semaphore::new(WRITE_KIB)),
             membership: Mutex::new(()),
             handing_over: AtomicU64::new(0),
+            failed_transfers: parking_lot::Mutex::default(),
             removed: AtomicBool::new(false),
             foreign_peers: foreign::ForeignPeers::default(),
             elected: parking_lot::Mutex::new(None),

@@ -75,7 +75,7 @@ impl Proposals {
         &self,
         command: Command,
         room: Option<MemoryPermit>,
-        limit: Duration,
+        limit: impl Fn() -> Duration + Send,
     ) -> Result<AppliedProposal, ProposeError> {
         let (answer, outcome) = oneshot::channel();
         let stage = Arc::new(AtomicU8::new(QUEUED));
@@ -90,12 +90,12 @@ impl Proposals {
         if self.queue.try_send(waiting).is_err() {
             return Err(ProposeError::Busy);
         }
-        match runtime::timeout(limit, outcome).await {
+        match runtime::timeout_growing(limit, outcome).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(oneshot::error::RecvError { .. })) => {
                 Err(ProposeError::Unknown("this node is stopping".to_owned()))
             }
-            Err(Elapsed) => match advance(&stage, WITHDRAWN) {
+            Err(limit) => match advance(&stage, WITHDRAWN) {
                 true => Err(ProposeError::Busy),
                 false => Err(ProposeError::Unknown(format!(
                     "not committed within {limit:?}"
@@ -199,7 +199,7 @@ mod tests {
         }));
         let propose = |proposals: &Arc<Proposals>| {
             let proposals = proposals.clone();
-            tokio::spawn(async move { proposals.propose(command(), None, Duration::MAX).await })
+            tokio::spawn(async move { proposals.propose(command(), None, || Duration::MAX).await })
         };
         let mut writers = vec![propose(&proposals)];
         while sizes.lock().is_empty() {
@@ -238,7 +238,7 @@ mod tests {
         }));
         let propose = |proposals: &Arc<Proposals>| {
             let proposals = proposals.clone();
-            tokio::spawn(async move { proposals.propose(command(), None, Duration::MAX).await })
+            tokio::spawn(async move { proposals.propose(command(), None, || Duration::MAX).await })
         };
         let first = propose(&proposals);
         gate.add_permits(1);
@@ -264,7 +264,7 @@ mod tests {
                 Box::pin(async { Box::pin(stream::pending()) as Outcomes })
             }
         });
-        let limit = Duration::from_millis(1);
+        let limit = || Duration::from_millis(1);
         let first = proposals.propose(command(), None, limit).await;
         assert!(matches!(first, Err(ProposeError::Unknown(_))), "{first:?}");
         let next = proposals.propose(command(), None, limit).await;
@@ -278,7 +278,7 @@ mod tests {
             Proposals::new(|_commands| Box::pin(async { Box::pin(stream::pending()) as Outcomes }));
         let all = Arc::new(Semaphore::new(1));
         let room = all.clone().try_acquire_owned().unwrap();
-        let limit = Duration::from_millis(1);
+        let limit = || Duration::from_millis(1);
         let outcome = proposals.propose(command(), Some(Arc::new(room)), limit);
         assert!(outcome.await.is_err());
         assert_eq!(all.available_permits(), 0, "the proposal is still pending");

@@ -65,6 +65,8 @@ struct CommitWatch {
     /// The most recent heartbeat pause.
     silence: Option<SilentPeriod>,
     is_reported: bool,
+    /// Extra time that commits may take because disks are slow.
+    allowance: Duration,
 }
 
 impl CommitWatch {
@@ -83,7 +85,7 @@ impl CommitWatch {
     /// Returns how long commits have been stalled, or `None` below the stall threshold.
     fn stalled_for(&self, now: Instant) -> Option<Duration> {
         let time = now.saturating_duration_since(self.waits_since?);
-        (time >= STALLED_AFTER).then_some(time)
+        (time >= STALLED_AFTER + self.allowance).then_some(time)
     }
 
     fn is_silent(&self) -> bool {
@@ -139,6 +141,7 @@ impl Node {
             return false;
         }
         let (log, last) = self.leaders_log(facts);
+        watch.allowance = self.0.consensus.syncs().allowance();
         let lease = self.0.options.raft.lease();
         let answered = self.0.consensus.last_quorum_answer();
         watch.look(log, last, answered.is_some_and(|age| age <= lease), now);
@@ -279,6 +282,9 @@ mod tests {
         assert_eq!(commits.stalled_for(now), None, "no majority responds");
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), true));
         assert!(commits.stalled_for(now).unwrap() > STALLED_AFTER);
+        commits.allowance = ten;
+        assert_eq!(commits.stalled_for(now), None, "the disks are slow");
+        commits.allowance = Duration::ZERO;
         commits.look(log(99, 99), 100, true, now + ten);
         assert_eq!(commits.stalled_for(now + ten), None, "leader was frozen");
     }

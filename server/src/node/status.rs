@@ -94,6 +94,8 @@ impl Node {
             read_only: inner.options.read_only,
             round_trip_ms: clock::millis(inner.options.raft.round_trip),
             disk: inner.consensus.disk().status(),
+            slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
+                .filter(|ms| *ms > 0),
             security: Some(match inner.options.secret_id {
                 Some(_) => SecurityMode::Secured,
                 None => SecurityMode::Open,

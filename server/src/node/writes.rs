@@ -2,6 +2,7 @@
 //! resent.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 
@@ -83,6 +84,11 @@ impl Node {
         Ok(Answer { value, meta })
     }
 
+    /// Returns the proposal timeout, which is longer while disks are slow.
+    fn write_wait(&self) -> Duration {
+        WRITE_WAIT + self.0.consensus.syncs().allowance()
+    }
+
     /// Returns an internal proposal, which has no client.
     pub(super) fn own_proposal(&self, op: Op) -> Proposal {
         Proposal {
@@ -134,7 +140,8 @@ impl Node {
         if mutants::is(Mutant::EventBeforeCommit) {
             self.0.consensus.published().announce(&command);
         }
-        let result = self.0.proposals.propose(command, room, WRITE_WAIT).await;
+        let limit = || self.write_wait();
+        let result = self.0.proposals.propose(command, room, limit).await;
         self.0
             .options
             .metrics
@@ -182,7 +189,7 @@ impl Node {
         let request_id = proposal.request_id.clone();
         let request = PeerRequest::Write(proposal);
         // A little longer than the leader's own timeout, so that its response can still arrive.
-        let limit = WRITE_WAIT + self.leader_wait();
+        let limit = self.write_wait() + self.leader_wait();
         match self.0.peers.call(leader.id, request, limit).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {
                 answer.meta.forwarded = true;

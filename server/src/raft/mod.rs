@@ -1,8 +1,9 @@
 //! The openraft type configuration, and the type aliases that the other modules use.
 //!
 //! openraft's own types stay in `raft`, `storage`, `network` and `node::consensus`; they are never
-//! sent to clients. Its errors are never sent to clients or peers.
+//! sent to clients. Files and peers get their [`encoded`] forms.
 
+pub mod encoded;
 mod options;
 
 use std::fmt;

@@ -101,6 +101,9 @@ pub fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, S
         // The network layer applies this timeout per chunk, not to the whole snapshot.
         install_snapshot_timeout: 10_000,
         api_channel_size: Some(8_192),
+        // A full queue blocks heartbeats. Applying pauses while a revocation is synced or a
+        // snapshot is installed, and a slow follower receives thousands of commits meanwhile.
+        state_machine_channel_size: Some(1 << 20),
         ..Config::default()
     };
     config.validate().map_err(|error| error.to_string())

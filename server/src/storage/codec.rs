@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::encoding;
+use crate::raft::encoded::Encodable;
 
 /// Format of all records written by this version.
 pub(super) const FORMAT: u8 = 3;
@@ -58,9 +59,9 @@ pub(super) fn invalid(message: String) -> io::Error {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WalField<T>(pub T);
 
-impl<T: Serialize> codeq::Encode for WalField<T> {
+impl<T: Encodable> codeq::Encode for WalField<T> {
     fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let body = encode(&self.0)?;
+        let body = encode(&self.0.to_form())?;
         let length = u32::try_from(body.len())
             .map_err(io::Error::other)?
             .to_be_bytes();
@@ -71,7 +72,7 @@ impl<T: Serialize> codeq::Encode for WalField<T> {
     }
 }
 
-impl<T: DeserializeOwned> codeq::Decode for WalField<T> {
+impl<T: Encodable> codeq::Decode for WalField<T> {
     fn decode<R: Read>(mut r: R) -> io::Result<Self> {
         let (mut length, mut checksum) = ([0; 4], [0; 4]);
         r.read_exact(&mut length)?;
@@ -86,7 +87,10 @@ impl<T: DeserializeOwned> codeq::Decode for WalField<T> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         // raft-log checks the record's checksum after this: the body may still be damaged.
-        decode(&body).map(Self)
+        let value = T::from_form(decode(&body)?);
+        value
+            .map(Self)
+            .ok_or_else(|| invalid("damaged vote or membership".to_owned()))
     }
 }
 
@@ -96,7 +100,8 @@ mod tests {
     use codeq::{Decode, Encode};
 
     use super::*;
-    use crate::raft::Payload;
+    use crate::raft::encoded::Encoded;
+    use crate::raft::{LogId, Member, Membership, Payload, SnapshotMeta, Vote};
     use crate::state::{
         Command, Key, KeyCondition, LockName, Op, Put, Release, RequestId, SessionId, TxnCommand,
         TxnCondition, TxnOp,
@@ -239,22 +244,54 @@ mod tests {
 
     fn check<const N: usize>(golden: [(Op, &str); N]) {
         for (op, bytes) in golden {
-            let payload = Payload::Normal(command(op).into());
-            let encoded = encode(&payload).unwrap();
-            assert_eq!(hex(&encoded), bytes.replace(' ', ""), "{payload:?}");
-            assert_eq!(decode::<Payload>(&encoded).unwrap(), payload);
+            assert_bytes(Payload::Normal(command(op).into()), bytes);
         }
+    }
+
+    #[track_caller]
+    fn assert_bytes<T: Encodable + PartialEq + std::fmt::Debug>(value: T, golden: &str) {
+        let value = Encoded(value);
+        let bytes = encode(&value).unwrap();
+        assert_eq!(hex(&bytes), golden.replace(' ', ""), "{value:?}");
+        assert_eq!(decode::<Encoded<T>>(&bytes).unwrap(), value);
+    }
+
+    #[test]
+    fn votes_log_ids_and_memberships_have_these_bytes() {
+        let id = LogId::new_term_index(2, 300);
+        assert_bytes(id, "03 02ac02");
+        assert_bytes(Vote::new(4, 5), "03 04010500");
+        assert_bytes(Vote::new_committed(4, 5), "03 04010501");
+        assert_bytes(Payload::Blank, "03 00");
+        let member = Member {
+            name: "n".to_owned(),
+            http: "h".to_owned(),
+            raft: "r".to_owned(),
+        };
+        let members = std::collections::BTreeMap::from([(1, member)]);
+        let members = openraft::Membership::new(vec![[1].into()], members).unwrap();
+        assert_bytes(
+            Payload::Membership(members.clone()),
+            "03 02 010101 0101016e01680172",
+        );
+        let meta = SnapshotMeta {
+            last_log_id: Some(id),
+            last_membership: Membership::new(Some(LogId::new_term_index(1, 3)), members),
+        };
+        assert_bytes(meta, "03 0102ac02 010103 010101 0101016e01680172 00");
+        assert_bytes(SnapshotMeta::default(), "03 00 00 00 00 00");
     }
 
     #[test]
     fn a_damaged_length_is_an_error_and_no_torn_tail() {
         let mut bytes = Vec::new();
-        WalField(String::from("abc")).encode(&mut bytes).unwrap();
-        assert_eq!(WalField::<String>::decode(&bytes[..]).unwrap().0, "abc");
+        let vote = Vote::new(4, 5);
+        WalField(vote).encode(&mut bytes).unwrap();
+        assert_eq!(WalField::<Vote>::decode(&bytes[..]).unwrap().0, vote);
         for bit in 0..32 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            let error = WalField::<String>::decode(&damaged[..]).unwrap_err();
+            let error = WalField::<Vote>::decode(&damaged[..]).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::InvalidData, "bit {bit}");
         }
     }

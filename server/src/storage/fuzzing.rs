@@ -19,6 +19,7 @@ use super::wal::{Wal, WalTypes};
 use super::{SnapshotFile, Snapshots, codec};
 use crate::events::{RingEntry, Tail};
 use crate::metrics::Metrics;
+use crate::raft::encoded::Encoded;
 use crate::raft::{LogId, Payload, Vote};
 
 /// File system block size. All-zero blocks of a log file become holes, to simulate a power cut.
@@ -30,9 +31,9 @@ const BLOCK: usize = 4_096;
 ///
 /// If the input exposes a bug.
 pub fn log_entry(bytes: &[u8]) {
-    same_again::<Payload>(bytes);
-    same_again::<LogId>(bytes);
-    same_again::<Vote>(bytes);
+    same_again::<Encoded<Payload>>(bytes);
+    same_again::<Encoded<LogId>>(bytes);
+    same_again::<Encoded<Vote>>(bytes);
     // Skip input that does not start with a record: writing a file is slow and would add no
     // coverage.
     if RaftLogRecord::<WalTypes>::decode(bytes).is_ok() {
@@ -317,13 +318,13 @@ pub(crate) mod tests {
         vec![
             ("file", block_on(log_file(kinds()))),
             ("file_with_a_hole", cut),
-            ("transaction", codec::encode(&guarded).unwrap()),
-            ("membership", codec::encode(&membership()).unwrap()),
+            ("transaction", codec::encode(&Encoded(guarded)).unwrap()),
+            ("membership", codec::encode(&Encoded(membership())).unwrap()),
             (
                 "acquire",
-                codec::encode(&command(8, acquire(true))).unwrap(),
+                codec::encode(&Encoded(command(8, acquire(true)))).unwrap(),
             ),
-            ("vote", codec::encode(&Vote::new(3, 2)).unwrap()),
+            ("vote", codec::encode(&Encoded(Vote::new(3, 2))).unwrap()),
         ]
     }
 
@@ -351,8 +352,8 @@ pub(crate) mod tests {
     fn the_seeds_get_past_every_check() {
         for (name, bytes) in log_seeds() {
             let is_file = name.starts_with("file");
-            let is_record =
-                codec::decode::<Payload>(&bytes).is_ok() || codec::decode::<Vote>(&bytes).is_ok();
+            let is_record = codec::decode::<Encoded<Payload>>(&bytes).is_ok()
+                || codec::decode::<Encoded<Vote>>(&bytes).is_ok();
             assert!(if is_file { opens(&bytes) } else { is_record }, "{name}");
         }
         for (name, bytes) in snapshot_seeds() {

@@ -10,11 +10,13 @@ use std::sync::mpsc;
 use std::time::Instant;
 
 use openraft::storage::IOFlushed;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
+use super::log_queue::LogJob;
+use super::sync_monitor::{SyncMonitor, UnsyncedBytes};
 use super::wal::WalTypes;
 use crate::clock;
 use crate::metrics::Metrics;
@@ -24,9 +26,9 @@ use crate::raft::TypeConfig;
 pub(super) enum Notify {
     Append {
         done: IOFlushed<TypeConfig>,
-        _bytes: OwnedSemaphorePermit,
+        _bytes: UnsyncedBytes,
     },
-    /// A vote, a commit index, a truncation or a purge.
+    /// A vote, a purge, or a wait for all earlier writes.
     State(oneshot::Sender<io::Result<()>>),
     /// The blocked thread that opens the log.
     Opening(mpsc::Sender<io::Result<()>>),
@@ -57,9 +59,10 @@ impl Drop for SyncWaiter {
 /// The waiters for the next sync. At most one sync runs at a time.
 pub(super) struct Syncs {
     state: Mutex<SyncState>,
-    /// Wakes the flusher when a sync ends with more waiters queued.
-    more: mpsc::Sender<Arc<Self>>,
+    /// The channel to the log's thread.
+    jobs: mpsc::Sender<LogJob>,
     metrics: Metrics,
+    monitor: SyncMonitor,
 }
 
 #[derive(Default)]
@@ -71,22 +74,62 @@ struct SyncState {
 }
 
 impl Syncs {
-    /// `more` is the channel to [`flusher`]; syncs are counted in `metrics`.
-    pub(super) fn new(more: mpsc::Sender<Arc<Self>>, metrics: Metrics) -> Arc<Self> {
+    /// `jobs` is the channel to the log's thread; syncs are counted in `metrics`.
+    pub(super) fn new(jobs: mpsc::Sender<LogJob>, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::default(),
-            more,
+            jobs,
             metrics,
+            monitor: SyncMonitor::default(),
         })
+    }
+
+    pub(super) const fn monitor(&self) -> &SyncMonitor {
+        &self.monitor
+    }
+
+    /// Fails if a write or a sync has failed.
+    pub(super) fn check(&self) -> io::Result<()> {
+        match self.state.lock().has_failed {
+            true => Err(stopped()),
+            false => Ok(()),
+        }
+    }
+
+    /// Gives a job to the log's thread.
+    pub(super) fn ask_for(self: &Arc<Self>, job: fn(Arc<Self>) -> LogJob) -> io::Result<()> {
+        let sent = self.jobs.send(job(self.clone()));
+        sent.map_err(|_ended| stopped())
+    }
+
+    /// Follows a write to the locked `log` with a sync for `waiter`, or reports its failure.
+    pub(super) fn follow(
+        self: &Arc<Self>,
+        written: io::Result<()>,
+        log: &mut RaftLog<WalTypes>,
+        waiter: Option<SyncWaiter>,
+    ) -> io::Result<()> {
+        let result = match waiter {
+            Some(waiter) if written.is_ok() => self.wait(log, waiter),
+            Some(mut waiter) => {
+                waiter.answer(repeat(&written));
+                written
+            }
+            None => written,
+        };
+        result.inspect_err(|error| self.fail(error))
+    }
+
+    /// Starts the sync that waited for another one.
+    pub(super) fn start_next(self: &Arc<Self>, log: &mut RaftLog<WalTypes>) {
+        let group = self.group(&mut self.state.lock());
+        // On failure the group is dropped, which fails all its waiters.
+        drop(log.flush(true, Some(group)));
     }
 
     /// Adds a waiter whose records are already buffered in the locked `log`. Their sync starts now,
     /// or after the running sync.
-    pub(super) fn wait(
-        self: &Arc<Self>,
-        log: &mut RaftLog<WalTypes>,
-        waiter: SyncWaiter,
-    ) -> io::Result<()> {
+    fn wait(self: &Arc<Self>, log: &mut RaftLog<WalTypes>, waiter: SyncWaiter) -> io::Result<()> {
         let group = {
             let mut state = self.state.lock();
             if state.has_failed {
@@ -104,6 +147,7 @@ impl Syncs {
     /// Moves all waiters into a group and marks its sync as running.
     fn group(self: &Arc<Self>, state: &mut SyncState) -> CommitGroup {
         state.is_under_way = true;
+        self.monitor.began();
         CommitGroup {
             waiters: std::mem::take(&mut state.waiting),
             syncs: Some(self.clone()),
@@ -111,24 +155,23 @@ impl Syncs {
         }
     }
 
-    /// Hands the next sync to the flusher if there are waiters. Starting the sync here could
+    /// Hands the next sync to the log's thread if there are waiters. Starting the sync here could
     /// deadlock: this runs on raft-log's thread, which the holder of the log's lock may be waiting
     /// for.
-    fn go_on(self: Arc<Self>) {
+    fn go_on(self: &Arc<Self>) {
         let has_more = {
             let mut state = self.state.lock();
             state.is_under_way = !state.waiting.is_empty();
             state.is_under_way
         };
         if has_more {
-            let more = self.more.clone();
-            drop(more.send(self));
+            drop(self.ask_for(LogJob::Sync));
         }
     }
 
     /// After a failed write or sync the page cache cannot be trusted: all waiters get an error,
     /// Raft stops, and the process exits. Only the first failure is logged.
-    pub(super) fn fail(&self, error: &io::Error) {
+    fn fail(&self, error: &io::Error) {
         let (is_first, waiting) = {
             let mut state = self.state.lock();
             let is_first = !std::mem::replace(&mut state.has_failed, true);
@@ -151,7 +194,10 @@ pub(super) struct CommitGroup {
 impl raft_log::Callback for CommitGroup {
     fn send(mut self, result: io::Result<()>) {
         if let Some(syncs) = self.syncs.take() {
-            syncs.metrics.synced(clock::since(self.began));
+            let duration = clock::since(self.began);
+            syncs.metrics.synced(duration);
+            syncs.monitor.record(duration);
+            syncs.monitor.ended();
             // Start the next sync first, so that it overlaps with notifying these waiters.
             match &result {
                 Ok(()) => syncs.go_on(),
@@ -181,14 +227,4 @@ fn repeat(result: &io::Result<()>) -> io::Result<()> {
 
 pub(super) fn stopped() -> io::Error {
     io::Error::other("the log writer has stopped")
-}
-
-/// Starts each sync that was queued behind another. Ends when the last log handle is dropped.
-pub(super) fn flusher(log: &RwLock<RaftLog<WalTypes>>, more: &mpsc::Receiver<Arc<Syncs>>) {
-    while let Ok(syncs) = more.recv() {
-        let mut log = log.write();
-        let group = syncs.group(&mut syncs.state.lock());
-        // On failure the group is dropped, which fails all its waiters.
-        drop(log.flush(true, Some(group)));
-    }
 }

@@ -8,6 +8,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
 use super::memory_log::MemoryLog;
+use super::sync_monitor::SyncMonitor;
 use super::wal::Wal;
 use crate::raft::{Entry, LogId, NodeId, Payload, TypeConfig, Vote};
 
@@ -31,6 +32,18 @@ impl LogBounds {
     pub(super) fn next(&self) -> u64 {
         self.last.map_or(self.first(), |id| id.index() + 1)
     }
+
+    /// Returns the index of the first entry that is not marked as committed.
+    pub(super) fn uncommitted(&self) -> u64 {
+        self.committed.map_or(0, |id| id.index() + 1)
+    }
+}
+
+/// Returns whether Raft must wait until `vote` is durable. Learning who won the stored term needs
+/// no sync: a node that forgets it still knows the term, and its own vote in that term.
+#[must_use]
+pub fn must_sync_vote(stored: Option<Vote>, vote: &Vote) -> bool {
+    !vote.committed || stored.is_none_or(|stored| stored.leader_id.term != vote.leader_id.term)
 }
 
 /// Estimates the size of an entry's payload in bytes, without encoding it.
@@ -101,6 +114,15 @@ impl LogStore {
         }
     }
 
+    /// Returns the monitor of this log's syncs.
+    #[must_use]
+    pub fn monitor(&self) -> SyncMonitor {
+        match self {
+            Self::Durable(wal) => wal.monitor().clone(),
+            Self::Memory(_) => SyncMonitor::default(),
+        }
+    }
+
     fn vote(&self) -> Option<Vote> {
         match self {
             Self::Durable(wal) => wal.vote(),
@@ -146,8 +168,14 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end.min(start + REPLICATE_ENTRIES), REPLICATE_BYTES)
-            .await
+        let end = end.min(start + REPLICATE_ENTRIES);
+        let mut entries = self.read(start, end, REPLICATE_BYTES).await?;
+        // A former leader may purge entries that its replication task still wants. Later entries
+        // would be sent as if they followed the entry before `start`.
+        if entries.first().is_some_and(|it| it.log_id.index() != start) {
+            entries.clear();
+        }
+        Ok(entries)
     }
 }
 
@@ -181,7 +209,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         };
         match self {
-            Self::Durable(wal) => wal.save_committed(committed).await,
+            Self::Durable(wal) => wal.save_committed(committed),
             Self::Memory(memory) => {
                 memory.save_committed(committed);
                 Ok(())
@@ -200,7 +228,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         match self {
-            Self::Durable(wal) => wal.append(entries, callback).await,
+            Self::Durable(wal) => wal.append(entries, callback),
             Self::Memory(memory) => {
                 memory.append(entries);
                 callback.io_completed(Ok(()));
@@ -211,7 +239,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         match self {
-            Self::Durable(wal) => wal.truncate_after(last).await,
+            Self::Durable(wal) => wal.truncate_after(last),
             Self::Memory(memory) => {
                 memory.truncate_after(last);
                 Ok(())
@@ -270,6 +298,16 @@ mod tests {
         memory.append(vec![blank(index + 1)]);
         memory.save_vote(Vote::new(3, voted_for));
         LogStore::Memory(memory).never_voted(ID).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn replication_gets_no_entries_after_a_purged_one() {
+        let memory = MemoryLog::default();
+        memory.append((0..9).map(|index| membership(index, 5)).collect());
+        memory.purge(log_id(3));
+        let mut log = LogStore::Memory(memory);
+        assert_eq!(log.limited_get_log_entries(4, 9).await.unwrap().len(), 5);
+        assert_eq!(log.limited_get_log_entries(3, 9).await.unwrap().len(), 0);
     }
 
     #[tokio::test]

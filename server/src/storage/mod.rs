@@ -23,6 +23,7 @@ pub(crate) mod fuzzing;
 mod group_commit;
 mod heartbeat;
 mod layout;
+mod log_queue;
 mod log_store;
 mod memory_log;
 mod moving;
@@ -30,8 +31,10 @@ mod moving;
 mod offline;
 mod published;
 mod snapshot_file;
+mod snapshot_install;
 mod snapshots;
 mod state_machine;
+mod sync_monitor;
 #[cfg(test)]
 mod tests;
 pub(crate) mod torn_tail;
@@ -49,15 +52,17 @@ pub use directory::{
 };
 pub use disk_space::{DiskSpace, Reservation, WriterRole};
 pub use heartbeat::take_heartbeat;
-pub use log_store::{LogStore, approximate_size};
+pub use log_store::{LogStore, approximate_size, must_sync_vote};
 #[cfg(not(feature = "simulation"))]
 pub(crate) use offline::copy_with_holes;
 #[cfg(not(feature = "simulation"))]
 pub use offline::{FullState, LogEnd, LogPosition, StateSummary, last_known_members};
 pub use published::PublishedState;
 pub use snapshot_file::SnapshotFile;
+pub use snapshot_install::take_snapshot;
 pub use snapshots::{IncomingSnapshot, Snapshots};
 pub use state_machine::StateMachine;
+pub use sync_monitor::SyncMonitor;
 
 use memory_log::MemoryLog;
 use wal::Wal;

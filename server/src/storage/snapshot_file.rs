@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::codec;
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
-use crate::raft::SnapshotMeta;
+use crate::raft::{SnapshotMeta, encoded};
 use crate::state::{ChangeSet, Key, Lock, LockName, Record, Requests, SettledRequest, State};
 
 /// Maximum record length; anything longer is corrupt. A request and a stored change set are each at
@@ -32,7 +32,7 @@ pub struct SnapshotFile {
     pub(super) file: Arc<File>,
     pub bytes: u64,
     /// Deletes the temporary file when the last clone is dropped, unless it was renamed.
-    pub(super) _unfinished: Option<Arc<PartialFile>>,
+    pub(super) unfinished: Option<Arc<PartialFile>>,
 }
 
 /// Deletes a `.tmp` file on drop, unless it was renamed. Never deletes a complete snapshot.
@@ -64,8 +64,13 @@ impl SnapshotFile {
             path: Some(path.to_owned()),
             bytes: file.metadata()?.len(),
             file: Arc::new(file),
-            _unfinished: None,
+            unfinished: None,
         })
+    }
+
+    /// Returns whether the file was written or received by this process, under a temporary name.
+    pub(super) const fn is_unfinished(&self) -> bool {
+        self.unfinished.is_some()
     }
 
     /// Reads and verifies the whole snapshot. Blocks.
@@ -115,6 +120,7 @@ impl Read for OffsetReader<'_> {
 /// The first record of a snapshot file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SnapshotHeader {
+    #[serde(with = "encoded")]
     pub(super) meta: SnapshotMeta,
     pub(super) revision: u64,
     log_time_ms: u64,

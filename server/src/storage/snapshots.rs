@@ -71,7 +71,7 @@ impl IncomingSnapshot {
             path: unfinished.as_ref().map(|it| it.0.clone()),
             file,
             bytes: self.bytes,
-            _unfinished: unfinished.map(Arc::new),
+            unfinished: unfinished.map(Arc::new),
         })
     }
 }

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use conclave_shared::api::access::REVOCATION_KEYS;
 use conclave_shared::{MemberAddress, limits};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -16,7 +17,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 
 use super::published::{PublishedData, PublishedState};
 use super::snapshot_file::{Contents, SnapshotFile};
-use super::{DiskSpace, IncomingSnapshot, Snapshot, Snapshots, approximate_size};
+use super::{DiskSpace, IncomingSnapshot, LogStore, Snapshot, Snapshots, Wal, approximate_size};
 use crate::clock;
 use crate::events::{Events, Tail};
 use crate::metrics::Metrics;
@@ -39,6 +40,8 @@ pub struct StateMachine {
     membership: Membership,
     published: Arc<PublishedState>,
     snapshots: Snapshots,
+    /// The log, if it is durable.
+    wal: Option<Wal>,
     disk: DiskSpace,
     metrics: Metrics,
     /// Injected defect: added to the applied index that the view reports.
@@ -55,6 +58,7 @@ impl StateMachine {
             membership: Membership::default(),
             published: Arc::new(PublishedState::new(events)),
             snapshots,
+            wal: None,
             disk: DiskSpace::default(),
             metrics: Metrics::default(),
             #[cfg(feature = "simulation")]
@@ -66,6 +70,15 @@ impl StateMachine {
     #[must_use]
     pub fn measured(mut self, metrics: Metrics) -> Self {
         self.metrics = metrics;
+        self
+    }
+
+    /// Makes revocations and snapshots wait until `log` is synced.
+    #[must_use]
+    pub fn following(mut self, log: &LogStore) -> Self {
+        if let LogStore::Durable(wal) = log {
+            self.wal = Some(wal.clone());
+        }
         self
     }
 
@@ -248,6 +261,19 @@ fn work(entry: &Entry) -> usize {
     keys + (command.op.bytes() >> 13)
 }
 
+fn may_revoke(entry: &Entry) -> bool {
+    matches!(&entry.payload, EntryPayload::Normal(it) if it.op.may_put_below(REVOCATION_KEYS))
+}
+
+/// Syncs the log before a snapshot becomes durable. Otherwise a crash could undo a truncation, and
+/// leave the snapshot followed by entries of an older term.
+async fn sync_before_snapshot(wal: Option<Wal>) -> io::Result<()> {
+    match wal {
+        Some(wal) => wal.sync().await,
+        None => Ok(()),
+    }
+}
+
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
@@ -271,6 +297,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 };
                 left = left.saturating_sub(work(&next.0));
                 batch.push(next);
+            }
+            // A node that restarts without a quorum replays its log only up to the saved commit
+            // index. Without this sync, a revoked token would work again.
+            if let Some(wal) = &self.wal
+                && let Some((entry, _)) = batch.iter().rfind(|(entry, _)| may_revoke(entry))
+            {
+                wal.sync_commit(entry.log_id.index()).await?;
             }
             self.apply_batch(&mut batch).await;
         }
@@ -304,6 +337,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let (meta, state, requests, tail) = self.whole();
         SnapshotBuilder {
             incoming: None,
+            wal: self.wal.clone(),
             meta,
             frozen: (state, requests),
             tail,
@@ -317,6 +351,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         _meta: &SnapshotMeta,
         file: SnapshotFile,
     ) -> io::Result<()> {
+        // At startup openraft installs the current snapshot, which is durable already.
+        if file.is_unfinished() {
+            sync_before_snapshot(self.wal.clone()).await?;
+        }
         let snapshots = self.snapshots.clone();
         let bytes = file.bytes;
         let install = move || snapshots.install(file);
@@ -337,6 +375,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 pub struct SnapshotBuilder {
     /// The preallocated file.
     incoming: Option<IncomingSnapshot>,
+    wal: Option<Wal>,
     meta: SnapshotMeta,
     frozen: (State, Requests),
     tail: Tail,
@@ -348,6 +387,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        sync_before_snapshot(self.wal.take()).await?;
         let mut meta = self.meta.clone();
         let (state, requests) = std::mem::take(&mut self.frozen);
         let published = self.published.clone();

@@ -195,6 +195,49 @@ async fn entries_of_an_older_term_after_a_truncation_stay_readable() {
     assert_eq!(found[199].log_id, id(2, 199));
 }
 
+/// A thread that holds the log's lock stands for a slow disk.
+#[tokio::test]
+async fn writes_do_not_wait_for_a_busy_log_and_are_readable_at_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let wal = Wal::open(directory.path(), Metrics::default()).unwrap();
+    let mut log = LogStore::Durable(wal.clone());
+    log.save_vote(&Vote::new(2, 1)).await.unwrap();
+    append(&mut log, entries(1, 0..10, 100)).await.unwrap();
+    let release = wal.occupy();
+    log.save_vote(&Vote::new_committed(2, 1)).await.unwrap();
+    let unsynced = IOFlushed::noop;
+    log.append(entries(1, 10..70, 100_000), unsynced())
+        .await
+        .unwrap();
+    log.save_committed(Some(id(1, 5))).await.unwrap();
+    log.truncate_after(Some(id(1, 7))).await.unwrap();
+    log.append(entries(2, 8..12, 100), unsynced())
+        .await
+        .unwrap();
+    log.purge(id(1, 2)).await.unwrap();
+    let ids = |entries: Vec<Entry>| Vec::from_iter(entries.iter().map(|entry| entry.log_id));
+    let wanted = ids([entries(1, 3..8, 100), entries(2, 8..12, 100)].concat());
+    assert_eq!(
+        ids(log.try_get_log_entries(8..).await.unwrap()),
+        wanted[5..]
+    );
+    let mut reader = log.clone();
+    let mut whole = Box::pin(reader.try_get_log_entries(..));
+    assert!(futures::poll!(whole.as_mut()).is_pending());
+    drop(release);
+    assert_eq!(ids(whole.await.unwrap()), wanted);
+    wal.sync().await.unwrap();
+    drop((wal, log, reader));
+
+    let mut log = reopen(directory.path()).unwrap();
+    assert_eq!(ids(log.try_get_log_entries(..).await.unwrap()), wanted);
+    assert_eq!(
+        log.read_vote().await.unwrap(),
+        Some(Vote::new_committed(2, 1))
+    );
+    assert_eq!(log.read_committed().await.unwrap(), Some(id(1, 5)));
+}
+
 /// Any write failure, not only a failed sync, disables the log: the node is about to stop.
 #[tokio::test]
 async fn a_log_that_could_not_begin_a_new_file_takes_nothing_more() {
@@ -580,8 +623,14 @@ async fn the_commit_index_is_written_at_once_only_for_a_revocation() {
             drop(log);
             log = reopen(directory.path()).unwrap();
         }
-        for index in [2, 3] {
-            log.save_committed(Some(id(1, index))).await.unwrap();
+        let mut machine =
+            StateMachine::new(Snapshots::in_memory(), Events::default()).following(&log);
+        for entry in log.try_get_log_entries(..).await.unwrap() {
+            log.save_committed(Some(entry.log_id)).await.unwrap();
+            machine
+                .apply(stream::iter([Ok((entry, None))]))
+                .await
+                .unwrap();
         }
 
         // A copy of the open log's files is what a killed process leaves behind.

@@ -1,10 +1,12 @@
 //! The durable log: entries, vote and committed index on the `raft-log` crate.
 //!
 //! Nothing is acknowledged before it is synced (invariant 3). Writes share syncs: see
-//! [`super::group_commit`].
+//! [`super::group_commit`]. Only a vote in a new term makes Raft wait for the disk: see
+//! [`super::log_queue`].
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,30 +14,28 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use conclave_shared::api::access::REVOCATION_KEYS;
 use futures::FutureExt;
 use openraft::entry::RaftEntry;
 use openraft::storage::IOFlushed;
-use parking_lot::RwLock;
-use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::{Config, RaftLog, Types};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::codec::WalField;
 use super::disk_space::UNDER_WAY_BYTES;
-use super::group_commit::{CommitGroup, Notify, SyncWaiter, Syncs, flusher, stopped};
-use super::log_store::{LogBounds, approximate_size};
+use super::group_commit::{CommitGroup, Notify, SyncWaiter, Syncs, stopped};
+use super::log_queue::{LOCK_WAIT, LogQueue, LogWrite};
+use super::log_store::{LogBounds, approximate_size, must_sync_vote};
+use super::sync_monitor::SyncMonitor;
 use super::torn_tail;
 use crate::metrics::Metrics;
 use crate::mutants::{self, Mutant};
 use crate::platform;
 use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
 
-/// Size at which a new log file starts; a file's last record may exceed it. Starting a file costs
-/// the appending task a file creation and a directory sync.
-const CHUNK_BYTES: usize = 4 << 20;
+/// Size at which a new log file starts; a file's last record may exceed it.
+pub(super) const CHUNK_BYTES: usize = 4 << 20;
 /// Records per file. This bounds the cache's per-record overhead.
-const CHUNK_RECORDS: usize = 8_192;
+pub(super) const CHUNK_RECORDS: usize = 8_192;
 /// Largest record: requests are at most 8 MiB.
 const RECORD_BYTES: usize = 8 << 20;
 /// Size of the payload cache. Entries of the open file are readable only from the cache. raft-log
@@ -43,8 +43,6 @@ const RECORD_BYTES: usize = 8 << 20;
 /// one record prevents that.
 const CACHE_BYTES: usize = 2 * CHUNK_BYTES + RECORD_BYTES;
 const CACHE_ITEMS: usize = 2 * CHUNK_RECORDS;
-/// Limit on bytes that are buffered but not yet synced; `append` waits above it.
-const UNSYNCED_BYTES: usize = 64 << 20;
 /// This many of the newest entries are assumed to be cached, and are read on the calling task.
 /// Older entries may need the disk, and are read on a blocking thread.
 const HOT_ENTRIES: u64 = 512;
@@ -75,18 +73,15 @@ impl Types for WalTypes {
 }
 
 /// Handle to the durable log; clones share it. The directory is unlocked once the last clone is
-/// dropped and the flusher thread has ended.
+/// dropped and the log's thread has ended.
 #[derive(Clone)]
 pub struct Wal {
     directory: Arc<PathBuf>,
-    // Dropped before `syncs`, so that the flusher thread closes and syncs the log.
-    log: Arc<RwLock<RaftLog<WalTypes>>>,
+    // Dropped before `syncs`, so that the log's thread closes and syncs the log.
+    queue: Arc<LogQueue>,
     syncs: Arc<Syncs>,
-    unsynced: Arc<Semaphore>,
-    /// Counts truncations and purges, so that a sliced read can detect one between two slices.
-    rewrites: Arc<AtomicU64>,
-    /// Index of the newest entry that may revoke a token, or 0. See [`Self::save_committed`].
-    last_revocation: Arc<AtomicU64>,
+    /// Every entry before this index is known to be durable and durably marked as committed.
+    durably_committed: Arc<AtomicU64>,
 }
 
 impl std::fmt::Debug for Wal {
@@ -131,50 +126,44 @@ impl Wal {
             (opened, _) => opened,
         };
         let log = opened.map_err(|error| torn_tail::name_file(directory, &error))?;
-        let last_revocation = last_uncommitted_revocation(&log)?;
-        let log = Arc::new(RwLock::new(log));
-        let (more, queue) = mpsc::channel();
-        let shared = log.clone();
+        let queue = Arc::new(LogQueue::new(log));
+        let (jobs, received) = mpsc::channel();
+        let shared = queue.clone();
         std::thread::Builder::new()
             .name("log-sync".to_owned())
-            .spawn(move || flusher(&shared, &queue))?;
-        let syncs = Syncs::new(more, metrics);
+            .spawn(move || shared.run(&received))?;
+        let wal = Self {
+            directory: Arc::new(directory.to_owned()),
+            durably_committed: Arc::new(queue.summary().bounds.uncommitted().into()),
+            queue,
+            syncs: Syncs::new(jobs, metrics),
+        };
         // Sync now: Raft treats every record found at startup as durable, but a killed process may
         // have left unsynced records in the page cache.
         let (done, synced) = mpsc::channel();
-        syncs.wait(&mut log.write(), SyncWaiter(Some(Notify::Opening(done))))?;
+        wal.submit(LogWrite::Nothing, Some(Notify::Opening(done)))?;
         synced.recv().map_err(|mpsc::RecvError| stopped())??;
-        Ok(Self {
-            directory: Arc::new(directory.to_owned()),
-            log,
-            syncs,
-            unsynced: Arc::new(Semaphore::new(UNSYNCED_BYTES)),
-            rewrites: Arc::default(),
-            last_revocation: Arc::new(last_revocation.into()),
-        })
+        Ok(wal)
     }
 
-    /// Changes the log. Any error is fatal, like a failed sync: raft-log may start a new file here,
-    /// or report the failure of an earlier write.
-    fn change(
-        &self,
-        change: impl FnOnce(&mut RaftLog<WalTypes>) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let changed = change(&mut self.log.write());
-        changed.inspect_err(|error| self.syncs.fail(error))
+    /// Makes a write without waiting for the disk. With `notify`, a sync follows and signals it.
+    fn submit(&self, write: LogWrite, notify: Option<Notify>) -> io::Result<()> {
+        let waiter = notify.map(|notify| SyncWaiter(Some(notify)));
+        self.queue.submit(write, waiter, &self.syncs)
     }
 
-    /// Buffers records with `write`, and signals `notify` when they are durable.
-    fn submit(
-        &self,
-        notify: Notify,
-        write: impl FnOnce(&mut RaftLog<WalTypes>) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let waiter = SyncWaiter(Some(notify));
-        self.change(|log| {
-            write(log)?;
-            self.syncs.wait(log, waiter)
-        })
+    /// Makes a write, and waits until it and all earlier writes are durable.
+    async fn durably(&self, write: LogWrite) -> io::Result<()> {
+        let (done, synced) = oneshot::channel();
+        self.submit(write, Some(Notify::State(done)))?;
+        match synced.await {
+            Ok(result) => result,
+            Err(oneshot::error::RecvError { .. }) => Err(stopped()),
+        }
+    }
+
+    pub(super) fn monitor(&self) -> &SyncMonitor {
+        self.syncs.monitor()
     }
 
     /// Preallocates [`SECURED_BYTES`] after the newest file's end whenever less than half of that
@@ -198,17 +187,11 @@ impl Wal {
     }
 
     pub(super) fn bounds(&self) -> LogBounds {
-        let log = self.log.read();
-        let state = log.log_state();
-        LogBounds {
-            purged: state.purged().map(|id| id.0),
-            last: state.last().map(|id| id.0),
-            committed: state.committed().map(|id| id.0),
-        }
+        self.queue.summary().bounds
     }
 
     pub(super) fn vote(&self) -> Option<Vote> {
-        self.log.read().log_state().vote().map(|vote| vote.0)
+        self.queue.summary().vote
     }
 
     /// Reads `[start, end)`, stopping after the entry that reaches `max_bytes`.
@@ -218,167 +201,161 @@ impl Wal {
         end: u64,
         max_bytes: usize,
     ) -> io::Result<Vec<Entry>> {
-        let (low, high, next) = {
-            let bounds = self.bounds();
-            let (first, next) = (bounds.first(), bounds.next());
-            (start.max(first), end.min(next), next)
-        };
-        if low >= high {
-            return Ok(Vec::new());
+        loop {
+            let (before, queued_from, queued) = self.queue.queued(start, end);
+            let stored = start.max(before.bounds.first())..end.min(queued_from);
+            let mut read = ReadEntries {
+                entries: Vec::new(),
+                bytes_left: max_bytes,
+            };
+            let is_hot = stored.start + HOT_ENTRIES >= before.bounds.next();
+            let is_read = stored.is_empty() || is_hot && self.read_at_once(&stored, &mut read)?;
+            if !is_read {
+                let this = self.clone();
+                let slowly = move || this.read_sliced(&stored, &mut read).map(|()| read);
+                read = tokio::task::spawn_blocking(slowly).await??;
+            }
+            read.extend(queued.into_iter().map(Ok))?;
+            if self.queue.summary().rewrites == before.rewrites {
+                return Ok(read.entries);
+            }
         }
-        if low + HOT_ENTRIES >= next {
-            return self.read_sliced(low, high, max_bytes);
-        }
-        let this = self.clone();
-        tokio::task::spawn_blocking(move || this.read_sliced(low, high, max_bytes)).await?
     }
 
-    fn read_sliced(&self, low: u64, high: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
-        'again: loop {
-            let seen = self.rewrites.load(Ordering::Acquire);
-            let (mut entries, mut bytes, mut at) = (Vec::new(), 0, low);
-            while at < high && bytes < max_bytes {
-                let log = self.log.read();
-                if self.rewrites.load(Ordering::Acquire) != seen {
-                    continue 'again; // the log was truncated or purged between two slices
-                }
-                for item in log.read(at, high.min(at + READ_SLICE)) {
-                    let (WalField(id), WalField(payload)) = item?;
-                    bytes += approximate_size(&payload);
-                    entries.push(Entry::new(id, payload));
-                    if bytes >= max_bytes {
-                        break;
-                    }
-                }
-                at += READ_SLICE;
-            }
-            return Ok(entries);
+    /// Reads cached entries. Returns false if the log's lock is held by a thread that waits for the
+    /// disk.
+    fn read_at_once(&self, range: &Range<u64>, read: &mut ReadEntries) -> io::Result<bool> {
+        match self.queue.log.try_read_for(LOCK_WAIT) {
+            Some(log) => read.extend_from(&log, range).map(|()| true),
+            None => Ok(false),
         }
+    }
+
+    /// Reads entries that may need the disk. Blocks.
+    fn read_sliced(&self, range: &Range<u64>, read: &mut ReadEntries) -> io::Result<()> {
+        let mut at = range.start;
+        while at < range.end && read.bytes_left > 0 {
+            let slice = at..range.end.min(at + READ_SLICE);
+            read.extend_from(&self.queue.log.read(), &slice)?;
+            at = slice.end;
+        }
+        Ok(())
     }
 
     pub(super) async fn save_vote(&self, vote: Vote) -> io::Result<()> {
-        let saved = self.durably(|log| log.save_vote(WalField(vote)).map(drop));
+        if !must_sync_vote(self.vote(), &vote) {
+            return self.submit(LogWrite::Vote(vote), None);
+        }
+        let saved = self.durably(LogWrite::Vote(vote));
         match mutants::is(Mutant::VoteUnsynced) {
             true => saved.now_or_never().unwrap_or(Ok(())),
             false => saved.await,
         }
     }
 
-    /// Buffers records with `write` and waits until they are durable.
-    async fn durably(
-        &self,
-        write: impl FnOnce(&mut RaftLog<WalTypes>) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let (done, synced) = oneshot::channel();
-        self.submit(Notify::State(done), write)?;
-        match synced.await {
-            Ok(result) => result,
-            Err(oneshot::error::RecvError { .. }) => Err(stopped()),
+    /// Buffers the commit index, which is synced with the next group.
+    pub(super) fn save_committed(&self, id: LogId) -> io::Result<()> {
+        let bounds = self.bounds();
+        // raft-log refuses a commit index that decreases or lies beyond the end of the log.
+        match bounds.committed < Some(id) && Some(id) <= bounds.last {
+            true => self.submit(LogWrite::Commit(id), None),
+            false => Ok(()),
         }
     }
 
-    /// Buffers the commit index, which is normally synced with the next group.
-    ///
-    /// A node that restarts without a quorum replays its log only up to the saved commit index. The
-    /// index is therefore synced before a revocation is applied, or the token would work again.
-    pub(super) async fn save_committed(&self, committed: LogId) -> io::Result<()> {
-        let id = WalField(committed);
-        let mut must_sync = false;
-        self.change(|log| {
-            let state = log.log_state();
-            // raft-log refuses a commit index that decreases or lies beyond the end of the log.
-            if state.committed() < Some(&id) && Some(&id) <= state.last() {
-                must_sync = commit_index(log) < self.last_revocation.load(Ordering::Acquire);
-                log.commit(id)?;
-            }
-            Ok(())
-        })?;
-        if must_sync {
-            self.durably(|_| Ok(())).await?;
-        }
+    /// Waits until everything written so far is durable.
+    pub(super) async fn sync(&self) -> io::Result<()> {
+        let uncommitted = self.bounds().uncommitted();
+        self.durably(LogWrite::Nothing).await?;
+        self.durably_committed
+            .fetch_max(uncommitted, Ordering::AcqRel);
         Ok(())
     }
 
-    pub(super) async fn append(
+    /// Waits until a committed entry and a commit index that covers it are durable.
+    pub(super) async fn sync_commit(&self, index: u64) -> io::Result<()> {
+        match index < self.durably_committed.load(Ordering::Acquire) {
+            true => Ok(()),
+            false => self.sync().await,
+        }
+    }
+
+    pub(super) fn append(
         &self,
         entries: Vec<Entry>,
         done: IOFlushed<TypeConfig>,
     ) -> io::Result<()> {
-        let bytes: usize = entries
-            .iter()
-            .map(|entry| approximate_size(&entry.payload))
-            .sum();
-        if let Some(entry) = entries.iter().rfind(|entry| may_revoke(&entry.payload)) {
-            self.last_revocation
-                .store(entry.log_id.index(), Ordering::Release);
-        }
-        let records: Vec<_> = entries
-            .into_iter()
-            .map(|e| (WalField(e.log_id), WalField(e.payload)))
-            .collect();
-        let permits = u32::try_from(bytes.min(UNSYNCED_BYTES)).map_err(io::Error::other)?;
-        let permit = self
-            .unsynced
-            .clone()
-            .acquire_many_owned(permits)
-            .await
-            .map_err(io::Error::other)?;
+        let sizes = entries.iter().map(|entry| approximate_size(&entry.payload));
+        let bytes = self.monitor().hold(sizes.sum());
+        let write = LogWrite::Append(entries);
         if mutants::is(Mutant::AckBeforeSync) {
-            let (nobody, _) = oneshot::channel();
-            self.submit(Notify::State(nobody), |log| log.append(records).map(drop))?;
+            self.submit(write, Some(nobody()))?;
             done.io_completed(Ok(()));
             return Ok(());
         }
         let notify = Notify::Append {
             done,
-            _bytes: permit,
+            _bytes: bytes,
         };
-        self.submit(notify, |log| log.append(records).map(drop))
+        self.submit(write, Some(notify))
     }
 
-    /// Removes the entries after `last`, and waits for the sync. A snapshot that replaces them may
-    /// become durable before the next append. Without the sync, a crash could leave that snapshot
-    /// followed by entries of an older term.
-    pub(super) async fn truncate_after(&self, last: Option<LogId>) -> io::Result<()> {
-        let keep = last.map_or(0, |id| id.index() + 1);
-        if keep >= self.bounds().next() {
-            return Ok(());
+    /// Removes the entries after `last`. The sync of the next append or snapshot covers this.
+    pub(super) fn truncate_after(&self, last: Option<LogId>) -> io::Result<()> {
+        match last.map_or(0, |id| id.index() + 1) < self.bounds().next() {
+            true => self.submit(LogWrite::TruncateAfter(last), None),
+            false => Ok(()),
         }
-        let cut = |log: &mut RaftLog<WalTypes>| {
-            self.rewrites.fetch_add(1, Ordering::Release);
-            log.truncate(keep).map(drop)
-        };
-        self.durably(cut).await
     }
 
     /// Drops entries up to `upto` and starts a sync, after which their files are deleted. On a full
     /// disk no other write would start that sync.
     pub(super) fn purge(&self, upto: LogId) -> io::Result<()> {
-        let (nobody, _) = oneshot::channel();
-        self.submit(Notify::State(nobody), |log| {
-            self.rewrites.fetch_add(1, Ordering::Release);
-            log.purge(WalField(upto)).map(drop)
-        })
+        self.submit(LogWrite::Purge(upto), Some(nobody()))
     }
 }
 
-fn commit_index(log: &RaftLog<WalTypes>) -> u64 {
-    log.log_state().committed().map_or(0, WalTypes::log_index)
+/// Asks for a sync that nobody waits for.
+fn nobody() -> Notify {
+    Notify::State(oneshot::channel().0)
 }
 
-fn may_revoke(payload: &Payload) -> bool {
-    matches!(payload, Payload::Normal(command) if command.op.may_put_below(REVOCATION_KEYS))
+/// The result of a read, which ends after the entry that uses up its size limit.
+struct ReadEntries {
+    entries: Vec<Entry>,
+    bytes_left: usize,
 }
 
-/// Returns the index of the newest entry after the commit index that may revoke a token, or 0.
-fn last_uncommitted_revocation(log: &RaftLog<WalTypes>) -> io::Result<u64> {
-    log.read(commit_index(log).saturating_add(1), u64::MAX)
-        .try_fold(0, |last, item| {
-            let (WalField(id), WalField(payload)) = item?;
-            Ok(if may_revoke(&payload) {
-                id.index()
-            } else {
-                last
-            })
-        })
+impl ReadEntries {
+    fn extend(&mut self, mut entries: impl Iterator<Item = io::Result<Entry>>) -> io::Result<()> {
+        while self.bytes_left > 0
+            && let Some(entry) = entries.next().transpose()?
+        {
+            let size = approximate_size(&entry.payload);
+            self.bytes_left = self.bytes_left.saturating_sub(size);
+            self.entries.push(entry);
+        }
+        Ok(())
+    }
+
+    fn extend_from(&mut self, log: &RaftLog<WalTypes>, range: &Range<u64>) -> io::Result<()> {
+        let records = log.read(range.start, range.end);
+        self.extend(records.map(|record| record.map(|(id, payload)| Entry::new(id.0, payload.0))))
+    }
+}
+
+#[cfg(test)]
+impl Wal {
+    /// Holds the log's lock on another thread until the result is dropped.
+    pub(super) fn occupy(&self) -> mpsc::Sender<()> {
+        let (queue, (release, released)) = (self.queue.clone(), mpsc::channel());
+        let (locked, is_locked) = mpsc::channel();
+        std::thread::spawn(move || {
+            let _log = queue.log.write();
+            locked.send(()).unwrap();
+            released.recv()
+        });
+        is_locked.recv().unwrap();
+        release
+    }
 }

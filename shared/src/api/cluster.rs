@@ -176,6 +176,9 @@ pub struct NodeStatus {
     /// The disk of the data directory; null if the node writes nothing to disk.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
+    /// The longest recent or running sync of this node's log. Null unless one took at least 250 ms.
+    #[serde(default)]
+    pub slow_sync_ms: Option<u64>,
     /// Whether the node requires TLS and tokens. Null for older versions, which support neither.
     #[serde(default)]
     pub security: Option<super::access::SecurityMode>,

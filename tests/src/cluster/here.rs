@@ -1,4 +1,4 @@
-//! The status that a node reports before it belongs to a cluster.
+//! What a node says about itself: its log, and its status before it belongs to a cluster.
 
 use std::time::Duration;
 
@@ -36,6 +36,24 @@ impl TestNode {
             match words.iter().all(|word| said.contains(word)) {
                 true => Ok(()),
                 false => Err(here.to_string()),
+            }
+        })
+        .await;
+    }
+
+    /// Waits until a line of the node's log contains all of `words`.
+    ///
+    /// # Panics
+    ///
+    /// The wait times out.
+    pub async fn wait_logs(&self, words: &[&str]) {
+        let what = format!("{} logs {words:?}", self.name());
+        wait_for(&what, SAID_WITHIN, async || {
+            let log = self.stderr();
+            let mut lines = log.lines();
+            match lines.any(|line| words.iter().all(|word| line.contains(word))) {
+                true => Ok(()),
+                false => Err(self.log_tail()),
             }
         })
         .await;

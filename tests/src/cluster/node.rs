@@ -142,6 +142,16 @@ impl TestNode {
             .collect();
     }
 
+    /// Adds a preloaded library and its variable to the environment, from the next start on.
+    pub fn preload(&mut self, library: &Path, (name, value): (&str, &str)) {
+        let library = library.to_string_lossy().into_owned();
+        match self.env.iter_mut().find(|(name, _)| name == "LD_PRELOAD") {
+            Some((_, libraries)) => *libraries = format!("{library}:{libraries}"),
+            None => self.env.push(("LD_PRELOAD".to_owned(), library)),
+        }
+        self.env.push((name.to_owned(), value.to_owned()));
+    }
+
     /// Replaces the binary, from the next start on; `None` is the one under test.
     pub fn set_binary(&mut self, binary: Option<&Path>) {
         self.binary = binary.map(Path::to_owned);

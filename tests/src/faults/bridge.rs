@@ -5,10 +5,14 @@
 //! this host ── veth ── [bridge, in a namespace of its own] ── veth ── [host 0], [host 1], …
 //! ```
 
-use std::net::Ipv4Addr;
+use std::fs::File;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Command, id};
 use std::sync::atomic::{AtomicU8, Ordering};
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::faults::far_host::{ip, remove_leftovers};
 
@@ -42,6 +46,23 @@ impl Host {
         let change = if is_online { "add" } else { "del" };
         let line = format!("-n {name} addr {change} {address}/24 dev eth0");
         ip(&line).unwrap_or_else(|error| panic!("{error}"));
+    }
+
+    /// Binds a UDP socket on this host.
+    ///
+    /// # Panics
+    ///
+    /// The address is in use.
+    #[must_use]
+    pub fn bind_udp(&self, address: &str) -> UdpSocket {
+        let bind = || {
+            let network = File::open(format!("/run/netns/{}", self.name))?;
+            move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
+            UdpSocket::bind(address)
+        };
+        // The thread that enters the namespace ends; its socket stays there.
+        let bound = std::thread::scope(|scope| scope.spawn(bind).join());
+        bound.expect("no panic").expect("a free port")
     }
 
     /// Returns a command that runs a program on this host.

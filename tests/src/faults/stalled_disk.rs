@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cluster::TestNode;
+use crate::cluster::{Cluster, TestNode};
 use crate::faults::native::STALLED_SYNC;
 
 /// The disk of one node. Dropping it ends the stall.
@@ -25,11 +25,20 @@ impl StalledDisk {
     pub fn of(node: &mut TestNode, folder: &Path) -> Self {
         let library = STALLED_SYNC.compile(folder);
         let file = folder.join(format!("stall-{}", node.name()));
-        node.set_env(&[
-            ("LD_PRELOAD", &library.to_string_lossy()),
-            ("STALLED_SYNC", &file.to_string_lossy()),
-        ]);
+        node.preload(&library, ("STALLED_SYNC", &file.to_string_lossy()));
         Self { file }
+    }
+
+    /// As [`Self::of`], for every node of a cluster.
+    ///
+    /// # Panics
+    ///
+    /// There is no C compiler.
+    #[must_use]
+    pub fn of_all(cluster: &mut Cluster) -> Vec<Self> {
+        let folder = cluster.folder().to_owned();
+        let nodes = cluster.nodes_mut().iter_mut();
+        nodes.map(|node| Self::of(node, &folder)).collect()
     }
 
     /// Blocks all syncs.

@@ -13,8 +13,8 @@ use crate::{
     workspace::Workspace,
 };
 
-/// Name prefix of the rolling restart tests.
-const TESTS: &str = "rolling::";
+/// Name prefixes of the tests that use the earlier server.
+const TESTS: [&str; 2] = ["rolling::", "gaps::writes_pause"];
 /// The line that each test prints when it finishes.
 const RESULT: &str = "measured: rolling restart from the earlier server";
 
@@ -29,7 +29,8 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     run(workspace.cargo(&["build", "--locked", "--bin", "conclave"]))?;
     let mut cargo = workspace.cargo(&["test", "--locked"]);
     cargo
-        .args(["--test", "it", "--", TESTS, "--nocapture"])
+        .args(["--test", "it", "--", "--nocapture"])
+        .args(TESTS)
         .env("CONCLAVE_BIN", workspace.dev_server())
         .env("CONCLAVE_EARLIER_BIN", server);
     suites::draw_seeds(&mut cargo);

@@ -8,7 +8,8 @@ use openraft::errors::{InitializeError, RaftError};
 use openraft::rt::WatchReceiver;
 use openraft::{ChangeMembers, Precondition};
 
-use super::{Consensus, Facts, MembershipVersion, ProposeError, propose_error};
+use super::submit::propose_error;
+use super::{Consensus, Facts, MembershipVersion, ProposeError};
 use crate::raft::{LogId, Member, NodeId};
 use crate::runtime;
 use crate::storage::SnapshotFile;
@@ -121,7 +122,8 @@ impl Consensus {
             last_membership_log_id: on.0,
         };
         let changing = self.raft.change_membership_if(change, false, [unchanged]);
-        match runtime::timeout(CHANGE_WAIT, changing).await {
+        let limit = CHANGE_WAIT + self.syncs.allowance();
+        match runtime::timeout(limit, changing).await {
             Ok(Err(error)) => {
                 let now = *self
                     .raft
@@ -151,7 +153,7 @@ impl Consensus {
                 Ok(())
             }
             Err(runtime::Elapsed) => Err(ProposeError::Unknown(format!(
-                "the change was not committed within {CHANGE_WAIT:?}"
+                "the change was not committed within {limit:?}"
             ))),
         }
     }
@@ -173,15 +175,6 @@ impl Consensus {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.log_id() == metrics.committed_membership_config.log_id()
-    }
-
-    /// Starts a leadership transfer to a voter, without waiting for it to finish.
-    pub async fn hand_over(&self, to: NodeId) -> Result<(), String> {
-        self.raft
-            .trigger()
-            .transfer_leader(to)
-            .await
-            .map_err(|error| error.to_string())
     }
 
     /// Starts an election with pre-vote, without waiting for the result.

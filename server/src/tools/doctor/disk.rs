@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_shared::NodeStatus;
 use rustix::fs::statvfs;
 
 use super::Finding;
@@ -14,11 +15,10 @@ use crate::clock;
 const ROUNDS: usize = 200;
 const RECORD: [u8; 512] = [0x5a; 512];
 const LONGEST: Duration = Duration::from_secs(5);
-/// Sync time (p99) above which the check warns. Every write waits for a sync, and so does every
-/// answer to a heartbeat.
+/// Sync time (p99) above which the check warns. Every write waits for a sync.
 const SLOW: Duration = Duration::from_millis(10);
-/// Sync time (median) above which the check fails. By default a leader waits 100 ms for a heartbeat
-/// response; with slower syncs, followers never catch up.
+/// Sync time (median) above which the check fails. The cluster still works, but a client gets
+/// fewer than ten writes per second.
 const TOO_SLOW: Duration = Duration::from_millis(100);
 
 const MIB: u64 = 1 << 20;
@@ -30,6 +30,15 @@ pub(super) fn examine(dir_info: &DirectoryInfo) -> Vec<Finding> {
         Some(path) => vec![space(path), sync(path)],
         None => Vec::new(),
     }
+}
+
+/// Returns a warning if a running node reports slow syncs.
+pub(super) fn of_node(status: &NodeStatus) -> Option<Finding> {
+    let ms = status.slow_sync_ms?;
+    Some(Finding::warn(
+        format!("disk of `{}`", status.node),
+        format!("a recent sync took {ms} ms; check for throttling or other load on the disk"),
+    ))
 }
 
 fn space(path: &Path) -> Finding {
@@ -68,16 +77,17 @@ fn sync(path: &Path) -> Finding {
     let at = |percent: usize| times[(times.len() - 1) * percent / 100];
     let (p50, p99) = (at(50), at(99));
     let text = format!(
-        "p50 {:.2} ms, p99 {:.2} ms over {} appends of {} bytes",
+        "p50 {:.2} ms, p99 {:.2} ms over {} appends of {} bytes in `{}`",
         p50.as_secs_f64() * 1e3,
         p99.as_secs_f64() * 1e3,
         times.len(),
         RECORD.len(),
+        path.display(),
     );
     if p50 > TOO_SLOW {
         Finding::fail(
             WHAT,
-            format!("{text}: longer than the heartbeat interval; use a faster disk"),
+            format!("{text}: every write and election waits this long; use a faster disk"),
         )
     } else if p99 > SLOW {
         Finding::warn(

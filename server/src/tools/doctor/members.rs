@@ -118,6 +118,7 @@ pub(super) async fn examine(
                     own.as_deref(),
                     config.raft_options.round_trip,
                 ));
+                findings.extend(super::disk::of_node(&asked.status));
                 findings.extend(paths::examine(client, &node, &asked.status).await);
             }
             Err(HttpFailure::Secret(reason)) => {

@@ -130,6 +130,7 @@ pub(super) async fn examine(config: &Config) -> Findings {
     let (client, findings) = security::examine(config, &dir_info);
     checks.extend(findings);
     let running = members::running_here(&client, config).await;
+    checks.extend(running.as_ref().and_then(disk::of_node));
     checks.extend(network::ports(config, running.as_ref(), &dir_info).await);
     checks.extend(members::examine(&client, config, running.as_ref(), &dir_info).await);
     checks.extend(multicast::examine(config).await);

@@ -1,7 +1,7 @@
 //! Chaos campaigns: concurrent faults under all workloads, for a configurable time.
 //!
 //! The cluster has five nodes and a spare that joins and leaves. Tracks of faults run in parallel:
-//! kills, pauses, partitions, degraded links, clock offsets and membership changes. The quorum may
+//! kills, pauses, partitions, degraded links, clock offsets, membership changes and slow disks. The quorum may
 //! be lost, but every fault is eventually undone. A campaign runs in rounds called legs. Each leg
 //! is planned from its own random seed and begins without faults. At its end all faults are healed,
 //! the results are checked, and the keys are deleted to bound memory use. Legs use consecutive
@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::faults::clocks::{self, FakedClocks, WallClock};
+use crate::faults::stalled_disk::StalledDisk;
 use crate::wait;
 use loads::{Leg, Loads};
 use plan::ChaosPlan;
@@ -49,6 +50,7 @@ pub struct Chaos {
     /// If not empty, the faults are the first ones of each of these seeds.
     openings: Vec<u64>,
     is_secured: bool,
+    has_slow_disks: bool,
     length: Duration,
     contender: PathBuf,
 }
@@ -61,6 +63,7 @@ impl Chaos {
             seed,
             openings: Vec::new(),
             is_secured: false,
+            has_slow_disks: false,
             length: Duration::from_secs(20),
             contender,
         }
@@ -93,6 +96,13 @@ impl Chaos {
         self
     }
 
+    /// Adds a track of slow disks, which needs a C compiler.
+    #[must_use]
+    pub const fn slow_disks(mut self) -> Self {
+        self.has_slow_disks = true;
+        self
+    }
+
     /// Runs the campaign on a new cluster.
     ///
     /// # Panics
@@ -106,6 +116,12 @@ impl Chaos {
         }
         let mut cluster = cluster.prepare().await;
         let clocks = wall_clocks(&mut cluster);
+        let disks = match self.has_slow_disks {
+            true => StalledDisk::of_all(&mut cluster),
+            false => Vec::new(),
+        };
+        let lacking = [("clocks", clocks.is_empty()), ("disks", disks.is_empty())];
+        let without: Vec<_> = lacking.iter().filter(|it| it.1).map(|it| it.0).collect();
         cluster.form_of(NODES).await;
         let began = Instant::now();
         let mut record = ChaosRecord {
@@ -122,10 +138,10 @@ impl Chaos {
                 contender: self.contender.clone(),
             };
             let plan = match self.openings.is_empty() {
-                true => ChaosPlan::new(leg.seed, leg.length, !clocks.is_empty()),
-                false => ChaosPlan::of_openings(&self.openings, !clocks.is_empty()),
+                true => ChaosPlan::new(leg.seed, leg.length, &without),
+                false => ChaosPlan::of_openings(&self.openings, &without),
             };
-            run(leg, &plan, &mut cluster, &clocks, &mut record).await;
+            run(leg, &plan, &mut cluster, (&clocks, &disks), &mut record).await;
             record.legs += 1;
             record.took = began.elapsed();
         }
@@ -150,7 +166,7 @@ async fn run(
     leg: Leg,
     plan: &ChaosPlan,
     cluster: &mut Cluster,
-    clocks: &[WallClock],
+    (clocks, disks): (&[WallClock], &[StalledDisk]),
     record: &mut ChaosRecord,
 ) {
     say(&format!("leg {}, {plan}", leg.number));
@@ -167,7 +183,7 @@ async fn run(
     )
     .await;
 
-    let (happened, gave_up) = ChaosRig::new(cluster, clocks).perform(plan).await;
+    let (happened, gave_up) = ChaosRig::new(cluster, clocks, disks).perform(plan).await;
     let healed = Instant::now();
     record.note_faults(plan, &happened);
     record.gave_up += gave_up;

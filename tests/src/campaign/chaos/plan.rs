@@ -55,6 +55,10 @@ pub enum Class {
     Wipe,
     /// Leadership is transferred to another node.
     Transfer,
+    /// The syncs of one node take up to 2 s.
+    SlowDisk,
+    /// The syncs of all nodes take up to 2 s.
+    SlowDisks,
 }
 
 impl Class {
@@ -68,6 +72,7 @@ impl Class {
             Self::Slow | Self::Flaky | Self::Reset | Self::Narrow => (1_000, 5_000),
             Self::LostLarge | Self::ClosedPort => (1_000, 5_000),
             Self::Clock => (1_000, 4_000),
+            Self::SlowDisk | Self::SlowDisks => (4_000, 15_000),
             Self::Add | Self::Remove => (500, 3_000),
             Self::Wipe | Self::Transfer | Self::Forgotten => (0, 0),
         }
@@ -105,7 +110,7 @@ pub(super) struct FaultTrack {
 /// Each round is shuffled; a class may be listed more than once.
 type TrackSpec = (&'static str, (usize, usize), &'static [Class]);
 
-const KINDS: [TrackSpec; 6] = [
+const KINDS: [TrackSpec; 7] = [
     (
         "kills",
         (2_000, 6_000),
@@ -154,6 +159,11 @@ const KINDS: [TrackSpec; 6] = [
         (500, 4_000),
         &[Class::Add, Class::Remove, Class::Wipe, Class::Transfer],
     ),
+    (
+        "disks",
+        (3_000, 12_000),
+        &[Class::SlowDisk, Class::SlowDisks],
+    ),
 ];
 
 /// All fault tracks of a leg.
@@ -164,14 +174,14 @@ pub(super) struct ChaosPlan {
 }
 
 impl ChaosPlan {
-    /// Plans faults for about `length`. Clock faults need `has_clocks`.
-    pub(super) fn new(seed: u64, length: Duration, has_clocks: bool) -> Self {
+    /// Plans faults for about `length`. The tracks named in `without` are left out.
+    pub(super) fn new(seed: u64, length: Duration, without: &[&str]) -> Self {
         let mut random = Random::new(seed);
         let mut streams = Vec::new();
         for kind in KINDS {
             // A separate generator keeps each track independent of the others.
             let own = Random::new(random.number());
-            if has_clocks || kind.0 != "clocks" {
+            if !without.contains(&kind.0) {
                 streams.push(FaultTrack::new(kind, length, own));
             }
         }
@@ -179,8 +189,8 @@ impl ChaosPlan {
     }
 
     /// Plans the first fault of each track of each seed, one seed after the other.
-    pub(super) fn of_openings(seeds: &[u64], has_clocks: bool) -> Self {
-        let opening = |seed: u64| Self::new(seed, Duration::from_millis(1), has_clocks);
+    pub(super) fn of_openings(seeds: &[u64], without: &[&str]) -> Self {
+        let opening = |seed: u64| Self::new(seed, Duration::from_millis(1), without);
         let mut plan = opening(seeds[0]);
         for seed in &seeds[1..] {
             for (track, next) in plan.streams.iter_mut().zip(opening(*seed).streams) {
@@ -256,15 +266,15 @@ mod tests {
     #[test]
     fn a_plan_follows_from_its_seed_and_has_every_class_in_time() {
         const LONG: Duration = Duration::from_secs(120);
-        let told = |seed, clocks| ChaosPlan::new(seed, LONG, clocks).to_string();
-        assert_eq!(told(7, true), told(7, true));
-        assert_ne!(told(7, true), told(8, true));
+        let told = |seed, without: &[&str]| ChaosPlan::new(seed, LONG, without).to_string();
+        assert_eq!(told(7, &[]), told(7, &[]));
+        assert_ne!(told(7, &[]), told(8, &[]));
         for seed in 0..100 {
-            let plan = ChaosPlan::new(seed, LONG, true);
+            let plan = ChaosPlan::new(seed, LONG, &[]);
             for class in KINDS.iter().flat_map(|kind| kind.2) {
                 assert!(plan.count(*class) > 0, "{class:?} in {plan}");
             }
-            let without = told(seed, false);
+            let without = told(seed, &["clocks"]);
             assert!(!without.contains("clocks"), "{without}");
             for line in without.lines() {
                 assert!(plan.to_string().contains(line), "{line} in {plan}");
@@ -276,10 +286,10 @@ mod tests {
     fn a_plan_is_about_as_long_as_it_should_be() {
         for seconds in [10, 60, 300] {
             let length = Duration::from_secs(seconds);
-            for stream in ChaosPlan::new(seconds, length, true).streams {
+            for stream in ChaosPlan::new(seconds, length, &[]).streams {
                 let events = stream.events.iter();
                 let all: Duration = events.map(|event| event.gap + event.lasts).sum();
-                assert!(all < length + Duration::from_secs(15), "{stream:?}");
+                assert!(all < length + Duration::from_secs(30), "{stream:?}");
                 assert!(all * 5 > length, "{stream:?}");
             }
         }

@@ -13,10 +13,11 @@ use tokio::task::JoinSet;
 
 use super::plan::{ChaosFault, ChaosPlan, Class, FaultTrack};
 use super::pool::ClientPool;
-use crate::campaign::nemesis::CutShape;
+use crate::campaign::nemesis::{CutShape, within};
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::{WallClock, shows};
 use crate::faults::links::{DialRule, Links};
+use crate::faults::stalled_disk::StalledDisk;
 use crate::http::Request;
 use crate::random::Random;
 use crate::wait::{self, before_retry};
@@ -36,6 +37,8 @@ const MORE_RATE: usize = 1_000_000;
 const LARGEST: usize = 1_400;
 /// Interval between resets of all connections.
 const RESET_EVERY: Duration = Duration::from_millis(700);
+/// Shortest and longest sync of a slow disk, in milliseconds.
+const SYNC_MS: (usize, usize) = (400, 2_000);
 /// Maximum clock offset, in seconds.
 const HOUR: usize = 3_600;
 
@@ -55,6 +58,7 @@ pub(super) struct ChaosRig<'a> {
     links: Links,
     pub(super) clients: ClientPool,
     clocks: &'a [WallClock],
+    disks: &'a [StalledDisk],
     /// Indexes of nodes that are currently not members. Faults do not kill, pause or start them.
     away: RefCell<BTreeSet<usize>>,
     happened: RefCell<Vec<FaultPeriod>>,
@@ -66,7 +70,11 @@ pub(super) struct ChaosRig<'a> {
 
 impl<'a> ChaosRig<'a> {
     /// Wraps a cluster whose last node is the spare and not a member.
-    pub(super) fn new(cluster: &'a mut Cluster, clocks: &'a [WallClock]) -> Self {
+    pub(super) fn new(
+        cluster: &'a mut Cluster,
+        clocks: &'a [WallClock],
+        disks: &'a [StalledDisk],
+    ) -> Self {
         let links = cluster.links();
         let spare = cluster.nodes().len() - 1;
         Self {
@@ -74,6 +82,7 @@ impl<'a> ChaosRig<'a> {
             links,
             clients: ClientPool::default(),
             clocks,
+            disks,
             away: RefCell::new([spare].into()),
             happened: RefCell::default(),
             gave_up: Cell::new(0),
@@ -144,6 +153,7 @@ impl<'a> ChaosRig<'a> {
             }
             Class::ClosedPort => self.closed_port(event).await,
             Class::Clock => self.clock(event).await,
+            Class::SlowDisk | Class::SlowDisks => self.slow_disks(event).await,
             Class::Add => self.add(event).await,
             Class::Remove => self.remove(event).await,
             Class::Wipe => self.wipe(event).await,
@@ -341,6 +351,20 @@ impl<'a> ChaosRig<'a> {
         for (from, to) in others() {
             self.links.dials(from, to, DialRule::Pass);
         }
+        true
+    }
+
+    async fn slow_disks(&self, event: &ChaosFault) -> bool {
+        let mut random = Random::new(event.choice);
+        let mut nodes = self.members();
+        if event.class == Class::SlowDisk {
+            nodes = vec![nodes[random.below(nodes.len())]];
+        }
+        for node in nodes {
+            self.disks[node].slow_down(within(SYNC_MS, &mut random));
+        }
+        wait::pass(event.lasts).await;
+        self.disks.iter().for_each(StalledDisk::go_on);
         true
     }
 

@@ -1,0 +1,154 @@
+//! Lets an election finish when votes take longer to sync than an election timeout lasts.
+//!
+//! openraft drops a vote that arrives after the shortest election timeout, and its timer runs while
+//! a vote is synced. Longer timeouts would lengthen the lease and every failover. Instead, late
+//! votes are counted here, and a node takes no part in a pre-vote while its election is open.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use openraft::errors::RaftError;
+use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::sync::oneshot;
+
+use super::Consensus;
+use crate::clock;
+use crate::mutants::{self, Mutant};
+use crate::raft::{NodeId, TypeConfig, Vote};
+use crate::runtime;
+
+/// The election of the newest term that this node has synced.
+#[derive(Debug, Default)]
+pub(super) struct Election {
+    term: u64,
+    /// When the term was first seen, which is after its sync. `None` once it has a leader.
+    open_since: Option<Instant>,
+    /// Voters whose reply to this candidate is outstanding.
+    awaited: BTreeSet<NodeId>,
+    /// Voters that have voted for this candidate.
+    granted: BTreeSet<NodeId>,
+}
+
+impl Election {
+    /// Returns the election of `term`, or `None` if a later term has begun.
+    fn of(&mut self, term: u64) -> Option<&mut Self> {
+        if term > self.term {
+            *self = Self {
+                term,
+                open_since: Some(clock::now()),
+                ..Self::default()
+            };
+        }
+        (term == self.term).then_some(self)
+    }
+
+    /// Records this node's synced vote.
+    pub(super) fn note(&mut self, vote: &Vote) {
+        if let Some(election) = self.of(vote.leader_id.term)
+            && vote.committed
+        {
+            election.open_since = None;
+        }
+    }
+}
+
+impl Consensus {
+    /// Longest wait for the vote of a voter that has accepted the connection.
+    pub const VOTE_WAIT: Duration = Duration::from_secs(10);
+
+    /// Returns whether the election of `term` may still succeed: votes are outstanding, or the
+    /// winner's first heartbeat may be on its way.
+    fn is_electing(&self, term: u64) -> bool {
+        let mut election = self.election.lock();
+        election.of(term).is_some_and(|election| {
+            let is_recent = |since| clock::since(since) < self.first_heartbeat;
+            let is_open = |since| !election.awaited.is_empty() || is_recent(since);
+            election.open_since.is_some_and(is_open) && !mutants::is(Mutant::NoWaitForVotes)
+        })
+    }
+
+    /// Returns whether this node may send a pre-vote request, which names the next term.
+    #[must_use]
+    pub fn may_ask_pre_vote(&self, request: &VoteRequest<TypeConfig>) -> bool {
+        !self.is_electing(request.vote.leader_id.term.saturating_sub(1))
+    }
+
+    /// Answers a pre-vote request.
+    ///
+    /// # Errors
+    ///
+    /// Raft has stopped.
+    pub async fn answer_pre_vote(
+        &self,
+        request: VoteRequest<TypeConfig>,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+        let mut reply = self.raft.pre_vote(request).await?;
+        reply.vote_granted &= !self.is_electing(reply.vote.leader_id.term);
+        Ok(reply)
+    }
+
+    /// Waits for a voter's `reply` to this candidate's `request`. The reply counts even if the
+    /// caller stops waiting. `reply` must end within [`Self::VOTE_WAIT`].
+    ///
+    /// Returns `None` if the node is stopping.
+    pub async fn collect_vote<E: Send + 'static>(
+        &self,
+        voter: NodeId,
+        request: VoteRequest<TypeConfig>,
+        reply: impl Future<Output = Result<VoteResponse<TypeConfig>, E>> + Send + 'static,
+    ) -> Option<Result<VoteResponse<TypeConfig>, E>> {
+        let term = request.vote.leader_id.term;
+        if let Some(election) = self.election.lock().of(term) {
+            election.awaited.insert(voter);
+        }
+        let (this, (pass_on, passed_on)) = (self.clone(), oneshot::channel());
+        runtime::detach(async move {
+            let reply = reply.await;
+            let is_granted = reply
+                .as_ref()
+                .is_ok_and(|it| it.is_granted_to(&request.vote));
+            let granted = this.election.lock().of(term).map(|election| {
+                election.granted.extend(is_granted.then_some(voter));
+                election.granted.clone()
+            });
+            let is_late = pass_on.send(reply).is_err();
+            if let Some(granted) = granted.filter(|_| is_granted && is_late)
+                && let Err(error) = this.win_with(granted, request).await
+            {
+                tracing::debug!(%error, "raft has stopped");
+            }
+            if let Some(election) = this.election.lock().of(term) {
+                election.awaited.remove(&voter);
+            }
+        });
+        passed_on.await.ok()
+    }
+
+    /// Makes this node the leader if it is still the candidate of `request`, and `granted` and its
+    /// own vote are a quorum. Its own vote was durable before the request was sent.
+    async fn win_with(
+        &self,
+        mut granted: BTreeSet<NodeId>,
+        request: VoteRequest<TypeConfig>,
+    ) -> Result<(), RaftError<TypeConfig>> {
+        granted.insert(self.id);
+        let vote = request.vote;
+        let has_won = self.raft.with_raft_state(move |state| {
+            // Neither the log nor the membership can change unless the vote changes first.
+            let sides = state.membership_state.effective().get_joint_config();
+            let has_majority = |voters: &BTreeSet<NodeId>| {
+                2 * voters.intersection(&granted).count() > voters.len()
+            };
+            *state.vote_ref() == vote && sides.iter().all(has_majority)
+        });
+        if has_won.await? && !mutants::is(Mutant::LateVotesIgnored) {
+            // A committed vote is openraft's record of a won election. It is refused if a later
+            // term has begun meanwhile.
+            let won = Vote::new_committed(vote.leader_id.term, self.id);
+            self.raft
+                .vote(VoteRequest::new(won, request.last_log_id))
+                .await?;
+        }
+        Ok(())
+    }
+}
