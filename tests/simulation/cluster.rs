@@ -18,7 +18,8 @@ use parking_lot::Mutex;
 use crate::disk::SimDisk;
 use crate::ledger::Ledger;
 use crate::liveness::{FAILED_TRANSFER, ONE_LINK, SLOW_DISKS};
-use crate::network::{Endpoint, Network, Rtts, SimLinks, SimNode, WeakNet};
+use crate::network::{Endpoint, Network, Rtts, SimNode, WeakNet};
+use crate::raft_links::SimLinks;
 
 /// A deliberate defect that the checks must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,6 +19,7 @@ mod liveness;
 mod lock_checks;
 mod lockers;
 mod network;
+mod raft_links;
 mod random;
 #[cfg(test)]
 mod story;

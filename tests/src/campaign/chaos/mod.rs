@@ -8,6 +8,7 @@
 //! seeds, so a leg can be rerun alone.
 
 mod loads;
+mod machines;
 mod members;
 mod plan;
 mod pool;

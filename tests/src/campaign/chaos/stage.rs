@@ -13,9 +13,9 @@ use tokio::task::JoinSet;
 
 use super::plan::{ChaosFault, ChaosPlan, Class, FaultTrack};
 use super::pool::ClientPool;
-use crate::campaign::nemesis::{CutShape, within};
+use crate::campaign::nemesis::CutShape;
 use crate::cluster::{Cluster, TestNode};
-use crate::faults::clocks::{WallClock, shows};
+use crate::faults::clocks::WallClock;
 use crate::faults::links::{DialRule, Links};
 use crate::faults::stalled_disk::StalledDisk;
 use crate::http::Request;
@@ -37,10 +37,6 @@ const MORE_RATE: usize = 1_000_000;
 const LARGEST: usize = 1_400;
 /// Interval between resets of all connections.
 const RESET_EVERY: Duration = Duration::from_millis(700);
-/// Shortest and longest sync of a slow disk, in milliseconds.
-const SYNC_MS: (usize, usize) = (400, 2_000);
-/// Maximum clock offset, in seconds.
-const HOUR: usize = 3_600;
 
 /// The class of an injected fault, and when it was active.
 #[derive(Debug, Clone, Copy)]
@@ -57,8 +53,8 @@ pub(super) struct ChaosRig<'a> {
     cluster: RefCell<&'a mut Cluster>,
     links: Links,
     pub(super) clients: ClientPool,
-    clocks: &'a [WallClock],
-    disks: &'a [StalledDisk],
+    pub(super) clocks: &'a [WallClock],
+    pub(super) disks: &'a [StalledDisk],
     /// Indexes of nodes that are currently not members. Faults do not kill, pause or start them.
     away: RefCell<BTreeSet<usize>>,
     happened: RefCell<Vec<FaultPeriod>>,
@@ -354,41 +350,6 @@ impl<'a> ChaosRig<'a> {
         true
     }
 
-    async fn slow_disks(&self, event: &ChaosFault) -> bool {
-        let mut random = Random::new(event.choice);
-        let mut nodes = self.members();
-        if event.class == Class::SlowDisk {
-            nodes = vec![nodes[random.below(nodes.len())]];
-        }
-        for node in nodes {
-            self.disks[node].slow_down(within(SYNC_MS, &mut random));
-        }
-        wait::pass(event.lasts).await;
-        self.disks.iter().for_each(StalledDisk::go_on);
-        true
-    }
-
-    /// Offsets a node's clock. Returns whether the node reported the changed time.
-    async fn clock(&self, event: &ChaosFault) -> bool {
-        let mut random = Random::new(event.choice);
-        let members = self.members();
-        let node = members[random.below(members.len())];
-        let seconds = 2 * random.below(HOUR + 1);
-        let seconds = i64::try_from(seconds).unwrap_or(0) - 3_600;
-        self.clocks[node].set(seconds);
-        let began = Instant::now();
-        let mut is_shown = false;
-        while !is_shown && began.elapsed() < event.lasts {
-            let statuses = self.statuses().await;
-            let own = statuses.iter().find(|(index, _)| *index == node);
-            is_shown = own.is_some_and(|(_, status)| shows(status, seconds));
-            before_retry().await;
-        }
-        wait::pass(event.lasts.saturating_sub(began.elapsed())).await;
-        self.clocks[node].set(0);
-        is_shown
-    }
-
     /// Returns the target of a fault; `None` if the target is the leader and there is none.
     async fn choose(&self, event: &ChaosFault) -> Option<usize> {
         let leader = self.leader().await;
@@ -420,7 +381,7 @@ impl<'a> ChaosRig<'a> {
     }
 
     /// Requests all statuses in parallel and returns those that arrive in time.
-    async fn statuses(&self) -> Vec<(usize, Value)> {
+    pub(super) async fn statuses(&self) -> Vec<(usize, Value)> {
         let mut asked = JoinSet::new();
         for (index, node) in self.cluster.borrow().nodes().iter().enumerate() {
             if node.is_started() {
