@@ -1,7 +1,7 @@
 //! How long writes pause when the leader is killed.
 //!
-//! CI kills 8 leaders; `CONCLAVE_TEST_FULL=1` kills 200. With `CONCLAVE_EARLIER_BIN`, the pause is
-//! compared with that of the earlier server.
+//! CI kills 8 leaders; `CONCLAVE_TEST_FULL=1` kills 200. If `CONCLAVE_EARLIER_BIN` names an older
+//! Conclave binary, the test measures that binary too and compares the median pauses.
 
 use std::path::Path;
 use std::time::Duration;

@@ -195,7 +195,7 @@ async fn entries_of_an_older_term_after_a_truncation_stay_readable() {
     assert_eq!(found[199].log_id, id(2, 199));
 }
 
-/// A thread that holds the log's lock stands for a slow disk.
+/// Simulates a slow disk with a thread that holds the log's lock.
 #[tokio::test]
 async fn writes_do_not_wait_for_a_busy_log_and_are_readable_at_once() {
     let directory = tempfile::tempdir().unwrap();

@@ -124,8 +124,8 @@ impl Consensus {
         passed_on.await.ok()
     }
 
-    /// Makes this node the leader if it is still the candidate of `request`, and `granted` and its
-    /// own vote are a quorum. Its own vote was durable before the request was sent.
+    /// Makes this node the leader if it is still the candidate of `request` and has a quorum. The
+    /// voters in `granted` count, and so does this node: it synced its vote before it sent `request`.
     async fn win_with(
         &self,
         mut granted: BTreeSet<NodeId>,
