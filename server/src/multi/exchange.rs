@@ -5,9 +5,10 @@
 //! A *run* is the sequence of changes that one node makes between two restarts. A node sends its
 //! own run at once, and relays another run only when the receiver's progress in it stalls. So a
 //! healthy cluster sends nothing twice, and changes still get around a broken link. If a needed
-//! change is no longer buffered, the receiver gets a full copy of the state.
+//! change is no longer buffered, or the backlog would pile up values of one key, the receiver gets
+//! a full copy of the state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,6 +24,8 @@ const FRAME_BYTES: usize = 256 << 10;
 /// How long a receiver must make no progress in another node's run before this node relays that
 /// run.
 const STILL: Duration = Duration::from_secs(1);
+/// Limit on the values of one key that a run's backlog may leave on the receiver.
+const PILE: u64 = 256;
 
 /// A message from the receiver of changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +41,7 @@ pub enum PeerReport {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SyncMessage {
     Changes(Vec<Arc<MultiChange>>),
-    /// The receiver lacks this change, which is no longer kept, so it needs a full copy.
+    /// The receiver lacks this change, which will not be sent, so it needs a full copy.
     Behind(ChangeId),
     /// Starts a full copy of the state.
     Start {
@@ -78,6 +81,25 @@ pub struct Outbox {
 
 fn last(of: &BTreeMap<u64, u64>, run: u64) -> u64 {
     of.get(&run).copied().unwrap_or(0)
+}
+
+/// Returns whether the changes of a run, from `first` to number `top`, would leave the receiver
+/// with more than [`PILE`] values of one key. Runs are sent one by one, so a value that another run
+/// has replaced stays until that run arrives, and each change costs time for all values of its key.
+fn piles_up(view: &MultiView, first: ChangeId, top: u64) -> bool {
+    if top - first.n < PILE {
+        return false;
+    }
+    let mut added: HashMap<&str, u64> = HashMap::new();
+    let backlog = view.recent.range(first..=ChangeId { n: top, ..first });
+    backlog
+        .map(|(_, change)| change)
+        .filter(|change| !change.replaces.iter().any(|name| name.run == first.run))
+        .any(|change| {
+            let count = added.entry(&change.key).or_default();
+            *count += 1;
+            *count > PILE
+        })
 }
 
 impl Outbox {
@@ -124,9 +146,10 @@ impl Outbox {
             if view.run != Some(run) && !self.is_stalled(run, known, now) {
                 continue;
             }
-            if !view.recent.contains_key(&ChangeId { run, n: at + 1 }) {
+            let first = ChangeId { run, n: at + 1 };
+            if !view.recent.contains_key(&first) || piles_up(view, first, top) {
                 if known >= at {
-                    behind = behind.or(Some(ChangeId { run, n: at + 1 }));
+                    behind = behind.or(Some(first));
                 }
                 continue;
             }
@@ -244,8 +267,42 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::clock;
+    use crate::multi::recent::ViewWriter;
     use crate::multi::state::{Content, MultiWrite};
     use crate::state::shared;
+
+    /// Returns the first batch for an empty receiver after 2,000 writes through `runs` nodes in turn.
+    fn first_batch(runs: u64, keys: u64) -> NextBatch {
+        let mut writer = ViewWriter::default();
+        for at in 0..2_000 {
+            let write = MultiWrite {
+                key: Key::try_from(format!("key-{}", at % keys).as_str()).unwrap(),
+                context: None,
+                content: Some(Content {
+                    bytes: Bytes::from(at.to_string()),
+                    content_type: shared("text/plain"),
+                }),
+            };
+            let (run, n) = (at % runs, at / runs + 1);
+            let change = writer.view.state.change(ChangeId { run, n }, write, at);
+            writer.take(&Arc::new(change.unwrap())).unwrap();
+        }
+        writer.view.run = Some(0);
+        let mut outbox = Outbox::default();
+        outbox.record_report(&[]);
+        outbox.next(&writer.view, clock::now())
+    }
+
+    #[test]
+    fn a_backlog_that_piles_up_values_is_replaced_by_a_copy() {
+        let first = ChangeId { run: 0, n: 1 };
+        assert_eq!(first_batch(2, 3), NextBatch::Behind(first));
+        for (runs, keys) in [(1, 3), (2, 101)] {
+            let batch = first_batch(runs, keys);
+            assert!(matches!(batch, NextBatch::Changes(_)), "{runs} {keys}");
+        }
+    }
 
     #[test]
     fn a_copy_in_several_parts_is_the_state() {

@@ -133,7 +133,7 @@ async fn send(
                 sink.send(encode(&SyncMessage::Changes(changes))?).await?
             }
             NextBatch::Behind(name) => {
-                tracing::debug!(?name, "a member lacks changes that are not kept any more");
+                tracing::debug!(?name, "a member needs a copy of the multi-master keys");
                 sink.send(encode(&SyncMessage::Behind(name))?).await?;
             }
             NextBatch::Nothing => {
