@@ -119,12 +119,24 @@ async fn connect(
     credentials: Option<&Credentials>,
 ) -> Result<MaybeTls<TcpStream>, HttpFailure> {
     let address = target.to_string();
-    let connected = async {
+    let dial = async || {
         let stream = network::connect(&address).await?;
-        stream.set_nodelay(true)?;
-        match credentials {
-            Some(credentials) => credentials.connect(stream, &address).await,
-            None => Ok(MaybeTls::Left(stream)),
+        stream.set_nodelay(true).map(|()| stream)
+    };
+    let connected = async {
+        let mut failure = None;
+        for verification in credentials.map_or(&[][..], Credentials::verifications) {
+            match verification
+                .connect(dial().await?, &target.host, &address)
+                .await
+            {
+                Ok(stream) => return Ok(stream),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match failure {
+            Some(error) => Err(error),
+            None => dial().await.map(MaybeTls::Left),
         }
     };
     connected.await.map_err(|error| match error {

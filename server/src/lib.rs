@@ -37,6 +37,9 @@ pub mod history;
 pub mod hosts;
 #[cfg(not(feature = "simulation"))]
 pub mod http;
+#[cfg(not(feature = "simulation"))]
+mod listener;
+pub mod memory;
 pub mod metrics;
 #[cfg(not(feature = "simulation"))]
 pub mod multi;

@@ -45,12 +45,14 @@ fn print(text: &str) -> ExitCode {
     }
 }
 
-/// Writes a line to standard error, with a timeout so that a stalled reader cannot block the exit.
+/// Writes lines to standard error, with control characters escaped.
 fn print_stderr(text: &str) {
-    let line: String = text
-        .split('\n')
-        .map(|line| escape_controls(line) + "\n")
-        .collect();
+    let lines = text.split('\n').map(|line| escape_controls(line) + "\n");
+    write_stderr(lines.collect());
+}
+
+/// Writes to standard error, with a timeout so that a stalled reader cannot block the exit.
+fn write_stderr(line: String) {
     let (done, is_done) = mpsc::channel();
     thread::spawn(move || {
         drop(io::stderr().write_all(line.as_bytes()));
@@ -105,13 +107,19 @@ pub(crate) fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
+    let format = config.log_format;
     let result = run(config);
     // Flush the log before printing the final error.
     drop(logging);
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_stderr(&format!("conclave: {error:#}"));
+            match format {
+                LogFormat::Text => print_stderr(&format!("conclave: {error:#}")),
+                LogFormat::Json => {
+                    write_stderr(telemetry::fatal_as_json(&format!("{error:#}")) + "\n")
+                }
+            }
             match error.downcast_ref() {
                 Some(SecretError::Missing | SecretError::Insecure(_)) => ExitCode::from(CONFIG),
                 Some(SecretError::Unreadable(_)) | None => ExitCode::FAILURE,

@@ -9,6 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{self, FormatTime as _};
 
 use crate::config::LogFormat;
 
@@ -16,6 +19,19 @@ use crate::config::LogFormat;
 /// clean stop; the node reports fatal errors itself.
 const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,raft_log=warn,chunked_wal=warn,\
                      hyper=warn,sled=off";
+/// The crates and targets that write to the log.
+const MODULES: [&str; 10] = [
+    "audit",
+    "chunked_wal",
+    "conclave",
+    "conclave_server",
+    "hyper",
+    "mdns_sd",
+    "openraft",
+    "raft_log",
+    "rustls",
+    "sled",
+];
 /// Lines buffered for a slow reader before further ones are dropped.
 const WAITING: usize = 16_384;
 
@@ -36,7 +52,8 @@ pub struct Logging {
 ///
 /// The filter cannot be parsed, or logging was started before.
 pub fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
-    let filter = EnvFilter::try_new(format!("{QUIET},{filter}"))
+    let (directives, unknown) = normalise(filter);
+    let filter = EnvFilter::try_new(format!("{QUIET},{directives}"))
         .map_err(|error| format!("-log: `{filter}` is not a valid filter: {error}"))?;
     let (lines, writer) = NonBlockingBuilder::default()
         .buffered_lines_limit(WAITING)
@@ -49,7 +66,7 @@ pub fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
     let started = match format {
         LogFormat::Text => builder
             .with_target(false)
-            .with_ansi(io::stderr().is_terminal())
+            .with_ansi(io::stderr().is_terminal() && !is_colour_off())
             .try_init(),
         LogFormat::Json => builder
             .json()
@@ -58,7 +75,58 @@ pub fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
             .try_init(),
     };
     started.map_err(|error| error.to_string())?;
+    for word in unknown {
+        tracing::warn!(
+            "-log: `{word}` is neither a level nor a module; the levels are error, warn, info, debug, trace and off"
+        );
+    }
     Ok(Logging { _writer: writer })
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a convention of terminals, not a setting"
+)]
+fn is_colour_off() -> bool {
+    std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
+}
+
+/// Replaces other programs' names for levels, and returns the words that mean nothing. `EnvFilter`
+/// would take either for a module, and then log nothing else.
+fn normalise(filter: &str) -> (String, Vec<&str>) {
+    let (mut directives, mut unknown, mut has_level) = (Vec::new(), Vec::new(), false);
+    for directive in filter.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+        let (target, word) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
+        let level = match &*word.to_ascii_lowercase() {
+            "none" | "quiet" | "silent" => "off",
+            "err" | "fatal" | "crit" | "critical" | "alert" | "emerg" | "panic" | "severe" => {
+                "error"
+            }
+            "warning" | "warnings" => "warn",
+            "notice" | "information" | "informational" => "info",
+            "verbose" => "debug",
+            _ => word,
+        };
+        let is_level = level.parse::<LevelFilter>().is_ok();
+        let is_module = directive.contains([':', '[', ']', '=']) || MODULES.contains(&directive);
+        has_level |= is_level && target.is_empty();
+        unknown.extend((!is_level && !is_module).then_some(directive));
+        directives.push(format!("{target}{level}"));
+    }
+    if !has_level && !unknown.is_empty() {
+        directives.insert(0, "info".to_owned());
+    }
+    (directives.join(","), unknown)
+}
+
+/// Returns the JSON log line for the error that ends the process.
+#[must_use]
+pub fn fatal_as_json(message: &str) -> String {
+    let mut timestamp = String::new();
+    // Writing to a string cannot fail.
+    let (Ok(()) | Err(_)) = time::SystemTime.format_time(&mut Writer::new(&mut timestamp));
+    let line = serde_json::json!({"timestamp": timestamp, "level": "ERROR", "message": message, "target": "conclave"});
+    line.to_string()
 }
 
 /// Returns how many lines of the log are lost.
@@ -81,5 +149,28 @@ impl Write for StandardError {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_word_turns_the_log_off_by_accident() {
+        for (filter, meant, unknown) in [
+            ("WARNING", "warn", &[][..]),
+            ("fatal, audit=notice", "error,audit=info", &[]),
+            ("conclave_server", "conclave_server", &[]),
+            (
+                "conclave_server::http=debug",
+                "conclave_server::http=debug",
+                &[],
+            ),
+            ("inof", "info,inof", &["inof"]),
+            ("debug,x", "debug,x", &["x"]),
+        ] {
+            assert_eq!(normalise(filter), (meant.to_owned(), unknown.to_vec()));
+        }
     }
 }

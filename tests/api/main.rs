@@ -11,6 +11,7 @@ mod key_history;
 mod listing;
 mod lock_connections;
 mod locks;
+mod meaning;
 mod metrics;
 mod ordinary_requests;
 mod permissions;

@@ -123,3 +123,33 @@ async fn a_voter_that_is_behind_is_not_healthy_until_it_has_caught_up() {
     }
     cluster.assert_converged().await;
 }
+
+#[tokio::test]
+async fn a_restarted_voter_is_ready_only_once_it_has_caught_up() {
+    let mut cluster = Cluster::start().await;
+    let (leader, late) = (cluster.leader().await, cluster.followers().await[0]);
+    cluster[late].stop().await;
+    write_much(&cluster[leader]).await;
+    cluster[late].add_args(TAKES_NO_ENTRIES);
+    cluster[late].spawn();
+    wait_for("a leader at the late node", SHOWN_WITHIN, async || {
+        let status = cluster[late].try_status().await?;
+        status["leader"]
+            .as_str()
+            .map(drop)
+            .ok_or_else(|| status.to_string())
+    })
+    .await;
+    let answer = cluster[late].get("/readyz").await.expect_status(503);
+    assert!(answer.text().contains("[-]caught-up"), "{answer:?}");
+    cluster[late]
+        .get("/readyz?level=stale")
+        .await
+        .expect_status(200);
+    cluster[late].stop().await;
+    let usual = cluster[late].usual_args();
+    cluster[late].set_args(usual);
+    cluster[late].start().await;
+    let last = format!("/api/keys/much-{}?level=stale", VALUES - 1);
+    cluster[late].get(&last).await.expect_status(200);
+}

@@ -43,6 +43,22 @@ async fn start_on(node: &mut TestNode, directory: &Path) {
     assert_eq!(node.get("/api/keys/agreed").await.text(), "1");
 }
 
+/// Returns the backup that the command writes to standard output.
+fn piped(folder: &Path, source: &[&str]) -> Vec<u8> {
+    let mut command = std::process::Command::new(conclave_tests::cluster::conclave());
+    command
+        .current_dir(folder)
+        .args(["backup", "--out", "-"])
+        .args(source);
+    let output = command.output().expect("the program starts");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    output.stdout
+}
+
 fn flip_a_bit(file: &Path) {
     let mut bytes = fs::read(file).expect("a file");
     bytes[100] ^= 1;
@@ -60,6 +76,17 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
         saved.stdout.contains("`live.multi`: multi-master keys 3"),
         "{saved:?}"
     );
+    let stream = piped(&folder, &["--from", &http]);
+    // A stream that ends after its first part is no backup either.
+    let snapshot = fs::read(folder.join("live")).unwrap();
+    fs::write(
+        folder.join("cut"),
+        stream.strip_suffix(&snapshot[..]).unwrap(),
+    )
+    .unwrap();
+    run(&folder, &["restore", "--in", "cut", "--out", "new"], 65).await;
+    fs::write(folder.join("stream"), stream).unwrap();
+    std::os::unix::fs::symlink("live", folder.join("latest")).unwrap();
     cluster[0].kill();
     // Append a torn record. The tools must not truncate it in the source directory.
     let log = cluster[0].data_dir().join(LOG);
@@ -81,7 +108,7 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
         files == contents(&cluster[0].data_dir()),
         "the original has changed"
     );
-    for (backup, out) in [("live", "new1"), ("stopped", "new2")] {
+    for (backup, out) in [("latest", "new1"), ("stopped", "new2"), ("stream", "new3")] {
         run(
             &folder,
             &["restore", "--in", backup, "--out", out, "--id", "node0"],
@@ -89,7 +116,7 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
         )
         .await;
     }
-    for directory in ["new0", "new1", "new2"] {
+    for directory in ["new0", "new1", "new2", "new3"] {
         start_on(&mut cluster[0], &folder.join(directory)).await;
         assert!(
             listing(&cluster[0]).await == before,
@@ -118,8 +145,10 @@ async fn the_second_file_exists_only_with_such_keys_and_is_never_replaced() {
     let refused = run(folder, &["backup", "--from", &http, "--out", "b"], 73).await;
     refused.assert_refused(&["b.multi"]);
     assert!(!folder.join("b").exists());
-    let piped = run(folder, &["backup", "--from", &http, "--out", "-"], 0).await;
-    assert!(piped.stderr.contains("multi-master keys are not written"));
+    assert_eq!(
+        piped(folder, &["--from", &http]),
+        fs::read(folder.join("a")).unwrap()
+    );
     let foreign = Request::get("/api/multi/snapshot").header("Sec-Fetch-Site", "cross-site");
     assert_problem(&cluster[0].send(&foreign).await, 403, "cross_site");
 }

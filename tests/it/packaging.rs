@@ -14,7 +14,7 @@ fn packaging(name: &str) -> String {
 /// Returns the metric names in a text, without histogram or counter suffixes.
 fn metrics(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    let names = words.filter(|word| word.starts_with("conclave_"));
+    let names = words.filter(|word| word.starts_with("conclave_") || word.starts_with("process_"));
     let plain = |name: &str| {
         let name = name.trim_end_matches("_bucket").trim_end_matches("_total");
         name.to_owned()
@@ -23,22 +23,26 @@ fn metrics(text: &str) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn alert_rules_name_metrics_that_a_cluster_has() {
+async fn alert_rules_and_grafana_name_metrics_that_a_cluster_has() {
     let cluster = Cluster::start().await;
     let mut served = BTreeSet::new();
     for node in 0..3 {
         let page = cluster[node].get("/metrics").await.expect_status(200);
         served.extend(metrics(&page.text()));
     }
-    let named = metrics(&packaging("alerts.yml"));
-    assert!(named.len() > 5, "{named:?}");
-    let missing: Vec<_> = named.difference(&served).collect();
-    assert!(missing.is_empty(), "no node has {missing:?}");
+    serde_json::from_str::<serde_json::Value>(&packaging("grafana.json")).unwrap();
+    for file in ["alerts.yml", "grafana.json"] {
+        let named = metrics(&packaging(file));
+        assert!(named.len() > 5, "{named:?}");
+        let missing: Vec<_> = named.difference(&served).collect();
+        assert!(missing.is_empty(), "{file}: no node has {missing:?}");
+    }
 }
 
 #[test]
 fn the_kubernetes_manifest_has_this_version() {
     let image = format!("image: conclave:{}\n", env!("CARGO_PKG_VERSION"));
-    let manifest = packaging("conclave.yaml");
-    assert!(manifest.contains(&image), "the manifest has no `{image}`");
+    for file in ["conclave.yaml", "restore.yaml"] {
+        assert!(packaging(file).contains(&image), "{file} has no `{image}`");
+    }
 }

@@ -11,20 +11,26 @@ use tokio::process::Command;
 const LIMIT: &str = "180";
 
 async fn run(script: &str) {
+    run_with("-rn", script).await;
+}
+
+async fn run_with(namespaces: &str, script: &str) {
     let probe = "ip link set lo up && type curl openssl && ls /usr/lib/*/faketime";
     let probed = Command::new("unshare")
-        .args(["-rn", "bash", "-c", probe])
+        .args([namespaces, "bash", "-c", probe])
         .output()
         .await;
     if !probed.is_ok_and(|output| output.status.success()) {
-        return skipped("needs `unshare -rn`, ip, curl, openssl and libfaketime");
+        return skipped(&format!(
+            "needs `unshare {namespaces}`, ip, curl, openssl and libfaketime"
+        ));
     }
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
     let reserved = Cluster::builder().prepare().await;
     let script = format!("{}/security/{script}", env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new("timeout");
     command
-        .args([LIMIT, "unshare", "-rn", "bash", &script])
+        .args([LIMIT, "unshare", namespaces, "bash", &script])
         .env("CONCLAVE", conclave());
     let output = command
         .current_dir(reserved.folder())
@@ -53,4 +59,14 @@ async fn clients_and_tools_need_https_and_a_token() {
 #[tokio::test]
 async fn flags_and_the_directory_decide_whether_a_node_is_secured() {
     run("flags.sh").await;
+}
+
+#[tokio::test]
+async fn clients_see_a_company_certificate_and_its_renewal() {
+    run("certificate.sh").await;
+}
+
+#[tokio::test]
+async fn containers_that_lose_all_volumes_come_back_as_the_manual_says() {
+    run_with("-mn", "drill.sh").await;
 }

@@ -312,5 +312,6 @@ fn node_options(id: NodeId, raft: RaftOptions) -> NodeOptions {
         is_exposed: false,
         read_only: false,
         metrics: Metrics::default(),
+        memory: conclave_server::node::MemoryLimits::default(),
     }
 }

@@ -88,7 +88,7 @@ async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>
 async fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     for one in resolved {
-        match TcpListener::bind(*one).await {
+        match crate::listener::bind(*one).await {
             Ok(listener) => listeners.push(listener),
             // `localhost` may resolve to ::1 on a machine without IPv6.
             Err(error) if error.kind() == std::io::ErrorKind::AddrNotAvailable => {

@@ -2,6 +2,7 @@
 //! other module depends on all components.
 
 mod candidates;
+mod certificate;
 mod copied;
 mod disk;
 mod find;
@@ -29,6 +30,7 @@ use tokio_util::task::TaskTracker;
 use crate::config::{Config, FormationMode};
 use crate::discovery::{Advert, Discovery};
 use crate::http::{Edge, HostCheck, HttpOptions, Move, Threads, Whoami};
+use crate::memory::MemoryLimit;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
@@ -62,15 +64,7 @@ pub async fn run(
     clients: Arc<Threads>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    let directory = match &config.data_dir {
-        Some(path) => Some(DataDirectory::open(path)?),
-        None => None,
-    };
-    if let Some(directory) = &directory
-        && moving::undo(directory)?
-    {
-        tracing::warn!("a move to another cluster was interrupted and has been rolled back");
-    }
+    let directory = open_directory(&config)?;
     let metrics = Metrics::default();
     metrics.count_lost_lines(telemetry::lost_lines);
     let found = form::find(&config, directory.as_ref(), &metrics).await?;
@@ -79,6 +73,7 @@ pub async fn run(
         config.name.clone_from(&identity.name);
     }
     config.security = secure::prepare(&config, found.identity.is_none())?;
+    let _certificate = certificate::watch(&config, &metrics).await;
     let listeners = tokio::select! {
         listeners = listen::both(&config) => listeners?,
         () = stop.cancelled() => return Ok(()),
@@ -134,6 +129,20 @@ pub async fn run(
     result
 }
 
+fn open_directory(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
+    let Some(path) = &config.data_dir else {
+        return Ok(None);
+    };
+    if config.is_secured() {
+        crate::security::keep_new_files_private();
+    }
+    let directory = DataDirectory::open(path)?;
+    if moving::undo(&directory)? {
+        tracing::warn!("a move to another cluster was interrupted and has been rolled back");
+    }
+    Ok(Some(directory))
+}
+
 fn edge(config: &Config, metrics: &Metrics) -> Edge {
     let defaults = HttpOptions::default();
     let options = HttpOptions {
@@ -144,6 +153,7 @@ fn edge(config: &Config, metrics: &Metrics) -> Edge {
             names: config.hosts.clone(),
         }),
         max_connections: listen::connections(defaults.max_connections),
+        request_bytes: config.memory_limit.map(MemoryLimit::request_bytes),
         ..defaults
     };
     let edge = Edge::measured(options, config.http.to_string(), metrics.clone());

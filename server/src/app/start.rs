@@ -19,7 +19,9 @@ use crate::multi::Multi;
 use crate::network::{
     Addresses, LocalNode, NetworkFactory, PeerServer, PeerServices, Peers, offer_callbacks, share,
 };
-use crate::node::{BackgroundTasks, Consensus, Contact, FullDisks, Node, NodeOptions};
+use crate::node::{
+    BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
+};
 use crate::raft::{Member, NodeId, openraft_config};
 use crate::runtime::{self, Task};
 use crate::storage::{
@@ -115,7 +117,7 @@ pub(super) async fn start_node(
     let options = config.raft_options;
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
-    let local = local(config, &identity);
+    let local = local(config, &identity, multi);
     let addresses = Addresses::default();
     let events = Events::default();
     let disk = disk::of(config)?;
@@ -142,7 +144,7 @@ pub(super) async fn start_node(
 
     let asking = Peers::new(local.clone(), addresses.clone());
     let node = Node::new(
-        node_options(config, &identity, metrics),
+        node_options(config, &identity, metrics, local.memory.clone()),
         consensus.clone(),
         Arc::new(asking.clone()),
         Contact::default(),
@@ -198,7 +200,12 @@ async fn outlast_lease(
     Ok(())
 }
 
-fn node_options(config: &Config, identity: &Identity, metrics: &Metrics) -> NodeOptions {
+fn node_options(
+    config: &Config,
+    identity: &Identity,
+    metrics: &Metrics,
+    memory: MemoryLimits,
+) -> NodeOptions {
     NodeOptions {
         cluster: identity.cluster,
         env: config.env.clone(),
@@ -212,6 +219,7 @@ fn node_options(config: &Config, identity: &Identity, metrics: &Metrics) -> Node
             .map(|security| security.secret_id.clone()),
         is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
+        memory,
     }
 }
 
@@ -229,7 +237,7 @@ fn reach_members(
     vec![runtime::spawn(callbacks), runtime::spawn(moved)]
 }
 
-fn local(config: &Config, identity: &Identity) -> LocalNode {
+fn local(config: &Config, identity: &Identity, multi: &Multi) -> LocalNode {
     LocalNode {
         cluster: identity.cluster,
         id: identity.id,
@@ -237,6 +245,7 @@ fn local(config: &Config, identity: &Identity) -> LocalNode {
         raft: config.raft.to_string(),
         round_trip: config.raft_options.round_trip,
         security: config.security.clone(),
+        memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
     }
 }
 
@@ -336,6 +345,7 @@ mod tests {
             is_exposed: false,
             read_only: false,
             metrics: Metrics::default(),
+            memory: MemoryLimits::default(),
         };
         let peers = Arc::new(Peers::new(local, addresses));
         let node = Node::new(options, consensus, peers, Contact::default());

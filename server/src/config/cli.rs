@@ -10,8 +10,12 @@ use clap::{ArgAction, Parser};
 use conclave_shared::limits;
 
 use super::forming::{self, CompatEnvironment, FormationFlags};
-use super::values::{dead_after, duration, host_name, refuse_secret_text, round_trip, size};
+use super::values::{
+    dead_after, duration, host_name, memory_limit, refuse_secret_text, round_trip, size,
+};
 use super::{Config, ConfigError, HistoryOptions, HostPort, LogFormat};
+use crate::memory::MemoryLimit;
+use crate::platform;
 use crate::raft::RaftOptions;
 use crate::security::SECRET_FILE;
 use crate::storage::IDENTITY_FILE;
@@ -77,6 +81,23 @@ pub(super) struct Flags {
     #[arg(long, env = "CONCLAVE_HOSTS", value_name = "NAME,…", value_delimiter = ',',
           value_parser = host_name)]
     hosts: Vec<String>,
+    /// Show clients this PEM certificate, with its chain, instead of the node's own. The file is
+    /// read again every 10 s.
+    #[arg(
+        long,
+        env = "CONCLAVE_TLS_CERT",
+        value_name = "FILE",
+        hide_env_values = true
+    )]
+    tls_cert: Option<PathBuf>,
+    /// The private key of -tls-cert, as PEM.
+    #[arg(
+        long,
+        env = "CONCLAVE_TLS_KEY",
+        value_name = "FILE",
+        hide_env_values = true
+    )]
+    tls_key: Option<PathBuf>,
 
     /// Join the cluster of any of these members; HTTP or Raft addresses, `:11000` is localhost.
     #[arg(
@@ -145,6 +166,11 @@ pub(super) struct Flags {
     /// reserve [default: a 16th of the disk, at least 8 MiB, at most 128 MiB].
     #[arg(long, env = "CONCLAVE_DISK_RESERVE_BYTES", value_name = "BYTES", value_parser = size)]
     disk_reserve_bytes: Option<u64>,
+
+    /// Memory that this node may use, or `off`. Writes that add data are refused before any member
+    /// runs out [default: the limit of the container or service, else the machine's memory].
+    #[arg(long, env = "CONCLAVE_MEMORY_LIMIT", value_name = "BYTES", value_parser = memory_limit)]
+    memory_limit: Option<u64>,
 
     /// Maximum number of revisions in the history.
     #[arg(long, env = "CONCLAVE_HISTORY_REVISIONS", value_name = "N",
@@ -269,7 +295,11 @@ pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     {
         return Err(ConfigError::JoinSelf(own));
     }
+    let memory = flags.memory_limit.or_else(platform::memory_bytes);
+    let memory = memory.filter(|bytes| *bytes > 0);
     Ok(Config {
+        memory_limit: memory.map(|bytes| MemoryLimit::new(bytes, !flags.inmem)),
+        tls_files: flags.tls_cert.zip(flags.tls_key),
         name_given,
         name,
         http,
@@ -305,9 +335,24 @@ fn check_security(
     compat_env: &CompatEnvironment,
     data_dir: Option<&Path>,
 ) -> Result<(), ConfigError> {
-    refuse_secret_text(&flags.secret)?;
+    refuse_secret_text(
+        [&flags.secret, &flags.tls_cert, &flags.tls_key]
+            .into_iter()
+            .flatten(),
+    )?;
     let has_secret =
         flags.secret.is_some() || data_dir.is_some_and(|path| path.join(SECRET_FILE).exists());
+    let missing = match (&flags.tls_cert, &flags.tls_key) {
+        (Some(_), None) => Some("-tls-cert needs -tls-key"),
+        (None, Some(_)) => Some("-tls-key needs -tls-cert"),
+        (Some(_), _) if !has_secret && !flags.secure => {
+            Some("-tls-cert needs a secured node: add -secure or -secret FILE")
+        }
+        _ => None,
+    };
+    if let Some(text) = missing {
+        return Err(ConfigError::Usage(text.to_owned()));
+    }
     let addresses = [
         ("-haddr", flags.haddr.as_slice()),
         ("-join", &flags.join),

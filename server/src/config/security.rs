@@ -35,6 +35,13 @@ pub enum SecretError {
 }
 
 impl Config {
+    /// Returns true if the node starts either secured or not at all.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        let stored = self.data_dir.as_ref().map(|path| path.join(SECRET_FILE));
+        self.secure || self.secret_file.is_some() || stored.is_some_and(|path| path.exists())
+    }
+
     /// Reads the secret, if there is one. `is_new` is true if the data directory has no identity
     /// yet. Problems that still allow the node to start are added to `warnings`.
     ///
@@ -53,6 +60,9 @@ impl Config {
             && directory.is_some()
             && self.join.is_empty()
             && self.forming == FormationMode::Alone;
+        if found.is_some() || self.secure {
+            warnings.extend(self.hosts.iter().filter_map(|name| wildcard_warning(name)));
+        }
         match found {
             Some(_) if self.insecure => Err(SecretError::Insecure(
                 self.data_dir.clone().unwrap_or_default().join(SECRET_FILE),
@@ -77,4 +87,15 @@ impl Config {
              node, or with -insecure if it is meant to be open."
         ))
     }
+}
+
+/// Returns a warning for a name such as `*.lan`, which clients do not accept in a certificate.
+fn wildcard_warning(name: &str) -> Option<String> {
+    let domain = name
+        .strip_prefix("*.")
+        .filter(|domain| !domain.contains('.'))?;
+    Some(format!(
+        "-hosts {name}: curl and browsers refuse a certificate with a wildcard directly below \
+         `{domain}`; list the names one by one"
+    ))
 }

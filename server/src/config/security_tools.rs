@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser};
+use clap::{ArgGroup, Args, Parser};
 use conclave_shared::api::access::Permission;
 
 use super::HostPort;
@@ -112,19 +112,22 @@ fn lifetime(text: &str) -> Result<Duration, &'static str> {
 
 /// How a tool logs in to a secured node. Without these flags it uses plain HTTP.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("login").multiple(true))]
 pub struct CredentialFlags {
     /// Log in with the cluster's secret.
     #[arg(
         long,
         env = "CONCLAVE_SECRET",
         value_name = "FILE",
-        hide_env_values = true
+        hide_env_values = true,
+        group = "login"
     )]
     pub secret: Option<PathBuf>,
     /// Log in with the token in this file instead of the secret.
-    #[arg(long, value_name = "FILE", requires = "cacert")]
+    #[arg(long, value_name = "FILE", requires = "cacert", group = "login")]
     pub token: Option<PathBuf>,
-    /// The output of conclave secret certificate; needed with -token.
-    #[arg(long, value_name = "FILE", requires = "token")]
+    /// Certificates to trust; needed with -token. The output of conclave secret certificate, or the
+    /// authority of a proxy's certificate.
+    #[arg(long, value_name = "FILE", requires = "login")]
     pub cacert: Option<PathBuf>,
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use conclave_shared::limits;
 
 use super::{FormationMode, HostPort, InvalidAddress};
+use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
 use crate::security::NodeSecurity;
 
@@ -54,6 +55,8 @@ pub struct Config {
     /// `-insecure`: the node must not start with a secret.
     pub insecure: bool,
     pub secret_file: Option<PathBuf>,
+    /// `-tls-cert` and `-tls-key`.
+    pub tls_files: Option<(PathBuf, PathBuf)>,
     /// The TLS configuration and credentials of a secured node. Set at startup, once the data
     /// directory is locked.
     pub security: Option<Arc<NodeSecurity>>,
@@ -72,6 +75,8 @@ pub struct Config {
     pub history: HistoryOptions,
     /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
     pub disk_reserve: Option<u64>,
+    /// `None` with `-memory-limit off`.
+    pub memory_limit: Option<MemoryLimit>,
     pub log_filter: String,
     pub log_format: LogFormat,
 }

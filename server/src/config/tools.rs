@@ -84,7 +84,7 @@ pub(super) struct DoctorFlags {
 /// Reads from a running node over HTTP without interrupting it, or from the data directory of a
 /// stopped node. A backup of a running node contains every write acknowledged before it began. The
 /// file is verified before it gets its final name, and never overwrites an existing file. Any
-/// multi-master keys are saved in FILE.multi.
+/// multi-master keys are saved in FILE.multi; standard output and pipes get everything in one stream.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave backup",
@@ -98,7 +98,7 @@ Examples:
   conclave backup --data-dir ./node0 --out node0.snap                      (the node is stopped)
   conclave backup --from localhost:11000 --out - | ssh vault 'cat > conclave.snap'
 
-A backup does not include the history. Use conclave restore to restore it.
+A backup includes only the newest changes of the history. Use conclave restore to restore it.
 
 Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged,
 66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
@@ -108,7 +108,7 @@ pub struct BackupFlags {
     #[command(flatten)]
     source: BackupSource,
 
-    /// The file to create, or `-` for standard output (without multi-master keys).
+    /// The file to create, a pipe, or `-` for standard output.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
 
@@ -157,7 +157,8 @@ impl BackupFlags {
 /// Creates a new one-node cluster from a backup.
 ///
 /// The node gets a new identity and the backup's keys, locks and request outcomes. Start it, then
-/// join other nodes with empty data directories. It never contacts members of the original cluster.
+/// join other nodes with empty data directories. It never contacts members of the original cluster,
+/// and its revisions and fencing tokens are above all of that cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",
@@ -170,10 +171,11 @@ Examples:
   conclave -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ./node1
 
 Exit codes: 0 restored, 64 invalid command line, 65 the file is damaged or not a backup,
-66 no such file, 73 the directory is not empty or cannot be created, 74 disk error."
+66 no such file, 73 the directory is not empty or cannot be created, 74 disk error,
+78 the clock is wrong."
 )]
 pub struct Restore {
-    /// The backup, or `-` for standard input. FILE.multi is restored too, if it exists.
+    /// The backup, a pipe, or `-` for standard input. FILE.multi is restored too, if it exists.
     #[arg(long, value_name = "FILE")]
     pub r#in: PathBuf,
 
@@ -205,7 +207,7 @@ Examples:
 
 Exit codes: 0 recovered, 64 invalid command line, 65 the directory is damaged or holds nothing,
 66 no such directory, 73 the new directory is not empty or cannot be created, 74 disk error,
-75 the directory is in use by a node."
+75 the directory is in use by a node, 78 the clock is wrong."
 )]
 pub struct Recover {
     /// Data directory of the dead member. It is only read.
@@ -224,7 +226,7 @@ pub struct Recover {
     pub node: NewNode,
 }
 
-/// Name and addresses of the new cluster's only node.
+/// The settings of the new cluster and its only node.
 #[derive(Debug, Clone, Default, Args)]
 pub struct NewNode {
     /// Name of the new node [default: as before, or else its Raft address].
@@ -238,6 +240,11 @@ pub struct NewNode {
     /// Raft address of the new node [default: as before, or else localhost:12000].
     #[arg(long, value_name = "HOST:PORT")]
     pub raddr: Option<HostPort>,
+
+    /// Continue after the last saved revision, and keep the sessions and tokens of locks. Revisions
+    /// and fencing tokens of the lost cluster may then be used a second time.
+    #[arg(long)]
+    pub keep_revisions: bool,
 }
 
 impl NewNode {

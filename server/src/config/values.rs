@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::time::Duration;
 
 use super::ConfigError;
+use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
 use crate::units;
 
@@ -13,6 +14,16 @@ pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
 
 pub(super) fn size(text: &str) -> Result<u64, &'static str> {
     units::size(text).ok_or("expected a size such as 65536, 64M or 64MiB")
+}
+
+/// Parses `-memory-limit`; `off` is 0.
+pub(super) fn memory_limit(text: &str) -> Result<u64, &'static str> {
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(0);
+    }
+    units::size(text)
+        .filter(|bytes| *bytes == 0 || *bytes >= MemoryLimit::LEAST_BYTES)
+        .ok_or("expected `off`, or a size of at least 64MiB such as 512MiB or 2GiB")
 }
 
 pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {

@@ -8,7 +8,8 @@
 //! Readers pull. Each keeps a resume point and reads the changes after it: from the ring, or from
 //! the archive once the ring has evicted them. A stalled reader therefore holds no buffer, and
 //! publishing never waits for it (invariant 17). The ring evicts only archived changes. If neither
-//! has a reader's resume point any more, the reader gets [`EventBatch::Gone`].
+//! has a reader's resume point any more, the reader gets [`EventBatch::Gone`]. So does a reader whose
+//! resume point was skipped by a restore.
 
 mod filter;
 mod ring;
@@ -78,6 +79,14 @@ pub enum EventBatch<C = Vec<Arc<RingEntry>>> {
     UpTo(u64),
     /// The resume point is too old; the oldest kept revision is `oldest`.
     Gone { oldest: u64 },
+}
+
+impl<C> EventBatch<C> {
+    /// Returns `Gone` if `next`, the first change after a resume point, is a restore that skipped it.
+    fn skipped(after: u64, next: Option<&ChangeSet>) -> Option<Self> {
+        let oldest = next.filter(|set| set.skips(after))?.revision + 1;
+        Some(Self::Gone { oldest })
+    }
 }
 
 /// The newest changes, for inclusion in a snapshot: every change after `floor`.
@@ -301,6 +310,9 @@ impl Events {
         {
             let ring = self.0.ring.read();
             if after >= ring.floor() {
+                if let Some(gone) = EventBatch::skipped(after, ring.next_after(after)) {
+                    return Ok(gone);
+                }
                 let found = ring.after(after, most, bytes);
                 return Ok(match found.is_empty() {
                     true => EventBatch::UpTo(ring.applied().max(after)),
@@ -309,6 +321,15 @@ impl Events {
             }
         }
         self.take_archived(after, bytes).await
+    }
+
+    /// If a restore skipped `revision`, returns the first revision after the restore. An unreadable
+    /// archive is left for the next read to report.
+    pub async fn after_restore(&self, revision: u64) -> Option<u64> {
+        match self.take(revision, 1, 1).await {
+            Ok(EventBatch::Gone { oldest }) if revision >= self.oldest() => Some(oldest),
+            Ok(_) | Err(_) => None,
+        }
     }
 
     /// As [`Self::take`], but filtered, and limited to changes published before `before` if given.
@@ -328,6 +349,9 @@ impl Events {
         {
             let ring = self.0.ring.read();
             if after >= ring.floor() {
+                if let Some(gone) = EventBatch::skipped(after, ring.next_after(after)) {
+                    return Ok(gone);
+                }
                 let newest = ring.newest(before);
                 if newest > after {
                     let take = || {
@@ -375,6 +399,9 @@ impl Events {
             // After a restart the archive may be ahead of log replay. Unapplied changes must stay
             // hidden.
             return Ok(EventBatch::UpTo(applied.max(after)));
+        }
+        if let Some(gone) = EventBatch::skipped(after, read.first()) {
+            return Ok(gone);
         }
         read.retain(|set| set.revision <= applied);
         if read.is_empty() {

@@ -159,6 +159,14 @@ impl Ring {
         found
     }
 
+    /// Returns the first changes after a revision.
+    pub(super) fn next_after(&self, revision: u64) -> Option<&ChangeSet> {
+        let at = self
+            .entries
+            .partition_point(|(_, entry)| entry.revision() <= revision);
+        self.entries.get(at).map(|(_, entry)| entry.set())
+    }
+
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<RingEntry>> {
         self.entries.iter().map(|(_, entry)| entry)
     }

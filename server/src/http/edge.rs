@@ -14,6 +14,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::access::{Caller, RefusalLog};
+use super::budget::RequestBudget;
 use super::connection::options::HttpOptions;
 use crate::clock;
 use crate::metrics::Metrics;
@@ -63,6 +64,7 @@ struct EdgeInner {
     multi: OnceLock<Multi>,
     draining: CancellationToken,
     metrics: Metrics,
+    budget: RequestBudget,
     pins: Pins,
     refusals: RefusalLog,
 }
@@ -92,6 +94,7 @@ impl Edge {
         metrics: Metrics,
     ) -> Self {
         let shared = Arc::new(EdgeInner {
+            budget: RequestBudget::new(options.request_bytes),
             options,
             http_address: http_address.into(),
             node: ArcSwapOption::empty(),
@@ -241,6 +244,11 @@ impl Edge {
         Ok(self.unchecked_node()?.status())
     }
 
+    /// Returns true once the node's state has been current since it started.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.unchecked_node().is_ok_and(|node| node.has_caught_up())
+    }
+
     /// Returns the two numbers of `Conclave-Peers`: the members whose multi-master changes this
     /// node is up to date with, and all other members.
     pub(crate) fn multi_peers(&self) -> (usize, usize) {
@@ -283,6 +291,10 @@ impl Edge {
 
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.shared.metrics
+    }
+
+    pub(crate) fn budget(&self) -> &RequestBudget {
+        &self.shared.budget
     }
 
     pub(crate) fn pins(&self) -> &Pins {

@@ -144,6 +144,9 @@ impl From<ServiceError> for Failure {
             }
             | ServiceError::RevisionAhead {
                 oldest, current, ..
+            }
+            | ServiceError::RevisionSkipped {
+                oldest, current, ..
             } => {
                 let mut failure = Self::new(code, error.to_string());
                 failure.more().oldest = Some(oldest);

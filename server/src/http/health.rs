@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use axum::extract::State;
 use axum::response::Response;
 use conclave_shared::{NodeStatus, ReadLevel, Role};
-use http::header::RETRY_AFTER;
-use http::{HeaderValue, StatusCode, Uri};
+use http::header::{ACCEPT, RETRY_AFTER};
+use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 
 use super::access::Need;
 use super::edge::Edge;
@@ -14,7 +14,7 @@ use super::error::Failure;
 use super::request::extract::read_level;
 use super::request::params::Params;
 use super::wire;
-use crate::metrics::CONTENT_TYPE;
+use crate::metrics::{CONTENT_TYPE, old_text};
 
 /// Returns 200 whenever the process can respond, even during startup or without a quorum.
 pub(crate) async fn livez(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
@@ -25,7 +25,7 @@ pub(crate) async fn livez(State(edge): State<Edge>, uri: Uri) -> Result<Response
 /// `stale` reads is enough.
 pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let is_stale = read_level(&mut Params::parse(uri.query())?)? == ReadLevel::Stale;
-    let mut checks = Vec::with_capacity(4);
+    let mut checks = Vec::with_capacity(5);
     checks.push(if edge.is_draining() {
         HealthCheck::failed("accepting", "the node is stopping")
     } else {
@@ -39,6 +39,13 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
                 checks.push(member(&status));
             } else {
                 checks.extend(of_status(&status, edge.waiting(Some(&status))));
+                checks.push(match edge.has_caught_up() {
+                    true => HealthCheck::passed("caught-up"),
+                    false => HealthCheck::failed(
+                        "caught-up",
+                        "the node has not caught up with a leader since it started",
+                    ),
+                });
             }
         }
     }
@@ -46,12 +53,23 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
 }
 
 /// The node's metrics for Prometheus. During startup, only process metrics are available.
-pub(crate) async fn metrics(State(edge): State<Edge>) -> Result<Response, Failure> {
+pub(crate) async fn metrics(
+    State(edge): State<Edge>,
+    headers: HeaderMap,
+) -> Result<Response, Failure> {
     let status = edge.status().ok();
     let text = edge.metrics().exposition(status);
     let text = text.map_err(|error| Failure::internal(&error))?;
+    let accepts = |kind: &str| {
+        let mut lines = headers.get_all(ACCEPT).iter();
+        lines.any(|line| line.to_str().is_ok_and(|line| line.contains(kind)))
+    };
+    let (text, format) = match accepts(wire::PLAIN) && !accepts("openmetrics") {
+        true => (old_text::convert(&text), old_text::CONTENT_TYPE),
+        false => (text, CONTENT_TYPE),
+    };
     let mut response = wire::text(StatusCode::OK, text);
-    let format = HeaderValue::from_static(CONTENT_TYPE);
+    let format = HeaderValue::from_static(format);
     response
         .headers_mut()
         .insert(http::header::CONTENT_TYPE, format);

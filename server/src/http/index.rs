@@ -28,9 +28,11 @@ fn route_list() -> String {
 
 /// `GET /openapi.json`.
 pub(crate) async fn openapi() -> Response {
-    static DOCUMENT: LazyLock<String> =
-        LazyLock::new(|| openapi::document(ROUTER.routes()).to_string());
-    wire::json_bytes(DOCUMENT.clone().into_bytes())
+    static DOCUMENT: LazyLock<Vec<u8>> = LazyLock::new(|| {
+        let document = openapi::document(ROUTER.routes());
+        serde_json::to_vec(&openapi::BinaryFirst(&document)).unwrap_or_default()
+    });
+    wire::json_bytes(DOCUMENT.clone())
 }
 
 /// `GET /`: browsers are sent to the dashboard.

@@ -7,6 +7,7 @@
 mod access;
 mod api;
 mod browser;
+mod budget;
 mod compat;
 mod connection;
 mod dashboard;
@@ -17,6 +18,7 @@ pub(crate) mod fuzzing;
 mod headers;
 mod health;
 mod index;
+mod json_text;
 mod measure;
 mod members;
 mod multi;

@@ -43,6 +43,26 @@ pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
     params.finish().map_err(unknown)
 }
 
+/// Ends the parameters of a read. Unknown ones are ignored, as for other keys. The options of
+/// `/api/keys` are refused, because ignoring them would promise what these keys cannot do.
+pub(crate) fn finish_read(params: Params<'_>) -> Result<(), Failure> {
+    const OTHERS: [&str; 12] = [
+        "level",
+        "stale",
+        "consistent",
+        "max_stale",
+        "min_revision",
+        "wait",
+        "revision",
+        "at",
+        "history",
+        "stream",
+        "children",
+        "cursor",
+    ];
+    finish(params.only(&OTHERS))
+}
+
 /// Checks the permission to read `prefix`, and returns this node's copy of all multi-master keys.
 /// The result is not filtered, so the handler must read only keys that start with `prefix`.
 pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
@@ -80,7 +100,7 @@ pub(crate) async fn write(
         context,
         content,
     };
-    match edge.multi_for_write(key).await?.write(write).await {
+    match edge.multi_for_write(&write).await?.write(write).await {
         Err(Error::NotFound) => Err(not_found(key)),
         written => Ok(written?),
     }

@@ -25,6 +25,7 @@ use crate::metrics::Route::{
 
 const TEXT: Media = Media::Other(wire::PLAIN);
 const FILE: Media = Media::Other(wire::BINARY);
+const ANY: Media = Media::Other("*/*");
 const PAIRS: Media = json::<BTreeMap<String, String>>();
 
 pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
@@ -54,10 +55,12 @@ fn key_routes() -> Vec<RouteRow> {
             Keys,
             Needs::Read,
             "Read a key",
-        )),
+        ))
+        .returns(200, Media::Stored),
         reading_a_key(get("/api/keys", api::keys::read).about(Keys, Needs::Read, "List keys"))
             .takes(&[p::KEY, p::PREFIX, p::START, p::KEY_LIST])
             .returns(200, Media::lines::<keys::Envelope>())
+            .returns(200, ANY)
             .errors(&[Listing]),
         writing_a_key(put("/api/keys/{*key}", api::write::put).about(
             Keys,
@@ -122,7 +125,7 @@ fn lock_routes() -> Vec<RouteRow> {
         reading_a_lock(get("/api/locks/{name}", api::locks::read).about(
             Locks,
             Needs::Varying,
-            "Hold a lock while connected; with Accept: application/json, show it",
+            "Hold a lock while connected; with ?show=true, show it",
         )),
         post("/api/locks/{name}", api::locks::acquire)
             .about(Locks, Needs::Lock, "Take a lock")
@@ -161,7 +164,7 @@ fn multi_master_routes() -> Vec<RouteRow> {
             .takes(&[p::KEY, p::FORMAT, p::PREFIX, p::LIMIT, p::MULTI_LIST])
             .returns(200, json::<Vec<multi::MultiKey>>())
             .returns(200, json::<multi::MultiKey>())
-            .returns(200, Media::Stored)
+            .returns(200, ANY)
             .errors(&[Multi]),
         get("/api/multi/keys/{*key}", api::multi::read)
             .about(Other, Needs::Read, "Read a multi-master key")
@@ -267,7 +270,8 @@ fn node_routes() -> Vec<RouteRow> {
             .returns(503, TEXT),
         get("/metrics", health::metrics)
             .about(Probes, Needs::Status, "Metrics for Prometheus")
-            .returns(200, Media::Other("application/openmetrics-text")),
+            .returns(200, Media::Other("application/openmetrics-text"))
+            .returns(200, TEXT),
         get("/api/metrics/series", api::series::series)
             .about(Probes, Needs::Status, "Recent metrics for charts")
             .cors()
@@ -300,7 +304,7 @@ fn node_routes() -> Vec<RouteRow> {
                 Needs::Nothing,
                 "Pages and files of the dashboard",
             )
-            .returns(200, Media::Other("*/*"))
+            .returns(200, ANY)
             .returns(304, Media::Empty),
     ]
 }
@@ -406,7 +410,6 @@ fn reading_a_key(row: RouteRow) -> RouteRow {
         .returns(200, json::<keys::Envelope>())
         .returns(200, json::<keys::KeyHistory>())
         .returns(200, json::<listing::KeyPage>())
-        .returns(200, Media::Stored)
         .returns(200, Media::events::<compat::TansuEventData<Value>>())
         .returns(304, Media::Empty)
         .errors(&[Read, Key, History, Stream])

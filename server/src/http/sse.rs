@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::Response;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use conclave_shared::api::events::Lagged;
 use futures::{Stream, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
@@ -18,6 +18,7 @@ use serde::Serialize;
 use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
+use super::json_text;
 use super::request::extract;
 use super::request::params::number;
 use super::waiting::WaitPolicy;
@@ -52,10 +53,8 @@ pub(crate) fn event<T: Serialize + ?Sized>(
     out.extend_from_slice(b"event: ");
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b"\ndata: ");
-    // Compact JSON contains no newlines, so it fits in one data line.
-    let written = serde_json::to_writer(out.writer(), data);
-    debug_assert!(written.is_ok(), "writing text to memory cannot fail");
-    out.extend_from_slice(b"\n\n");
+    json_text::write_line(out, data);
+    out.extend_from_slice(b"\n");
 }
 
 /// Appends an id without data. This updates the client's resume point but fires no event (HTML,
@@ -305,7 +304,7 @@ pub(crate) fn response(pieces: impl Stream<Item = Bytes> + Send + 'static) -> Re
     use futures::StreamExt as _;
     let mut response = Response::new(Body::from_stream(pieces.map(Ok::<_, Infallible>)));
     let headers = response.headers_mut();
-    let kind = HeaderValue::from_static("text/event-stream");
+    let kind = HeaderValue::from_static("text/event-stream; charset=utf-8");
     headers.insert(CONTENT_TYPE, kind);
     let uncached = HeaderValue::from_static("no-store, no-transform");
     headers.insert(CACHE_CONTROL, uncached);

@@ -91,10 +91,11 @@ pub(crate) fn raw_value(record: &Record, meta: &AnswerMeta) -> Response {
 
 /// Responds with client-supplied content, which must never execute on the dashboard's origin.
 pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
+    let label = with_charset(stored_as, &value).unwrap_or_else(|| content_type(stored_as));
     let mut response = Response::new(Body::from(value));
     let headers = response.headers_mut();
     headers.reserve(20);
-    headers.insert(CONTENT_TYPE, content_type(stored_as));
+    headers.insert(CONTENT_TYPE, label);
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     if !is_inert(stored_as) {
         headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
@@ -346,6 +347,18 @@ fn content_type(stored: &Arc<str>) -> HeaderValue {
         "application/json" => JSON,
         other => HeaderValue::from_str(other).unwrap_or(HeaderValue::from_static(BINARY)),
     }
+}
+
+/// Names the character set of UTF-8 text that is stored without one. Python's `requests` and older
+/// browsers would read it as Latin-1.
+fn with_charset(stored: &str, value: &[u8]) -> Option<HeaderValue> {
+    let is_text = stored.get(..5)?.eq_ignore_ascii_case("text/");
+    if !is_text || value.is_ascii() || stored.to_ascii_lowercase().contains("charset") {
+        return None;
+    }
+    std::str::from_utf8(value).ok()?;
+    let stored = stored.trim_end_matches([';', ' ']);
+    HeaderValue::try_from(format!("{stored}; charset=utf-8")).ok()
 }
 
 /// Returns true for content types in which no browser runs scripts.

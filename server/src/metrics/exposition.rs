@@ -124,6 +124,14 @@ families! {
         "Space that the node keeps free on the disk of the data directory.";
     DISK_SLOW = Gauge "conclave_disk_slow_sync", "seconds",
         "Longest recent or running sync of this node's log; 0 unless one took at least 250 ms.";
+    MEMORY_LIMIT = Gauge "conclave_memory_limit", "bytes",
+        "This node's memory limit.";
+    MEMORY_USED = Gauge "conclave_memory_used", "bytes",
+        "Estimated memory of both key spaces and the locks on this node.";
+    MEMORY_CAPACITY = Gauge "conclave_memory_capacity", "bytes",
+        "Used memory from which writes that add data are refused; the smallest member's limit decides.";
+    CERTIFICATE = Gauge "conclave_certificate_expiry", "seconds",
+        "Time until the certificate of -tls-cert expires; 0 if it has expired or could not be loaded.";
     BUILD = Info "conclave_build", "",
         "Build information.";
     RESIDENT = Gauge "process_resident_memory", "bytes",
@@ -162,6 +170,7 @@ impl Collector for Scrape {
         self.replication(&mut page)?;
         self.state(&mut page)?;
         self.disk(&mut page)?;
+        self.memory(&mut page)?;
         self.process(&mut page)
     }
 }
@@ -384,7 +393,17 @@ impl Scrape {
         page.gauge(&DISK_SLOW, slow.map(seconds))
     }
 
+    fn memory(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
+        let memory = self.status.as_ref().and_then(|it| it.memory.as_ref());
+        page.gauge(&MEMORY_LIMIT, memory.and_then(|it| it.limit_bytes))?;
+        page.gauge(&MEMORY_USED, memory.map(|it| it.used_bytes))?;
+        page.gauge(&MEMORY_CAPACITY, memory.and_then(|it| it.capacity_bytes))
+    }
+
     fn process(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
+        let expires = *self.metrics.0.certificate_expires.lock();
+        let now = crate::clock::wall_ms() / 1_000;
+        page.gauge(&CERTIFICATE, expires.map(|time| time.saturating_sub(now)))?;
         page.family(&BUILD, |mut encoder| {
             encoder.encode_info(&[("version", env!("CARGO_PKG_VERSION"))])
         })?;

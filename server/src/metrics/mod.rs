@@ -10,6 +10,7 @@
 
 mod exposition;
 mod histogram;
+pub mod old_text;
 mod process;
 mod requests;
 mod series;
@@ -84,6 +85,8 @@ struct MetricsInner {
     multi: [AtomicU64; 5],
     /// Number of unreachable voters, as last counted while this node was the leader.
     dead_voters: AtomicU64,
+    /// When the certificate of `-tls-cert` expires, seconds since 1970; 0 while it is unusable.
+    certificate_expires: Mutex<Option<u64>>,
     /// Returns the number of dropped log lines.
     lost_lines: OnceLock<fn() -> u64>,
     /// Locked by the sampler, by series requests, and on leader and membership changes.
@@ -107,6 +110,7 @@ impl Default for Metrics {
             watchers: AtomicU64::new(0),
             multi: Default::default(),
             dead_voters: AtomicU64::new(0),
+            certificate_expires: Mutex::default(),
             lost_lines: OnceLock::new(),
             series: Mutex::default(),
         }))
@@ -182,6 +186,11 @@ impl Metrics {
     pub fn dead_voters(&self, count: usize) {
         let count = count as u64;
         self.0.dead_voters.store(count, Ordering::Relaxed);
+    }
+
+    /// Records when the certificate of `-tls-cert` expires, in seconds since 1970.
+    pub fn certificate_expires(&self, time: u64) {
+        *self.0.certificate_expires.lock() = Some(time);
     }
 
     /// Sets the function that counts dropped log lines.

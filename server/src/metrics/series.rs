@@ -344,6 +344,7 @@ mod tests {
             quorum_ack_age_ms: None,
             commit_stalled_ms: None,
             slow_sync_ms: None,
+            memory: None,
             leader_contact_age_ms: None,
             followers: vec![FollowerProgress {
                 node: "node1".to_owned(),

@@ -78,10 +78,16 @@ impl Files {
         }
         let number = logs.last().copied().unwrap_or(expected);
         let path = file(directory, number, LOG);
-        let log = File::options().create(true).append(true).open(&path);
+        let log = begin_log(directory, number)?;
+        // A killed process may have left unsynced records, which this node is about to serve. Older
+        // logs were synced before the next one began.
+        log.sync_data().map_err(|error| named(&path, &error))?;
+        if let Some(parent) = directory.parent() {
+            sync_directory(parent)?;
+        }
         let files = Self {
             directory: directory.to_owned(),
-            log: log.map_err(|error| named(&path, &error))?,
+            log,
             number,
             log_bytes,
             state_bytes,
@@ -205,14 +211,14 @@ pub fn copy_folder(from: &Path, to: &Path) -> io::Result<MultiState> {
     Ok(keeper.view.state)
 }
 
-/// Creates a node's folder from a state file.
+/// Creates a node's folder from a synced state file, which is moved into it.
 ///
 /// # Errors
 ///
 /// The folder exists, or the disk fails.
-pub fn restore_folder(backup: &Path, directory: &Path) -> io::Result<()> {
+pub fn restore_folder(state: &Path, directory: &Path) -> io::Result<()> {
     fs::create_dir(directory)?;
-    copy_with_holes(backup, &file(directory, 1, STATE))?;
+    fs::rename(state, file(directory, 1, STATE))?;
     begin_log(directory, 1).map(drop)
 }
 

@@ -20,6 +20,7 @@ mod writer;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
@@ -131,12 +132,15 @@ struct MultiShared {
     changed: Notify,
     disk: DiskSpace,
     metrics: Metrics,
+    footprint: Arc<AtomicU64>,
 }
 
 impl MultiShared {
     fn show(&self, view: MultiView) {
         self.metrics
             .multi_keys(view.state.keys() as u64, view.state.conflicts());
+        self.footprint
+            .store(view.state.footprint(), Ordering::Relaxed);
         self.enter(FilePhase::Open(view));
     }
 
@@ -176,6 +180,7 @@ impl Multi {
             changed: Notify::new(),
             disk,
             metrics,
+            footprint: Arc::default(),
         });
         let (jobs, waiting) = mpsc::channel();
         MultiWriter::start(directory, shown.clone(), waiting);
@@ -262,6 +267,12 @@ impl Multi {
         let permit = self.0.backups.clone().try_acquire_owned();
         let permit = permit.map_err(|_full| Error::Overloaded)?;
         Ok((self.state().await?, permit))
+    }
+
+    /// Returns a counter that always holds the keys' estimated memory, in bytes.
+    #[must_use]
+    pub fn footprint(&self) -> Arc<AtomicU64> {
+        self.0.shown.footprint.clone()
     }
 
     /// Returns this node's replication status.

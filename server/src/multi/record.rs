@@ -5,7 +5,7 @@
 //! body      [format u8][postcard]: changes in a log, a part of the state in a state file
 //! ```
 
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 
 use serde::Serialize;
@@ -64,6 +64,24 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, &'
         },
         _ => Err("a record was written by a later version of Conclave"),
     }
+}
+
+/// Reads the next record into `buffer`, and not a byte more.
+pub(super) fn read<T: DeserializeOwned>(
+    input: &mut impl Read,
+    buffer: &mut Vec<u8>,
+) -> io::Result<Result<T, &'static str>> {
+    buffer.clear();
+    input.take(HEADER as u64).read_to_end(buffer)?;
+    // `decode` has checked the length if it only misses the body.
+    if let (Ok(Decoded::CutOff), Some(length)) = (decode::<T>(buffer), buffer.first_chunk()) {
+        let length = u32::from_le_bytes(*length);
+        input.take(length.into()).read_to_end(buffer)?;
+    }
+    Ok(decode(buffer).and_then(|decoded| match decoded {
+        Decoded::Record(value, _) => Ok(value),
+        Decoded::CutOff => Err("the file is truncated"),
+    }))
 }
 
 pub(super) fn named(path: &Path, error: &io::Error) -> io::Error {

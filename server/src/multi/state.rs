@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::mutants::{self, Mutant};
-use crate::state::{ContentType, Key, decode_shared};
+use crate::state::{ContentType, Key, decode_shared, footprint};
 
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
 pub const VALUES: usize = 16;
@@ -120,6 +120,7 @@ pub struct MultiState {
     live: OrdMap<Key, Arc<[Sibling]>>,
     early: OrdSet<ChangeId>,
     bytes: u64,
+    footprint: u64,
     conflicts: u64,
     hash: u64,
 }
@@ -188,6 +189,28 @@ impl MultiState {
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Estimates the memory that the keys take, in bytes.
+    #[must_use]
+    pub const fn footprint(&self) -> u64 {
+        self.footprint
+    }
+
+    /// Returns true if a write would increase the [footprint](Self::footprint).
+    #[must_use]
+    pub fn grows_by(&self, write: &MultiWrite) -> bool {
+        let is_replaced = |value: &&Sibling| {
+            write
+                .context
+                .as_ref()
+                .is_none_or(|it| it.contains(&value.name))
+        };
+        let replaced = self.values(&write.key).iter().filter(is_replaced);
+        write.content.as_ref().is_some_and(|new| {
+            footprint(&write.key, &new.bytes, &new.content_type)
+                > footprint_of(&write.key, replaced)
+        })
     }
 
     /// Returns how many keys have several values.
@@ -342,6 +365,7 @@ impl MultiState {
         let new: Arc<[Sibling]> = values.into();
         let (bytes, is_conflict, hash) = figures(key, &new);
         self.bytes += bytes;
+        self.footprint += footprint_of(key, new.iter());
         self.conflicts += u64::from(is_conflict);
         self.hash = self.hash.wrapping_add(hash);
         let old = match new.is_empty() {
@@ -351,6 +375,7 @@ impl MultiState {
         if let Some(old) = old {
             let (bytes, is_conflict, hash) = figures(key, &old);
             self.bytes -= bytes;
+            self.footprint -= footprint_of(key, old.iter());
             self.conflicts -= u64::from(is_conflict);
             self.hash = self.hash.wrapping_sub(hash);
         }
@@ -370,6 +395,13 @@ fn figures(key: &Key, values: &[Sibling]) -> (u64, bool, u64) {
         distinct(values).nth(1).is_some(),
         values.iter().map(digest).fold(0, u64::wrapping_add),
     )
+}
+
+fn footprint_of<'a>(key: &Key, values: impl Iterator<Item = &'a Sibling>) -> u64 {
+    let contents = values.map(|value| &value.content);
+    contents
+        .map(|it| footprint(key, &it.bytes, &it.content_type))
+        .sum()
 }
 
 /// Returns the values, skipping later ones with equal content.

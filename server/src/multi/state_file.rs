@@ -2,14 +2,14 @@
 //! format.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write as _};
 use std::iter;
 use std::ops::Bound;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::record::{Decoded, damaged, decode, encode, named};
+use super::record::{self, damaged, encode, named};
 use super::state::{ChangeId, MultiState, Sibling, StateCopy};
 use crate::state::Key;
 
@@ -83,7 +83,8 @@ pub fn write(mut file: &File, state: &MultiState) -> io::Result<u64> {
 /// Returns the state in a file, and the file's size.
 pub(super) fn read(path: &Path) -> io::Result<(MultiState, u64)> {
     let mut copy = StateCopy::default();
-    let bytes = for_each_part(path, |part| match part {
+    let mut file = File::open(path).map_err(|error| named(path, &error))?;
+    let bytes = for_each_part(&mut file, path, |part| match part {
         StateRecord::Frame { seen, early } => (copy.seen, copy.early) = (seen, early),
         StateRecord::Values(values) => {
             let names = values.iter().map(|(_, value)| value.name);
@@ -92,20 +93,21 @@ pub(super) fn read(path: &Path) -> io::Result<(MultiState, u64)> {
         }
         StateRecord::End(_) => {}
     })?;
+    check_end(&mut file, path)?;
     let mut state = MultiState::default();
     state.merge(copy);
     Ok((state, bytes))
 }
 
-/// Checks all checksums of a file and returns its number of keys. Blocks; holds one record in
-/// memory.
+/// Reads a state file up to its last record, checks all checksums and returns its number of keys.
+/// Blocks; holds one record in memory.
 ///
 /// # Errors
 ///
-/// The file is damaged, incomplete or unreadable. The error names the file.
-pub fn verify(path: &Path) -> io::Result<u64> {
+/// The file is damaged, incomplete or unreadable. The error names `path`.
+pub fn verify(input: &mut impl Read, path: &Path) -> io::Result<u64> {
     let (mut keys, mut last_key) = (0, None);
-    for_each_part(path, |part| {
+    for_each_part(input, path, |part| {
         let StateRecord::Values(values) = part else {
             return;
         };
@@ -117,30 +119,33 @@ pub fn verify(path: &Path) -> io::Result<u64> {
     Ok(keys)
 }
 
-/// Decodes a whole file and returns its size.
-fn for_each_part(path: &Path, mut visit: impl FnMut(StateRecord)) -> io::Result<u64> {
-    let file = File::open(path).map_err(|error| named(path, &error))?;
+/// Checks that nothing follows the last record.
+///
+/// # Errors
+///
+/// There are more bytes, or the input cannot be read.
+pub fn check_end(input: &mut impl Read, path: &Path) -> io::Result<()> {
+    match input.read(&mut [0]).map_err(|error| named(path, &error))? {
+        0 => Ok(()),
+        _ => Err(damaged(path, "the file has missing or extra records")),
+    }
+}
+
+/// Decodes all records of a state file, and returns their size.
+fn for_each_part(
+    input: &mut impl Read,
+    path: &Path,
+    mut visit: impl FnMut(StateRecord),
+) -> io::Result<u64> {
     let (mut buffer, mut offset, mut count) = (Vec::new(), 0, 0);
     loop {
-        let (part, length) = match decode::<StateRecord>(&buffer) {
-            Ok(Decoded::Record(part, length)) => (part, length),
-            Ok(Decoded::CutOff) => {
-                let read = (&file).take(PART_BYTES as u64).read_to_end(&mut buffer);
-                if read.map_err(|error| named(path, &error))? == 0 {
-                    return Err(damaged(path, "the file is truncated"));
-                }
-                continue;
-            }
-            Err(why) => return Err(damaged(path, &format!("at byte {offset}, {why}"))),
-        };
-        buffer.drain(..length);
-        offset += length as u64;
+        let part = record::read(input, &mut buffer).map_err(|error| named(path, &error))?;
+        let part = part.map_err(|why| damaged(path, &format!("at byte {offset}, {why}")))?;
+        offset += buffer.len() as u64;
         match &part {
             StateRecord::Frame { .. } => {}
             StateRecord::Values(values) => count += values.len() as u64,
-            StateRecord::End(all) if *all == count && offset == file.metadata()?.len() => {
-                return Ok(offset);
-            }
+            StateRecord::End(all) if *all == count => return Ok(offset),
             StateRecord::End(_) => {
                 return Err(damaged(path, "the file has missing or extra records"));
             }

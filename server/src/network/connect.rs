@@ -262,6 +262,7 @@ impl DialContext {
         };
         let (reason, is_refusal) = match answer.message {
             HelloAck::Welcome => {
+                answer.note_memory(hello.to, &self.local);
                 let round_trip = answer.introduction.map(|theirs| theirs.round_trip());
                 let own = self.local.round_trip;
                 self.addresses.note_round_trip(hello.to, round_trip, own);

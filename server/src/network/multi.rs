@@ -43,11 +43,13 @@ type Sink = SplitSink<Connection, bytes::Bytes>;
 pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses) {
     let dialler = Dialler::new(local.clone(), addresses.clone());
     let mut senders: BTreeMap<NodeId, Task> = BTreeMap::new();
+    let mut is_known = false;
     loop {
         let mut members = addresses.names();
-        // Check before removing this node: an empty list means that no membership is known yet.
-        let is_known = !members.is_empty();
-        members.remove(&local.id);
+        // A joining node first replays the memberships from before it was added. Their members may
+        // be long gone.
+        is_known |= members.remove(&local.id).is_some();
+        members.retain(|_, _| is_known);
         senders.retain(|id, _| members.contains_key(id));
         for id in members.keys() {
             let sender = || runtime::spawn(keep_sending(multi.clone(), dialler.clone(), *id));

@@ -297,6 +297,9 @@ async fn run(
         return send(&mut connection, &HelloAck::Invited(member.clone(), id)).await;
     }
     if let Some(reason) = mismatch(hello, &running.local) {
+        if seeks_former_member(hello, running) {
+            return send(&mut connection, &HelloAck::NotYet(reason)).await;
+        }
         if hello.cluster != running.local.cluster && hello.purpose != Purpose::Invite {
             running.handler.refused(ForeignNode {
                 name: shown_name(&hello.from_name),
@@ -337,12 +340,29 @@ async fn run(
     }
 }
 
-/// Records the address and `-round-trip` from a member's handshake.
+/// Returns true if a member is looking for a former member at this node's address. That is normal
+/// while a replacement catches up, so it is not logged as a refusal.
+fn seeks_former_member(hello: &Handshake, running: &PeerServices) -> bool {
+    let (local, sought) = (&running.local, running.addresses.get(hello.to));
+    hello.cluster == local.cluster
+        && !matches!(
+            hello.purpose,
+            Purpose::Join | Purpose::Form | Purpose::Invite
+        )
+        && hello.to < local.id
+        && sought.is_none_or(|member| member.name == local.name)
+}
+
+/// Records the address, `-round-trip` and memory limit from a member's handshake.
 fn note_introduction(first: &FirstFrame<Handshake>, from: SocketAddr, running: &PeerServices) {
     let addresses = &running.addresses;
     let (id, introduction) = (first.message.from, &first.introduction);
     let round_trip = introduction.as_ref().map(Introduction::round_trip);
     addresses.note_round_trip(id, round_trip, running.local.round_trip);
+    // Without a secret anyone can send a handshake, so only members may lower the limit.
+    if addresses.get(id).is_some() {
+        first.note_memory(id, &running.local);
+    }
     if let Some(introduction) = introduction {
         addresses.note(id, &introduction.raft, Some(from));
     }

@@ -18,8 +18,9 @@ use tokio::net::TcpStream;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use crate::encoding;
+use crate::memory::MemoryLimit;
 use crate::node::{
-    Beat, Invitation, JoinOutcome, JoinRequest, PeerReply, PeerRequest, ServiceError,
+    Beat, Invitation, JoinOutcome, JoinRequest, MemoryLimits, PeerReply, PeerRequest, ServiceError,
 };
 use crate::raft::encoded;
 use crate::raft::{ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote};
@@ -49,6 +50,8 @@ pub struct LocalNode {
     pub round_trip: Duration,
     /// `None` on a node without a secret, which connects without TLS.
     pub security: Option<Arc<NodeSecurity>>,
+    /// The limit that this node announces, and those that it has received.
+    pub memory: MemoryLimits,
 }
 
 impl Default for LocalNode {
@@ -60,6 +63,7 @@ impl Default for LocalNode {
             raft: String::new(),
             round_trip: RaftOptions::ROUND_TRIP,
             security: None,
+            memory: MemoryLimits::default(),
         }
     }
 }
@@ -123,7 +127,8 @@ impl Handshake {
 }
 
 /// Extra fields appended to [`Handshake`] and [`HelloAck::Welcome`]. Earlier versions neither send
-/// nor read them. New fields go at the end and are absent in frames from earlier versions.
+/// nor read them. A new field would make this version drop the introductions of version 0.2.0: add
+/// a structure after [`Announcement`] instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
     /// The sender's current Raft address.
@@ -142,6 +147,12 @@ impl Introduction {
     pub(super) fn round_trip(&self) -> Duration {
         Duration::from_millis(self.round_trip_ms.into())
     }
+}
+
+/// Follows the [`Introduction`]. Version 0.2.0 neither sends nor reads it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Announcement {
+    memory: Option<MemoryLimit>,
 }
 
 /// Answer to [`Handshake`].
@@ -306,21 +317,21 @@ pub(super) fn encode_control<T: Serialize>(message: &T, slow_sync: Duration) -> 
 pub(super) async fn receive_control<T: DeserializeOwned>(
     connection: &mut Connection,
 ) -> io::Result<(T, Duration)> {
-    let (message, ms) = receive_extended(connection).await?;
+    let frame = receive_frame(connection).await?;
+    let (message, rest) = split(&frame)?;
+    let ms = postcard::from_bytes(rest).ok();
     Ok((message, Duration::from_millis(ms.unwrap_or(0))))
 }
 
-/// Receives a message and the extension after it, which earlier versions do not send.
-async fn receive_extended<T: DeserializeOwned, E: DeserializeOwned>(
-    connection: &mut Connection,
-) -> io::Result<(T, Option<E>)> {
-    let frame = match connection.next().await {
-        Some(frame) => frame?,
-        None => return Err(io::ErrorKind::UnexpectedEof.into()),
-    };
-    let (message, rest) = postcard::take_from_bytes(&frame)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-    Ok((message, postcard::from_bytes(rest).ok()))
+async fn receive_frame(connection: &mut Connection) -> io::Result<BytesMut> {
+    let frame = connection.next().await;
+    frame.unwrap_or_else(|| Err(io::ErrorKind::UnexpectedEof.into()))
+}
+
+/// Decodes a message, and returns the bytes after it.
+fn split<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, &[u8])> {
+    postcard::take_from_bytes(bytes)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }
 
 /// A first frame and the sender's introduction, if any.
@@ -328,9 +339,30 @@ async fn receive_extended<T: DeserializeOwned, E: DeserializeOwned>(
 pub(super) struct FirstFrame<T> {
     pub(super) message: T,
     pub(super) introduction: Option<Introduction>,
+    announcement: Option<Announcement>,
 }
 
-/// Sends a connection's first frame. A member appends its `Introduction`.
+impl<T: DeserializeOwned> FirstFrame<T> {
+    fn decode(frame: &[u8]) -> io::Result<Self> {
+        let (message, rest) = split(frame)?;
+        let (introduction, rest) = split(rest).ok().unzip();
+        Ok(Self {
+            message,
+            introduction,
+            announcement: rest.and_then(|rest| postcard::from_bytes(rest).ok()),
+        })
+    }
+
+    /// Records the memory limit of the sender, which is member `id`.
+    pub(super) fn note_memory(&self, id: NodeId, local: &LocalNode) {
+        match self.announcement {
+            Some(announcement) => local.memory.note(id, announcement.memory),
+            None => local.memory.forget(id),
+        }
+    }
+}
+
+/// Sends a connection's first frame. A member appends its `Introduction` and `Announcement`.
 pub(super) async fn send_introduced<T: Serialize>(
     connection: &mut Connection,
     message: &T,
@@ -339,7 +371,11 @@ pub(super) async fn send_introduced<T: Serialize>(
     let mut frame = Vec::with_capacity(USUAL_BYTES);
     encoding::append(message, &mut frame)?;
     if !local.raft.is_empty() {
-        encoding::append(&Introduction::of(local), &mut frame)?;
+        let memory = local.memory.own();
+        encoding::append(
+            &(Introduction::of(local), Announcement { memory }),
+            &mut frame,
+        )?;
     }
     connection.send(Bytes::from(frame)).await
 }
@@ -348,11 +384,7 @@ pub(super) async fn send_introduced<T: Serialize>(
 pub(super) async fn receive_introduced<T: DeserializeOwned>(
     connection: &mut Connection,
 ) -> io::Result<FirstFrame<T>> {
-    let (message, introduction) = receive_extended(connection).await?;
-    Ok(FirstFrame {
-        message,
-        introduction,
-    })
+    FirstFrame::decode(&receive_frame(connection).await?)
 }
 
 pub(super) async fn send<T: Serialize>(connection: &mut Connection, message: &T) -> io::Result<()> {
@@ -361,11 +393,7 @@ pub(super) async fn send<T: Serialize>(connection: &mut Connection, message: &T)
 
 /// Receives one message; the end of the connection is an error.
 pub(super) async fn receive<T: DeserializeOwned>(connection: &mut Connection) -> io::Result<T> {
-    match connection.next().await {
-        Some(Ok(frame)) => decode(&frame),
-        Some(Err(error)) => Err(error),
-        None => Err(io::ErrorKind::UnexpectedEof.into()),
-    }
+    decode(&receive_frame(connection).await?)
 }
 
 /// Runs a future with a timeout, reported as an `io::Error` of kind `TimedOut`.
@@ -397,5 +425,22 @@ mod tests {
         golden.extend([9; 16]);
         golden.extend(b"\xac\x02\x02n1\x02");
         assert_eq!(bytes, golden);
+    }
+
+    #[test]
+    fn a_first_frame_may_end_after_each_of_its_parts() {
+        let frame = b"\x00\x03h:1\x32\x01\xac\x02\x07";
+        let read = |length: usize| {
+            let first = FirstFrame::<HelloAck>::decode(&frame[..length]).unwrap();
+            (first.introduction.map(|it| it.raft), first.announcement)
+        };
+        let memory = Some(MemoryLimit {
+            bytes: 300,
+            capacity: 7,
+        });
+        let raft = Some("h:1".to_owned());
+        assert_eq!(read(1), (None, None));
+        assert_eq!(read(6), (raft.clone(), None), "version 0.2.0");
+        assert_eq!(read(frame.len()), (raft, Some(Announcement { memory })));
     }
 }

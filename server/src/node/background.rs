@@ -153,6 +153,7 @@ struct LoggedStatus {
     quorum: bool,
     leader: bool,
     caught_up: bool,
+    memory_full: bool,
     members: LoggedMembers,
     /// Time of the last removal check, and how many checks in a row reported this node as removed.
     removal_checked_at: Option<Instant>,
@@ -192,6 +193,7 @@ async fn duties(node: Node) {
         if !addresses_agree {
             addresses_agree = node.announce_addresses().await;
         }
+        node.report_memory(&facts, &mut logged.memory_full);
         node.keep_snapshot().await;
         node.bound_log(&mut reach).await;
         runtime::sleep(INTERVAL).await;

@@ -93,6 +93,28 @@ pub enum ServiceError {
         oldest: u64,
         current: u64,
     },
+    /// Never sent to another node.
+    #[error(
+        "revision {requested} was lost when the cluster was restored; the revisions continue at \
+         {oldest}. Read the state again, or use `on_compacted=snapshot` on a stream"
+    )]
+    RevisionSkipped {
+        requested: u64,
+        oldest: u64,
+        current: u64,
+    },
+    /// The request was not applied and never will be. Sent only to members that have announced a
+    /// memory limit: version 0.2.0 cannot decode it.
+    #[error(
+        "the keys take {used} bytes of memory, and the memory limit of `{node}`, {limit} bytes, has \
+         room for {capacity}: delete keys, or raise the limit; reads and deletes still work"
+    )]
+    MemoryFull {
+        node: String,
+        limit: u64,
+        capacity: u64,
+        used: u64,
+    },
 }
 
 impl ServiceError {
@@ -114,7 +136,10 @@ impl ServiceError {
             Self::CursorExpired { .. } => ErrorCode::CursorExpired,
             Self::DiskFull => ErrorCode::DiskFull,
             Self::Internal(_) => ErrorCode::Internal,
-            Self::RevisionGone { .. } | Self::RevisionAhead { .. } => ErrorCode::RevisionGone,
+            Self::RevisionGone { .. }
+            | Self::RevisionAhead { .. }
+            | Self::RevisionSkipped { .. } => ErrorCode::RevisionGone,
+            Self::MemoryFull { .. } => ErrorCode::MemoryFull,
             Self::TooManyStreams { .. } => ErrorCode::TooManyStreams,
             Self::Removed => ErrorCode::NodeRemoved,
             Self::ChangeUnfinished(_) => ErrorCode::ChangeUnfinished,

@@ -50,6 +50,7 @@ impl Node {
             PeerRequest::Write(proposal) => {
                 let room = self.room(&proposal.op)?;
                 let written = self.propose(proposal, Some(room)).await;
+                let written = written.map_err(|error| self.error_for(from, error));
                 written.map(PeerReply::Written)
             }
             PeerRequest::Get {

@@ -114,6 +114,7 @@ impl Node {
             HistoryPoint::Revision(revision) => revision,
             HistoryPoint::WallTime(_) => 0,
         };
+        self.refuse_skipped(requested).await?;
         let asked = key.clone();
         let look = move |history: &History, current: Option<&Arc<Record>>| {
             let revision = match point {

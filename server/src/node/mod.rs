@@ -29,6 +29,7 @@ mod log_clock;
 mod log_reach;
 mod member_tasks;
 mod membership;
+mod memory;
 #[cfg(not(feature = "simulation"))]
 mod older_copy;
 mod proposals;
@@ -39,6 +40,7 @@ mod remote;
 mod removal;
 mod request;
 mod requests;
+mod resume;
 mod revision_lists;
 mod revocations;
 mod round_trips;
@@ -75,6 +77,7 @@ pub use disk::FullDisks;
 pub use error::ServiceError;
 pub use foreign::ForeignNode;
 pub use id_status::IdStatus;
+pub use memory::MemoryLimits;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use older_copy::MissingEntries;
 pub use remote::{
@@ -117,6 +120,7 @@ pub struct NodeOptions {
     /// Shown in the status: the node is open, and other machines can reach it.
     pub is_exposed: bool,
     pub metrics: Metrics,
+    pub memory: MemoryLimits,
 }
 
 /// Handle to the service; cheap to clone.
@@ -144,6 +148,8 @@ struct NodeInner {
     failed_transfers: parking_lot::Mutex<BTreeMap<NodeId, Instant>>,
     /// This node was removed from the cluster, which is permanent.
     removed: AtomicBool,
+    /// This node's state has been current at least once since it started.
+    has_caught_up: AtomicBool,
     foreign_peers: foreign::ForeignPeers,
     /// The term and time at which this node became leader; `None` while it is not the leader.
     elected: parking_lot::Mutex<Option<(u64, Instant)>>,
@@ -212,6 +218,7 @@ impl Node {
             handing_over: AtomicU64::new(0),
             failed_transfers: parking_lot::Mutex::default(),
             removed: AtomicBool::new(false),
+            has_caught_up: AtomicBool::new(false),
             foreign_peers: foreign::ForeignPeers::default(),
             elected: parking_lot::Mutex::new(None),
             attention: parking_lot::Mutex::default(),

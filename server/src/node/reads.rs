@@ -187,6 +187,18 @@ impl Node {
         self.dated(|_view| ()).age.is_some_and(|age| age <= bound)
     }
 
+    /// Returns true once this node's state has been current since it started.
+    #[must_use]
+    pub fn has_caught_up(&self) -> bool {
+        let latch = &self.0.has_caught_up;
+        // Under load, a follower is always a few round trips and one sync behind.
+        let bound = self.0.options.raft.lease() + self.0.consensus.syncs().allowance();
+        if !latch.load(Ordering::Relaxed) && self.is_fresh_within(bound) {
+            latch.store(true, Ordering::Relaxed);
+        }
+        latch.load(Ordering::Relaxed)
+    }
+
     /// Reads this node's state once it satisfies the read level.
     async fn read_here<T>(
         &self,

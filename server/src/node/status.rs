@@ -94,6 +94,7 @@ impl Node {
             read_only: inner.options.read_only,
             round_trip_ms: clock::millis(inner.options.raft.round_trip),
             disk: inner.consensus.disk().status(),
+            memory: Some(self.memory_status(&facts)),
             slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
                 .filter(|ms| *ms > 0),
             security: Some(match inner.options.secret_id {

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use conclave_shared::{NodeStatus, ReadLevel};
+use conclave_shared::NodeStatus;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use smol_str::SmolStr;
@@ -124,7 +124,7 @@ pub struct Watch {
     sampling: Option<BoxFuture<'static, Arc<ClusterSample>>>,
     /// The result of the cluster status query, to be sent next.
     sample: Option<Arc<ClusterSample>>,
-    /// Whether the resume point is ahead of the cluster. `None` until a quorum can decide.
+    /// Whether the resume point is outside this cluster's history. `None` until a quorum can decide.
     is_foreign: Option<bool>,
     leader: (Option<SmolStr>, u64),
     _counted: WatcherGauge,
@@ -162,10 +162,9 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `RevisionGone` if the changes after `since` were compacted, or `RevisionAhead` if `since` is
-    /// ahead of the cluster, unless the client requested a reset instead. `TooManyStreams` at the
-    /// stream limit. `Removed` on a removed node, unless the client requested heartbeats. Cancel
-    /// safe.
+    /// An error with the code `revision_gone` if `since` is unavailable, unless the client requested
+    /// a reset instead. `TooManyStreams` at the stream limit. `Removed` on a removed node, unless
+    /// the client requested heartbeats. Cancel safe.
     pub async fn watch(&self, request: WatchRequest) -> Result<Watch, ServiceError> {
         if self.is_removed() && request.heartbeat.is_none() {
             return Err(ServiceError::Removed);
@@ -190,21 +189,11 @@ impl Node {
             resume_point: sent_upto,
             oldest: events.oldest(),
         };
-        if sent_upto.saturating_add(1) < hello.oldest && !request.reset_when_gone {
-            return Err(ServiceError::RevisionGone {
-                requested: sent_upto + 1,
-                oldest: hello.oldest,
-                current: hello.revision,
-            });
-        }
-        let is_foreign = self.is_ahead_of_all(request.since).await;
-        if is_foreign == Some(true) && !request.reset_when_gone {
-            return Err(ServiceError::RevisionAhead {
-                requested: sent_upto,
-                oldest: hello.oldest,
-                current: hello.revision,
-            });
-        }
+        let is_foreign = match self.check_resume_point(request.since, &hello).await {
+            Ok(is_checked) => is_checked.then_some(false),
+            Err(_unavailable) if request.reset_when_gone => Some(true),
+            Err(error) => return Err(error),
+        };
         let now = clock::now();
         Ok(Watch {
             node: self.clone(),
@@ -222,17 +211,6 @@ impl Node {
             _counted: counted,
         })
     }
-
-    /// Returns whether a revision is ahead of the cluster, as after a restore. Waiting for such a
-    /// revision would silently skip changes. `None` without a quorum.
-    async fn is_ahead_of_all(&self, since: Option<u64>) -> Option<bool> {
-        let applied = self.0.consensus.published().position().applied_index;
-        let Some(since) = since.filter(|since| *since > applied) else {
-            return Some(false);
-        };
-        let newest = self.next_round(ReadLevel::Consistent).await;
-        newest.ok().map(|newest| since > newest)
-    }
 }
 
 impl Watch {
@@ -246,8 +224,7 @@ impl Watch {
     pub async fn next(&mut self) -> Result<Option<WatchEvent>, ServiceError> {
         match std::mem::replace(&mut self.stage, WatchStage::Follow) {
             WatchStage::Hello(hello) => {
-                if self.is_foreign == Some(true) || self.sent_upto.saturating_add(1) < hello.oldest
-                {
+                if self.is_foreign == Some(true) {
                     self.stage = WatchStage::Reset;
                 }
                 Ok(Some(WatchEvent::Hello(hello)))

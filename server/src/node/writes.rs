@@ -14,7 +14,7 @@ use super::{
 };
 use crate::metrics::ProposalResult;
 use crate::mutants::{self, Mutant};
-use crate::state::{Command, Op, Outcome, Rejection};
+use crate::state::{Command, Op, Outcome, Rejection, RequestId};
 use crate::{clock, runtime};
 
 impl Node {
@@ -24,7 +24,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `NoLeader`, `Overloaded`, `DiskFull`, `Redirect`: certainly not applied. `OutcomeUnknown`:
+    /// `NoLeader`, `Overloaded`, `DiskFull`, `MemoryFull`, `Redirect`: certainly not applied. `OutcomeUnknown`:
     /// may have been applied (invariant 9). Dropping the future does not cancel a proposal.
     pub async fn write(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
         let room = self.room(&request.op)?;
@@ -132,11 +132,8 @@ impl Node {
             guard: proposal.guard,
             op: proposal.op,
         };
+        self.check_memory_for(&facts, &command, self.pending_beside(room.as_ref()))?;
         let began = clock::now();
-        let unknown = |reason: String| ServiceError::OutcomeUnknown {
-            request_id: request_id.clone(),
-            reason,
-        };
         if mutants::is(Mutant::EventBeforeCommit) {
             self.0.consensus.published().announce(&command);
         }
@@ -146,18 +143,7 @@ impl Node {
             .options
             .metrics
             .proposed(outcome_label(&result), clock::since(began));
-        let applied = match result {
-            Ok(applied) => applied,
-            Err(ProposeError::NotLeader) => {
-                return Err(self.no_leader("this node is no longer the leader"));
-            }
-            Err(ProposeError::Busy) => {
-                return Err(self.no_leader("the leader is waiting for a quorum"));
-            }
-            Err(ProposeError::DiskFull) => return Err(ServiceError::DiskFull),
-            Err(ProposeError::Unknown(reason)) => return Err(unknown(reason)),
-            Err(ProposeError::Refused(reason)) => return Err(ServiceError::Internal(reason)),
-        };
+        let applied = result.map_err(|error| self.proposal_error(error, &request_id))?;
         let (outcome, replayed) = match applied.outcome {
             Outcome::Rejected(Rejection::Forgotten { requested }) => {
                 let applied = taken_at;
@@ -178,6 +164,19 @@ impl Node {
             value: outcome,
             meta,
         })
+    }
+
+    fn proposal_error(&self, error: ProposeError, request_id: &RequestId) -> ServiceError {
+        match error {
+            ProposeError::NotLeader => self.no_leader("this node is no longer the leader"),
+            ProposeError::Busy => self.no_leader("the leader is waiting for a quorum"),
+            ProposeError::DiskFull => ServiceError::DiskFull,
+            ProposeError::Unknown(reason) => ServiceError::OutcomeUnknown {
+                request_id: request_id.clone(),
+                reason,
+            },
+            ProposeError::Refused(reason) => ServiceError::Internal(reason),
+        }
     }
 
     async fn forward_write(
@@ -209,6 +208,12 @@ impl Node {
                 reason: format!("leader `{}`: {reason}", leader.name),
             }),
         }
+    }
+
+    /// Returns the size of the proposals in flight other than `own`, in bytes.
+    fn pending_beside(&self, own: Option<&MemoryPermit>) -> u64 {
+        let free = self.0.write_kib.available_permits() + own.map_or(0, |it| it.num_permits());
+        (WRITE_KIB.saturating_sub(free) as u64) << 10
     }
 
     /// Reserves memory for a proposal, or fails with `Overloaded`.

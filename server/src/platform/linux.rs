@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::SocketAddr as UnixAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -186,4 +186,57 @@ pub(super) fn ignores_hangup() -> bool {
 
 pub(super) const fn descriptor_folder() -> &'static str {
     "/proc/self/fd"
+}
+
+pub(super) fn memory_bytes() -> Option<u64> {
+    let machine = rustix::system::sysinfo();
+    let total = (machine.totalram as u64).checked_mul(machine.mem_unit.into());
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let of_group = group_limit(Path::new("/sys/fs/cgroup"), &groups);
+    total.into_iter().chain(of_group).min()
+}
+
+/// Returns the smallest memory limit of a process's control groups and their parents, in version 1
+/// or 2. In a container, the root of the hierarchy is the container's own group.
+fn group_limit(root: &Path, groups: &str) -> Option<u64> {
+    let files = groups.lines().filter_map(|line| {
+        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+        let (hierarchy, name) = match controllers {
+            "" => (root.to_owned(), "memory.max"),
+            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+            _ => return None,
+        };
+        let folders = Path::new(group.trim_start_matches('/')).ancestors();
+        Some(folders.map(move |folder| hierarchy.join(folder).join(name)))
+    });
+    let limit = |file| fs::read_to_string(file).ok()?.trim().parse().ok();
+    files.flatten().filter_map(limit).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_smallest_limit_of_a_group_and_its_parents_counts() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, text) in [
+            ("a/memory.max", "700\n"),
+            ("a/b/memory.max", "max\n"),
+            ("a/c/memory.max", "500\n"),
+            ("memory/memory.limit_in_bytes", "900\n"),
+        ] {
+            let path = root.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        let groups = [
+            "0::/a/b\n",
+            "0::/a/c\n",
+            "0::/\n",
+            "5:cpu:/a\n4:memory:/docker/1\n",
+        ];
+        let limits = groups.map(|text| group_limit(root.path(), text));
+        assert_eq!(limits, [Some(700), Some(500), None, Some(900)]);
+    }
 }

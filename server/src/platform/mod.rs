@@ -113,6 +113,13 @@ pub fn ignores_hangup() -> bool {
     by_platform!(ignores_hangup())
 }
 
+/// Returns the memory that this process may use: the limit of its control group, or else the
+/// machine's memory.
+#[must_use]
+pub fn memory_bytes() -> Option<u64> {
+    by_platform!(memory_bytes())
+}
+
 /// Returns the number of open file descriptors.
 #[must_use]
 pub fn open_files() -> Option<u64> {

@@ -66,3 +66,14 @@ pub(super) fn ignores_hangup() -> bool {
 pub(super) const fn descriptor_folder() -> &'static str {
     "/dev/fd"
 }
+
+pub(super) fn memory_bytes() -> Option<u64> {
+    let output = Command::new("/usr/sbin/sysctl")
+        .args(["-n", "hw.memsize"])
+        .output();
+    String::from_utf8(output.ok()?.stdout)
+        .ok()?
+        .trim()
+        .parse()
+        .ok()
+}

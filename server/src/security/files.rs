@@ -33,6 +33,12 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
         .collect())
 }
 
+/// Makes every file and folder that this process creates from now on private to its user. That
+/// includes the files of the log and history libraries, which take no mode.
+pub fn keep_new_files_private() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+}
+
 /// Creates and syncs a file that only its owner can read. Fails if the file exists.
 pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::options()

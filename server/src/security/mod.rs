@@ -6,6 +6,7 @@
 
 mod certificate;
 mod credentials;
+mod custom;
 mod files;
 mod secret;
 #[cfg(test)]
@@ -15,6 +16,8 @@ mod token;
 
 pub use certificate::{certificate_names, missing_from_certificate};
 pub use credentials::Credentials;
+pub use custom::CustomCertificate;
+pub use files::keep_new_files_private;
 pub use secret::{SECRET_FILE, Secret};
 pub use tls::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch, socket_of,

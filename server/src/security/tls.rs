@@ -24,7 +24,8 @@ use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
 
 use super::certificate::{self, INTERNAL_NAME};
-use super::{Credentials, Secret, TokenKey};
+use super::custom::CertificateChoice;
+use super::{Credentials, CustomCertificate, Secret, TokenKey};
 
 /// The ALPN protocol names of the two ports.
 pub(super) const HTTP: &[u8] = b"http/1.1";
@@ -67,6 +68,7 @@ pub struct NodeSecurity {
     /// For this node's HTTPS requests to other nodes.
     pub credentials: Credentials,
     certificate: CertificateDer<'static>,
+    choice: Arc<CertificateChoice>,
     https: Arc<ServerConfig>,
     peer_server: Arc<ServerConfig>,
     peer_client: Arc<ClientConfig>,
@@ -92,7 +94,8 @@ impl NodeSecurity {
         directory: Option<&Path>,
     ) -> io::Result<Self> {
         let pair = certificate::load_or_issue(secret, names, directory)?;
-        let own = certificate::verified(secret, &pair).map_err(io::Error::other)?;
+        let own = Arc::new(certificate::verified(secret, &pair).map_err(io::Error::other)?);
+        let choice = Arc::new(CertificateChoice::new(own.clone()));
         let own = Arc::new(SingleCertAndKey::from(own));
         let roots = trusting([secret.certificate().clone()]);
         let server = |versions| {
@@ -103,7 +106,7 @@ impl NodeSecurity {
 
         let mut https = server(rustls::ALL_VERSIONS)?
             .with_no_client_auth()
-            .with_cert_resolver(own.clone());
+            .with_cert_resolver(choice.clone());
         // `curl --http1.0` offers only `http/1.0` in ALPN.
         https.alpn_protocols = vec![HTTP.to_vec(), b"http/1.0".to_vec()];
 
@@ -127,12 +130,18 @@ impl NodeSecurity {
             token_key: secret.token_key(),
             credentials: Credentials::root(secret, "this node"),
             certificate: pair.certificate,
+            choice,
             https: Arc::new(https),
             peer_server: Arc::new(peer_server),
             peer_client: Arc::new(peer_client),
             unknown_names: LoggedOnce::default(),
             other_secrets: LoggedOnce::default(),
         })
+    }
+
+    /// Shows clients another certificate on new connections.
+    pub fn show(&self, custom: &CustomCertificate) {
+        self.choice.show(custom);
     }
 
     /// Performs the TLS handshake with the Raft port at `address`.
@@ -182,10 +191,9 @@ impl NodeSecurity {
     ) -> io::Result<MaybeTls<S>> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let name = start.client_hello().server_name().map(str::to_owned);
-        if let Some(name) = name
-            .as_ref()
-            .filter(|name| !certificate::has_name(&self.certificate, name))
-        {
+        if let Some(name) = name.as_ref().filter(|name| {
+            !self.choice.has_custom() && !certificate::has_name(&self.certificate, name)
+        }) {
             self.unknown_names.warn(format!(
                 "a client asked for {name}, which is not in this node's certificate: add it to -hosts"
             ));
@@ -249,9 +257,16 @@ pub(super) fn trusting(
 }
 
 pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    client_with(&[&TLS13], roots)
+}
+
+pub(super) fn client_with(
+    versions: &[&'static rustls::SupportedProtocolVersion],
+    roots: RootCertStore,
+) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
-        .expect("ring supports TLS 1.3")
+        .with_protocol_versions(versions)
+        .expect("ring supports TLS 1.2 and 1.3")
         .with_root_certificates(roots)
 }
 
@@ -281,6 +296,26 @@ pub(super) async fn connect(
         _ => return Err(error),
     };
     Err(io::Error::other(SecretMismatch(text)))
+}
+
+/// Performs a handshake with a server that has an ordinary certificate for `host`, such as a proxy.
+/// `trusted` describes the trusted certificates in error messages.
+pub(super) async fn connect_by_name(
+    config: &Arc<ClientConfig>,
+    stream: TcpStream,
+    host: &str,
+    trusted: &str,
+) -> io::Result<MaybeTls<TcpStream>> {
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    match Box::pin(TlsConnector::from(config.clone()).connect(name, stream)).await {
+        Ok(stream) => Ok(Either::Right(Box::new(stream.into()))),
+        Err(error) => Err(match tls_error(&error) {
+            Some(rustls::Error::InvalidCertificate(reason)) => io::Error::other(format!(
+                "the certificate of {host} cannot be verified with {trusted}: {reason}"
+            )),
+            _ => error,
+        }),
+    }
 }
 
 /// Returns true when a handshake failed because the other node has another secret or none. A retry

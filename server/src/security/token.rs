@@ -106,7 +106,8 @@ impl TokenKey {
         TokenText(format!("{signed}.{signature}"))
     }
 
-    pub(super) fn root(&self) -> TokenText {
+    #[must_use]
+    pub fn root(&self) -> TokenText {
         let claims = TokenClaims {
             name: ROOT.to_owned(),
             allow: vec![Permission::Admin],

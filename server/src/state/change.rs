@@ -103,7 +103,38 @@ pub struct ChangeSet {
     pub changes: Vec<Change>,
 }
 
+/// Start of the client label of a restore's change set. The old log's last index follows.
+const RESTORED_AFTER: &str = "restored after ";
+
 impl ChangeSet {
+    /// Returns the change set of a restore that skips the revisions between `last` and `revision`.
+    /// No client can write a set without an origin, so its label can carry `last`: the stored
+    /// format, which earlier versions read too, has no field for it.
+    #[must_use]
+    pub fn of_restore(
+        (last, revision): (u64, u64),
+        (log_time_ms, wall_time_ms): (u64, u64),
+        changes: Vec<Change>,
+    ) -> Self {
+        Self {
+            revision,
+            log_time_ms,
+            wall_time_ms,
+            origin: Arc::default(),
+            client: Some(format!("{RESTORED_AFTER}{last}").into()),
+            changes,
+        }
+    }
+
+    /// Returns true if this set is a restore that skipped `revision`. Only the lost cluster can
+    /// have used such a revision.
+    #[must_use]
+    pub fn skips(&self, revision: u64) -> bool {
+        let label = self.client.as_deref().filter(|_| self.origin.is_empty());
+        let last = label.and_then(|label| label.strip_prefix(RESTORED_AFTER)?.parse().ok());
+        last.is_some_and(|last: u64| last < revision && revision < self.revision)
+    }
+
     /// Estimates the size in memory and on disk, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {

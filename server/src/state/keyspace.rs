@@ -80,6 +80,7 @@ pub(super) struct KeySpace {
     /// Keys with a TTL, ordered by deadline in log time.
     deadlines: OrdSet<(u64, Key)>,
     bytes: u64,
+    footprint: u64,
     hash: u64,
 }
 
@@ -133,6 +134,7 @@ impl KeySpace {
 
     fn count(&mut self, key: &Key, slot: &HashedRecord) {
         self.bytes += size(key, &slot.record);
+        self.footprint += record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_add(slot.digest);
         if let Some(at) = slot.record.deadline_ms {
             self.deadlines.insert((at, key.clone()));
@@ -141,6 +143,7 @@ impl KeySpace {
 
     fn forget(&mut self, key: &Key, slot: &HashedRecord) {
         self.bytes -= size(key, &slot.record);
+        self.footprint -= record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_sub(slot.digest);
         if let Some(at) = slot.record.deadline_ms {
             self.deadlines.remove(&(at, key.clone()));
@@ -159,6 +162,10 @@ impl KeySpace {
         self.bytes
     }
 
+    pub(super) const fn footprint(&self) -> u64 {
+        self.footprint
+    }
+
     pub(super) const fn hash(&self) -> u64 {
         self.hash
     }
@@ -175,6 +182,19 @@ impl KeySpace {
             .range::<_, str>((Bound::Included(start), Bound::Unbounded))
             .map(|(key, slot)| (key, &slot.record))
     }
+}
+
+/// Estimates the memory that one stored value takes, in bytes: its data, the allocator's rounding,
+/// the record and its entries in the trees.
+#[must_use]
+pub fn footprint(key: &str, value: &[u8], content_type: &str) -> u64 {
+    const ENTRY_BYTES: usize = 320;
+    let data = key.len() + value.len() + content_type.len();
+    (data + data / 8 + ENTRY_BYTES) as u64
+}
+
+fn record_footprint(key: &Key, record: &Record) -> u64 {
+    footprint(key, &record.value, &record.content_type)
 }
 
 /// Returns whether a condition holds for a record, or for a missing key.

@@ -22,7 +22,7 @@ pub use command::{
     Command, ContentType, Guard, Key, KeyCondition, LockName, Op, Put, Release, RequestId,
     SessionId,
 };
-pub use keyspace::{Record, Stamps};
+pub use keyspace::{Record, Stamps, footprint};
 pub use locks::{Claim, HolderInfo, Lock, Locks};
 pub use machine::State;
 pub use outcome::{Outcome, Rejection};

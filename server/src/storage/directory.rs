@@ -147,6 +147,11 @@ pub enum DirectoryError {
     )]
     Foreign { path: PathBuf, entry: String },
     #[error(
+        "data directory `{}` holds an unfinished restore: run conclave restore or conclave recover again",
+        .0.display()
+    )]
+    Unfinished(PathBuf),
+    #[error(
         "data directory `{}` holds a log but no {IDENTITY_FILE}: its identity is lost, so it \
          must not be used; start with an empty directory to join as a new member",
         .0.display()
@@ -289,14 +294,9 @@ impl DataDirectory {
             path: path.clone(),
             reason,
         };
+        refuse_other_format(&path, &text)?;
         let mut file: IdentityFile =
             serde_json::from_str(&text).map_err(|error| damaged(error.to_string()))?;
-        if file.format != FORMAT {
-            return Err(DirectoryError::OtherFormat {
-                path,
-                found: file.format,
-            });
-        }
         if let Some(given) = file.checksum
             && given != file.sum().map_err(&damaged)?
         {
@@ -396,12 +396,9 @@ impl DataDirectory {
             path: path.clone(),
             reason,
         };
+        refuse_other_format(&path, &text)?;
         let file: SeekingFile =
             serde_json::from_str(&text).map_err(|error| damaged(error.to_string()))?;
-        if file.format != FORMAT {
-            let found = file.format;
-            return Err(DirectoryError::OtherFormat { path, found });
-        }
         Ok(Some(SeekerState {
             directory: file.directory_id.parse().map_err(&damaged)?,
             pledge: Pledge {
@@ -411,6 +408,18 @@ impl DataDirectory {
                 raft: file.raft,
             },
         }))
+    }
+}
+
+/// Reads only the format number of a file, because another format may have other fields.
+fn refuse_other_format(path: &Path, text: &str) -> Result<(), DirectoryError> {
+    let fields: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+    match fields["format"].as_u64() {
+        Some(found) if found != u64::from(FORMAT) => Err(DirectoryError::OtherFormat {
+            path: path.to_owned(),
+            found: u32::try_from(found).unwrap_or(u32::MAX),
+        }),
+        _ => Ok(()),
     }
 }
 
@@ -452,7 +461,7 @@ pub(super) fn write_durably(
 }
 
 /// Creates a directory and its parents durably.
-fn make_durably(path: &Path) -> io::Result<()> {
+pub(crate) fn make_durably(path: &Path) -> io::Result<()> {
     let missing = path
         .ancestors()
         .take_while(|it| !it.as_os_str().is_empty() && !it.exists());

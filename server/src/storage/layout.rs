@@ -6,7 +6,7 @@ use std::path::Path;
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::moving::MOVING_FILE;
 
-const OWN_ENTRIES: [&str; 18] = [
+const OWN_ENTRIES: [&str; 16] = [
     IDENTITY_FILE,
     "node.json.tmp",
     SEEKING_FILE,
@@ -23,30 +23,53 @@ const OWN_ENTRIES: [&str; 18] = [
     "secret.old",
     "certificate",
     "certificate.tmp",
-    "lost+found", // present if the directory is the root of a file system
-    ".DS_Store",  // written by the Finder on macOS
 ];
+const LEFT: &str = "left-";
 /// Name prefixes of the folders that hold a damaged history, or the node's files from before it
 /// rejoined or moved to another cluster.
-const SET_ASIDE: [&str; 2] = ["history.broken-", "left-"];
+const SET_ASIDE: [&str; 2] = ["history.broken-", LEFT];
 
-/// Refuses a directory that contains files that are not Conclave's.
+/// Name prefix of the folder in which `restore` and `recover` build a data directory.
+pub const UNFINISHED_RESTORE: &str = "restore-unfinished-";
+/// Entries that the system puts into a directory: `lost+found` at the root of a file system, and
+/// `.DS_Store` from the Finder on macOS.
+pub const SYSTEM_ENTRIES: [&str; 2] = ["lost+found", ".DS_Store"];
+
+/// Refuses a directory that belongs to no node and contains files that are not Conclave's.
 pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     let io_error = |source| DirectoryError::Io {
         path: path.to_owned(),
         source,
     };
+    let mut names = Vec::new();
     for entry in fs::read_dir(path).map_err(io_error)? {
         let name = entry.map_err(io_error)?.file_name();
-        let text = name.to_string_lossy();
-        let is_set_aside = SET_ASIDE.iter().any(|start| text.starts_with(start));
-        if !is_set_aside && !OWN_ENTRIES.iter().any(|own| name == *own) {
-            let entry = name.to_string_lossy().into_owned();
-            return Err(DirectoryError::Foreign {
-                path: path.to_owned(),
-                entry,
-            });
-        }
+        names.push(name.to_string_lossy().into_owned());
     }
-    Ok(())
+    // While a node changes its identity, the identity file is in a `left-N` folder.
+    let has_identity = |name: &String| {
+        name == IDENTITY_FILE
+            || (name.starts_with(LEFT) && path.join(name).join(IDENTITY_FILE).exists())
+    };
+    if names.iter().any(has_identity) {
+        return Ok(());
+    }
+    if names
+        .iter()
+        .any(|name| name.starts_with(UNFINISHED_RESTORE))
+    {
+        return Err(DirectoryError::Unfinished(path.to_owned()));
+    }
+    let is_known = |name: &str| {
+        OWN_ENTRIES.contains(&name)
+            || SYSTEM_ENTRIES.contains(&name)
+            || SET_ASIDE.iter().any(|start| name.starts_with(start))
+    };
+    match names.into_iter().find(|name| !is_known(name)) {
+        None => Ok(()),
+        Some(entry) => Err(DirectoryError::Foreign {
+            path: path.to_owned(),
+            entry,
+        }),
+    }
 }

@@ -47,11 +47,14 @@ use openraft::RaftLogReader;
 use crate::metrics::Metrics;
 use crate::raft::{Entry, NodeId, Payload, TypeConfig};
 
+#[cfg(not(feature = "simulation"))]
+pub(crate) use directory::make_durably;
 pub use directory::{
     DataDirectory, DirectoryError, Formation, IDENTITY_FILE, Identity, write_seeking,
 };
 pub use disk_space::{DiskSpace, Reservation, WriterRole};
 pub use heartbeat::take_heartbeat;
+pub use layout::{SYSTEM_ENTRIES, UNFINISHED_RESTORE};
 pub use log_store::{LogStore, approximate_size, must_sync_vote};
 #[cfg(not(feature = "simulation"))]
 pub(crate) use offline::copy_with_holes;

@@ -2,12 +2,12 @@
 //! cluster from it.
 //!
 //! The new cluster has a new id, so it and the old members refuse each other. Its membership counts
-//! as a committed entry just after the old log's end. That entry's index is the new member's id
+//! as a committed entry after the old log's end. That entry's index is the new member's id
 //! (invariant 10), and its term is above every term of the old log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -15,15 +15,17 @@ use futures::stream;
 use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
-use super::snapshot_file::{self, Contents, SnapshotFile};
+use super::snapshot_file::{self, Contents};
+use super::state_machine::members;
 use super::wal::Wal;
 use super::{
     DataDirectory, Formation, Identity, LogStore, Snapshots, StateMachine, Storage, codec,
 };
-use crate::events::{Events, RingEntry as EventEntry, Tail};
+use crate::clock;
+use crate::events::{Events, RingEntry as EventEntry, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{ClusterId, LogId, Member, Membership, NodeId, SnapshotMeta, Vote};
-use crate::state::{Requests, State};
+use crate::state::{Change, ChangeSet, Requests, State};
 
 /// The whole replicated state, and its log position.
 #[derive(Debug)]
@@ -104,14 +106,15 @@ pub fn last_known_members(directory: &Path) -> io::Result<Vec<Member>> {
     }))
 }
 
-impl SnapshotFile {
-    /// Verifies all checksums and returns a summary. Blocks; memory is bounded by one record.
+impl StateSummary {
+    /// Verifies all checksums of a snapshot and summarises it. Blocks; memory is bounded by one
+    /// record.
     ///
     /// # Errors
     ///
-    /// The file is corrupt, truncated or not a snapshot, or the disk fails.
-    pub fn figures(&self) -> io::Result<StateSummary> {
-        let header = snapshot_file::verify(&self.file)?;
+    /// The input is corrupt, truncated or not a snapshot, or cannot be read.
+    pub fn of_snapshot(input: impl Read) -> io::Result<Self> {
+        let header = snapshot_file::verify(input)?;
         Ok(figures(
             &header.meta,
             header.revision,
@@ -126,9 +129,9 @@ impl FullState {
     ///
     /// # Errors
     ///
-    /// The file is corrupt, truncated or not a snapshot, or the disk fails.
-    pub fn of_snapshot(file: &SnapshotFile) -> io::Result<Self> {
-        let (meta, contents) = file.read()?;
+    /// The input is corrupt, truncated or not a snapshot, or cannot be read.
+    pub fn of_snapshot(input: impl Read) -> io::Result<Self> {
+        let (meta, contents) = snapshot_file::read(input)?;
         let Contents {
             state,
             requests,
@@ -203,41 +206,58 @@ impl FullState {
         figures(&self.meta, self.state.revision(), keys, locks)
     }
 
-    /// Writes the state as a snapshot and syncs the file. Blocks.
+    /// Returns the leader's wall clock at the last write, milliseconds since 1970.
+    #[must_use]
+    pub const fn wall_time_ms(&self) -> u64 {
+        self.state.wall_time_ms()
+    }
+
+    /// Writes the state as a snapshot. Blocks.
     ///
     /// # Errors
     ///
     /// The disk fails or is full.
-    pub fn write(&self, file: &File) -> io::Result<()> {
+    pub fn write(&self, out: impl Write) -> io::Result<()> {
         let Self {
             meta,
             state,
             requests,
             tail,
         } = self;
-        snapshot_file::write(file, meta, state, requests, tail)
+        snapshot_file::write(out, meta, state, requests, tail)
     }
 
     /// Writes this state as the data directory of a new cluster whose only member is `member`, in a
-    /// term above `term`. The identity is written last: a directory without one is never started.
+    /// term above `term`. Its revisions continue at `revision`, which must be above the log's end,
+    /// or else directly after that end. The identity is written last: a directory without one is
+    /// never started.
     ///
     /// # Errors
     ///
     /// The directory cannot be created or is not empty, or the disk fails.
-    pub async fn found(self, path: &Path, member: &Member, term: u64) -> io::Result<Identity> {
+    pub async fn found(
+        mut self,
+        path: &Path,
+        member: &Member,
+        term: u64,
+        revision: Option<u64>,
+    ) -> io::Result<Identity> {
         let directory = DataDirectory::open(path).map_err(io::Error::other)?;
         let last = LogPosition::of(self.meta.last_log_id);
         let term = last.term.max(term) + 1;
-        let id: NodeId = last.index + 1;
+        let id: NodeId = revision.unwrap_or(last.index + 1);
         let entry = LogId::new_term_index(term, id);
         let voters = BTreeSet::from([id]);
-        let members = BTreeMap::from([(id, member.clone())]);
+        let nodes = BTreeMap::from([(id, member.clone())]);
         let membership =
-            openraft::Membership::new(vec![voters], members).map_err(io::Error::other)?;
+            openraft::Membership::new(vec![voters], nodes).map_err(io::Error::other)?;
         let meta = SnapshotMeta {
             last_log_id: Some(entry),
             last_membership: Membership::new(Some(entry), membership),
         };
+        if let Some(revision) = revision {
+            self.skip((last.index, revision), &meta.last_membership);
+        }
         let mut storage = Storage::open(&directory, Metrics::default())?;
         let snapshots = &storage.snapshots;
         let incoming = snapshots.begin()?;
@@ -259,6 +279,26 @@ impl FullState {
         };
         directory.write_identity(&identity)?;
         Ok(identity)
+    }
+
+    /// Moves the state from the log index `last` to `revision`, and records that for watchers.
+    fn skip(&mut self, (last, revision): (u64, u64), membership: &Membership) {
+        let mut changes = self.state.continue_at(revision);
+        changes.push(Change::Members {
+            before: members(&self.meta.last_membership),
+            after: members(membership),
+        });
+        let times = (self.state.log_time_ms(), clock::wall_ms());
+        let entry = EventEntry::new(ChangeSet::of_restore((last, revision), times, changes));
+        if entry.bytes() <= TAIL_BYTES {
+            self.tail.entries.push(Arc::new(entry));
+        } else {
+            // Too many locks for one record. Without any history, all watchers start over.
+            self.tail = Tail {
+                floor: revision,
+                entries: Vec::new(),
+            };
+        }
     }
 }
 

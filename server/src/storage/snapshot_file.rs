@@ -75,7 +75,7 @@ impl SnapshotFile {
 
     /// Reads and verifies the whole snapshot. Blocks.
     pub(super) fn read(&self) -> io::Result<(SnapshotMeta, Contents)> {
-        read(&self.file).map_err(|error| match &self.path {
+        read(from_start(&self.file)).map_err(|error| match &self.path {
             None => error,
             Some(path) => io::Error::new(
                 error.kind(),
@@ -99,7 +99,7 @@ impl SnapshotFile {
     ///
     /// The snapshot is damaged or was cut off, or the disk fails.
     pub fn verify(&self) -> io::Result<SnapshotMeta> {
-        Ok(verify(&self.file)?.meta)
+        Ok(verify(from_start(&self.file))?.meta)
     }
 }
 
@@ -107,6 +107,10 @@ impl SnapshotFile {
 struct OffsetReader<'a> {
     file: &'a File,
     position: u64,
+}
+
+const fn from_start(file: &File) -> OffsetReader<'_> {
+    OffsetReader { file, position: 0 }
 }
 
 impl Read for OffsetReader<'_> {
@@ -191,15 +195,15 @@ fn take_record(input: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes a state with its log position, and syncs the file.
+/// Writes a state with its log position.
 pub(super) fn write(
-    file: &File,
+    out: impl Write,
     meta: &SnapshotMeta,
     state: &State,
     requests: &Requests,
     tail: &Tail,
 ) -> io::Result<()> {
-    let mut out = BufWriter::with_capacity(BUFFER_BYTES, file);
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
     let header = SnapshotHeader {
         meta: meta.clone(),
         revision: state.revision(),
@@ -226,8 +230,7 @@ pub(super) fn write(
     for entry in &tail.entries {
         put(&mut out, entry.set())?;
     }
-    out.flush()?;
-    sync(file)
+    out.flush()
 }
 
 pub(super) fn sync(file: &File) -> io::Result<()> {
@@ -239,13 +242,13 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
 
 /// Reads only the log position and membership.
 pub(super) fn read_meta(file: &File) -> io::Result<SnapshotMeta> {
-    let mut input = BufReader::new(OffsetReader { file, position: 0 });
+    let mut input = BufReader::new(from_start(file));
     Ok(take::<SnapshotHeader>(&mut input, &mut Vec::new())?.meta)
 }
 
 /// Checks every record's checksum and the record count, without building the state.
-pub(super) fn verify(file: &File) -> io::Result<SnapshotHeader> {
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, OffsetReader { file, position: 0 });
+pub(super) fn verify(input: impl Read) -> io::Result<SnapshotHeader> {
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = Vec::new();
     let header: SnapshotHeader = take(&mut input, &mut buffer)?;
     for records in [header.keys, header.requests, header.locks, header.changes] {
@@ -267,8 +270,8 @@ fn nothing_follows(input: &mut impl Read) -> io::Result<()> {
 }
 
 /// Reads and verifies a whole snapshot.
-pub(super) fn read(file: &File) -> io::Result<(SnapshotMeta, Contents)> {
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, OffsetReader { file, position: 0 });
+pub(super) fn read(input: impl Read) -> io::Result<(SnapshotMeta, Contents)> {
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = Vec::new();
     let header: SnapshotHeader = take(&mut input, &mut buffer)?;
     let mut state = State::restore(header.revision, header.log_time_ms, header.wall_time_ms);

@@ -232,7 +232,7 @@ fn by_the_cluster(index: u64, state: &State, change: Change) -> ChangeSet {
     }
 }
 
-fn members(membership: &Membership) -> Vec<MemberAddress> {
+pub(super) fn members(membership: &Membership) -> Vec<MemberAddress> {
     let voters: Vec<NodeId> = membership.voter_ids().collect();
     let member = |(id, member): (&NodeId, &Member)| MemberAddress {
         node: member.name.clone(),

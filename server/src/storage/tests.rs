@@ -587,7 +587,7 @@ async fn a_founded_directory_begins_after_everything_of_the_old_log() {
     };
     let target = tempfile::tempdir().unwrap();
     // The node had voted in a term for which it has no log entry.
-    let identity = whole.found(target.path(), &member, 8).await.unwrap();
+    let identity = whole.found(target.path(), &member, 8, None).await.unwrap();
     assert_eq!((identity.id, &*identity.name), (60, "new"));
     assert_ne!(identity.cluster, ClusterId([7; 16]));
 

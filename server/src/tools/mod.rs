@@ -1,15 +1,19 @@
 //! Command-line tools: `doctor`, `backup`, `restore`, `recover`, `secret` and `token`.
 //!
 //! No tool runs a node or modifies its input. Output is written under a temporary name until
-//! complete (`output`).
+//! complete (`work_folder`).
 
 mod backup;
+mod backup_source;
 mod doctor;
+mod new_directory;
 mod output;
 mod recover;
 mod restore;
+mod revisions;
 mod secret;
 mod token;
+mod work_folder;
 
 use std::fmt;
 use std::io;
@@ -32,6 +36,8 @@ pub enum Status {
     Disk = 74,
     /// The directory is in use by a node.
     Busy = 75,
+    /// The machine's clock is clearly wrong.
+    Clock = 78,
 }
 
 /// A tool's error message and exit status.
@@ -64,6 +70,11 @@ impl ToolError {
     }
 }
 
+fn cannot_make(out: &Path, reason: &str) -> ToolError {
+    let text = format!("cannot create `{}`: {reason}", out.display());
+    ToolError::new(Status::CannotCreate, text)
+}
+
 impl fmt::Display for ToolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -79,6 +90,7 @@ impl From<DirectoryError> for ToolError {
             },
             DirectoryError::Locked(_) => Status::Busy,
             DirectoryError::Foreign { .. }
+            | DirectoryError::Unfinished(_)
             | DirectoryError::IdentityLost(_)
             | DirectoryError::IdentityDamaged { .. }
             | DirectoryError::OtherFormat { .. }

@@ -1,163 +1,148 @@
-//! Atomic output: written next to its destination under a temporary name, then synced and renamed.
+//! Where a backup goes: a file that gets its name only when it is complete, or a stream.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use super::{Status, ToolError};
+use sha2::{Digest as _, Sha256};
 
-/// A staging folder next to a new data directory, deleted on drop. If the process is killed, the
-/// leftover has `.unfinished-` in its name and is safe to delete.
+use super::work_folder::{UNFINISHED, WorkFolder};
+use super::{ToolError, cannot_make};
+
+const PRIVATE: u32 = 0o600;
+
+/// An open destination, with the size and the digest of what was written.
 #[derive(Debug)]
-pub(super) struct NewDirectory {
-    folder: PathBuf,
-    out: PathBuf,
-}
-
-impl NewDirectory {
-    /// Checks that `out` is missing or empty, and creates the staging folder.
-    pub(super) fn at(out: &Path) -> Result<Self, ToolError> {
-        let cannot = |reason: String| cannot_make(out, &reason);
-        match fs::read_dir(out) {
-            Ok(mut entries) => {
-                if let Some(entry) = entries.next() {
-                    let entry = entry.map_err(|error| cannot(error.to_string()))?;
-                    let name = entry.file_name().to_string_lossy().into_owned();
-                    return Err(cannot(format!(
-                        "it is not empty (it contains `{name}`); use an empty or new directory"
-                    )));
-                }
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(cannot(error.to_string())),
-        }
-        let folder =
-            unfinished(out).ok_or_else(|| cannot("the path has no file name".to_owned()))?;
-        let parent = parent(out);
-        let made = fs::create_dir_all(parent)
-            .and_then(|()| fs::create_dir(&folder))
-            .and_then(|()| fs::create_dir(folder.join("scratch")));
-        made.map_err(|error| cannot(error.to_string()))?;
-        Ok(Self {
-            folder,
-            out: out.to_owned(),
-        })
-    }
-
-    /// Returns the path at which to build the new data directory before `publish` renames it.
-    pub(super) fn path(&self) -> PathBuf {
-        self.folder.join("new")
-    }
-
-    /// Returns an empty directory for temporary files.
-    pub(super) fn scratch(&self) -> PathBuf {
-        self.folder.join("scratch")
-    }
-
-    /// Syncs the directory and renames it to its destination.
-    pub(super) fn publish(self) -> Result<(), ToolError> {
-        let published = File::open(self.path())
-            .and_then(|folder| folder.sync_all())
-            .and_then(|()| fs::rename(self.path(), &self.out))
-            .and_then(|()| File::open(parent(&self.out))?.sync_all());
-        published.map_err(|error| cannot_make(&self.out, &error.to_string()))
-    }
-}
-
-impl Drop for NewDirectory {
-    fn drop(&mut self) {
-        // Best effort: a leftover is recognisable by its name.
-        drop(fs::remove_dir_all(&self.folder));
-    }
-}
-
-/// A file being written, deleted on drop unless it was published.
-#[derive(Debug)]
-pub(super) struct NewFile {
+pub(super) struct BackupOutput {
+    file: File,
     path: PathBuf,
-    /// The destination; `None` for a temporary file.
-    out: Option<PathBuf>,
-    pub(super) file: File,
+    /// Holds an unpublished file; `None` for a stream.
+    work: Option<WorkFolder>,
+    hasher: Sha256,
+    pub(super) bytes: u64,
+    has_failed: bool,
 }
 
-impl NewFile {
-    /// Creates a staging file for `out`, which must not exist.
-    pub(super) fn at(out: &Path) -> Result<Self, ToolError> {
-        let cannot = |reason: String| cannot_make(out, &reason);
-        if out.symlink_metadata().is_ok() {
-            return Err(cannot(
-                "it already exists; choose another file name".to_owned(),
+/// Returns true for `-`, and for the path of a pipe, a device or an open descriptor.
+pub(super) fn is_stream(path: &Path) -> bool {
+    let kind = fs::metadata(path).map(|found| found.file_type());
+    is_stdout(path)
+        || path.starts_with("/dev/fd")
+        || kind.is_ok_and(|kind| kind.is_fifo() || kind.is_char_device())
+}
+
+fn is_stdout(path: &Path) -> bool {
+    ["-", "/dev/stdout", "/dev/fd/1"]
+        .iter()
+        .any(|name| path == Path::new(name))
+}
+
+impl BackupOutput {
+    /// Opens a path for which [`is_stream`] holds.
+    pub(super) fn stream(path: &Path, is_private: bool) -> Result<Self, ToolError> {
+        let file = match is_stdout(path) {
+            true => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+            false => File::options().append(true).open(path),
+        };
+        let file = file.map_err(|error| cannot_make(path, &error.to_string()))?;
+        if is_private && file.metadata().is_ok_and(|found| found.is_file()) {
+            // The shell has created this file. Best effort: it may be another user's.
+            drop(file.set_permissions(Permissions::from_mode(PRIVATE)));
+        }
+        Ok(Self::new(file, path, None))
+    }
+
+    /// Creates an unfinished file for `path`, which must not exist.
+    pub(super) fn file(path: &Path, is_private: bool) -> Result<Self, ToolError> {
+        let cannot = |error: io::Error| cannot_make(path, &error.to_string());
+        if path.symlink_metadata().is_ok() {
+            return Err(cannot_make(
+                path,
+                "it already exists; choose another file name",
             ));
         }
-        let path = unfinished(out).ok_or_else(|| cannot("the path has no file name".to_owned()))?;
-        let file = create(&path).map_err(|error| cannot(error.to_string()))?;
-        Ok(Self {
-            path,
-            out: Some(out.to_owned()),
+        let work = WorkFolder::create(parent(path), UNFINISHED).map_err(cannot)?;
+        let mode = if is_private { PRIVATE } else { 0o666 };
+        let mut options = File::options();
+        options.create_new(true).write(true).mode(mode);
+        let file = options.open(work.path().join("backup")).map_err(cannot)?;
+        Ok(Self::new(file, path, Some(work)))
+    }
+
+    fn new(file: File, path: &Path, work: Option<WorkFolder>) -> Self {
+        Self {
             file,
-        })
+            path: path.to_owned(),
+            work,
+            hasher: Sha256::new(),
+            bytes: 0,
+            has_failed: false,
+        }
     }
 
-    /// Creates a temporary file.
-    pub(super) fn temporary() -> Result<Self, ToolError> {
-        let path = std::env::temp_dir().join(format!("conclave-{}", std::process::id()));
-        let file = create(&path).map_err(|error| ToolError::writing(&path, &error))?;
-        Ok(Self {
-            path,
-            out: None,
-            file,
-        })
+    /// Returns the SHA-256 of everything written so far.
+    pub(super) fn digest(&self) -> String {
+        let bytes = self.hasher.clone().finalize();
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    pub(super) fn path(&self) -> &Path {
-        &self.path
+    /// Returns the error of a failed copy: that of this output if it has failed, else `of_input`.
+    pub(super) fn blame(&self, error: &io::Error, of_input: ToolError) -> ToolError {
+        match self.has_failed {
+            true => ToolError::writing(&self.path, error),
+            false => of_input,
+        }
     }
 
-    /// Syncs the file and renames it to its destination.
+    /// Syncs a file and gives it its name.
     pub(super) fn publish(self) -> Result<(), ToolError> {
-        let Some(out) = &self.out else {
+        let failed = |error| ToolError::writing(&self.path, &error);
+        if self.file.metadata().map_err(failed)?.is_file() {
+            self.file.sync_all().map_err(failed)?;
+        }
+        let Some(work) = &self.work else {
             return Ok(());
         };
-        if out.symlink_metadata().is_ok() {
-            return Err(cannot_make(
-                out,
-                "another process created it in the meantime",
-            ));
+        if self.path.symlink_metadata().is_ok() {
+            let reason = "another process created it in the meantime";
+            return Err(cannot_make(&self.path, reason));
         }
-        let published = self
-            .file
-            .sync_all()
-            .and_then(|()| fs::rename(&self.path, out))
-            .and_then(|()| File::open(parent(out))?.sync_all());
-        published.map_err(|error| ToolError::writing(out, &error))
+        fs::rename(work.path().join("backup"), &self.path)
+            .and_then(|()| File::open(parent(&self.path))?.sync_all())
+            .map_err(failed)
     }
 }
 
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        // Fails harmlessly if the file was published.
-        drop(fs::remove_file(&self.path));
+impl Write for BackupOutput {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file
+            .write_all(bytes)
+            .inspect_err(|_| self.has_failed = true)?;
+        self.hasher.update(bytes);
+        self.bytes += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
-fn cannot_make(out: &Path, reason: &str) -> ToolError {
-    let text = format!("cannot create `{}`: {reason}", out.display());
-    ToolError::new(Status::CannotCreate, text)
+/// A reader that copies what it reads to a writer.
+pub(super) struct Tee<R, W>(pub(super) R, pub(super) W);
+
+impl<R: Read, W: Write> Read for Tee<R, W> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.0.read(buffer)?;
+        self.1.write_all(&buffer[..read])?;
+        Ok(read)
+    }
 }
 
-fn create(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    options.create_new(true).read(true).write(true);
-    options.open(path)
-}
-
-fn unfinished(out: &Path) -> Option<PathBuf> {
-    let mut name = out.file_name()?.to_owned();
-    name.push(format!(".unfinished-{}", std::process::id()));
-    Some(parent(out).join(name))
-}
-
-fn parent(path: &Path) -> &Path {
+/// Returns the folder that contains `path`.
+pub(super) fn parent(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if parent != Path::new("") => parent,
         _ => Path::new("."),

@@ -4,8 +4,9 @@
 use std::io;
 use std::path::Path;
 
-use super::output::NewDirectory;
-use super::{Report, Status, ToolError, how_to_start, new_member, summary};
+use super::new_directory::NewDirectory;
+use super::work_folder::WorkFolder;
+use super::{Report, Status, ToolError, how_to_start, new_member, revisions, summary};
 use crate::config::Recover;
 use crate::multi;
 use crate::security::Secret;
@@ -18,41 +19,36 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         let text = format!("`{path}` is not a data directory: it has no node.json");
         ToolError::new(Status::Data, text)
     })?;
-    let out = match &options.out {
-        Some(out) if !options.dry_run => Some(out),
-        _ => None,
-    };
-    if let Some(out) = out {
-        refuse_inside(out, &options.data_dir)?;
-    }
-    let temporary = std::env::temp_dir().join("conclave-recover");
-    let new = NewDirectory::at(out.unwrap_or(&temporary))?;
-    say(&format!("reading `{}`", options.data_dir.display()));
-    let (whole, end) = FullState::of_directory(&dead, &new.scratch())
-        .await
-        .map_err(|error| ToolError::reading(&options.data_dir, &error))?;
-    let figures = whole.figures();
-    let found = describe(&identity, &figures, end);
-    let Some(out) = out else {
-        let multi = copy_multi(dead.path(), &new.scratch())?;
+    let Some(out) = options.out.as_ref().filter(|_| !options.dry_run) else {
+        let work = WorkFolder::anywhere(dead.path())?;
+        let (whole, end) = read(&dead, &work, say).await?;
+        let found = describe(&identity, &whole.figures(), end);
+        let multi = copy_multi(dead.path(), work.path())?;
         return Ok(Report::new(format!(
             "{found}{multi}\nnothing was created: --dry-run"
         )));
     };
+    refuse_inside(out, &options.data_dir)?;
+    let new = NewDirectory::at(out, &[])?;
+    let (whole, end) = read(&dead, &new.work, say).await?;
+    let figures = whole.figures();
+    let found = describe(&identity, &figures, end);
+    let first = revisions::first(&options.node, &whole)?;
     let before = figures.members.get(&identity.id).map(|(member, _)| member);
     let mut requested = options.node.clone();
     requested.id.get_or_insert_with(|| identity.name.clone());
     let member = new_member(&requested, before);
     let made = whole
-        .found(&new.path(), &member, end.voted)
+        .found(&new.path(), &member, end.voted, first)
         .await
         .map_err(|error| ToolError::writing(out, &error))?;
     let multi = copy_multi(dead.path(), &new.path())?;
     let secured = copy_secret(dead.path(), &new.path())?;
-    new.publish()?;
+    new.publish(say)?;
     Ok(Report::new(format!(
-        "{found}{multi}{secured}\nnew cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
+        "{found}{multi}{secured}\n{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
          members of the old cluster are refused: start them with empty directories too",
+        revisions::describe(first),
         made.cluster,
         made.name,
         made.id,
@@ -60,6 +56,16 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         options.data_dir.display(),
         how_to_start(&member, out)
     )))
+}
+
+async fn read(
+    dead: &DataDirectory,
+    work: &WorkFolder,
+    say: fn(&str),
+) -> Result<(FullState, LogEnd), ToolError> {
+    say(&format!("reading `{}`", dead.path().display()));
+    let read = FullState::of_directory(dead, &work.subfolder("log")?).await;
+    read.map_err(|error| ToolError::reading(dead.path(), &error))
 }
 
 /// Copies the secret, so that the new cluster is secured too. Returns a line for the report.

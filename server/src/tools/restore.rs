@@ -1,62 +1,62 @@
-//! `conclave restore`: creates a one-node cluster with a new identity from a snapshot file.
+//! `conclave restore`: creates a one-node cluster with a new identity from a backup.
 
-use std::io;
-use std::path::Path;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 
-use super::backup::multi_file;
-use super::output::NewDirectory;
-use super::{Report, Status, ToolError, how_to_start, new_member, summary};
+use super::backup::{BOTH_PARTS, multi_file};
+use super::new_directory::NewDirectory;
+use super::output::Tee;
+use super::{Report, Status, ToolError, how_to_start, new_member, revisions, summary};
 use crate::config::Restore;
 use crate::multi::{self, state_file};
-use crate::storage::{FullState, SnapshotFile};
+use crate::storage::FullState;
 
 pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, ToolError> {
-    let from_stdin = options.r#in == Path::new("-");
+    let path = &options.r#in;
     // Fail on an unreadable file before creating anything.
-    if !from_stdin {
-        open(&options.r#in)?;
+    let mut input = open(path, say).map_err(|error| ToolError::reading(path, &error))?;
+    let second_file = find_multi_file(path);
+    let inputs = [&**path, second_file.as_deref().unwrap_or(path)];
+    let new = NewDirectory::at(&options.out, &inputs)?;
+    let multi_copy = new.work.path().join("multi.state");
+    let mut start = Vec::new();
+    let read = (&mut input)
+        .take(BOTH_PARTS.len() as u64)
+        .read_to_end(&mut start);
+    read.map_err(|error| ToolError::reading(path, &error))?;
+    let mut multi = None;
+    if start == BOTH_PARTS {
+        start.clear();
+        multi = Some((path, copy_multi(&mut input, path, &multi_copy)?));
     }
-    let new = NewDirectory::at(&options.out)?;
-    let file = if from_stdin {
-        let spool = new.scratch().join("stdin");
-        let mut out =
-            std::fs::File::create_new(&spool).map_err(|e| ToolError::writing(&spool, &e))?;
-        io::copy(&mut io::stdin().lock(), &mut out).map_err(|e| ToolError::writing(&spool, &e))?;
-        open(&spool)?
-    } else {
-        open(&options.r#in)?
-    };
-    say(&format!("reading {} bytes", file.bytes));
-    let whole = FullState::of_snapshot(&file).map_err(|error| match error.kind() {
-        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-            let name = options.r#in.display();
-            // Strip the file name from the inner error: the message below already has it.
-            let error = error.to_string();
-            let reason = error
-                .rsplit_once("`: ")
-                .map_or(&*error, |(_, reason)| reason);
-            let text = format!("`{name}` is damaged, truncated or not a backup: {reason}");
-            ToolError::new(Status::Data, text)
-        }
-        _ => ToolError::reading(&options.r#in, &error),
-    })?;
-    let figures = whole.figures();
-    let member = new_member(&options.node, None);
+    let whole = FullState::of_snapshot(start.chain(input));
+    let whole = whole.map_err(|error| unreadable(path, &error))?;
+    if let (None, Some(path)) = (multi, &second_file) {
+        let mut file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
+        multi = Some((path, copy_multi(&mut file, path, &multi_copy)?));
+        state_file::check_end(&mut file, path).map_err(|error| ToolError::reading(path, &error))?;
+    }
+    let (figures, member) = (whole.figures(), new_member(&options.node, None));
+    let first = revisions::first(&options.node, &whole)?;
+    let unwritable = |error| ToolError::writing(&options.out, &error);
     let identity = whole
-        .found(&new.path(), &member, 0)
+        .found(&new.path(), &member, 0, first)
         .await
-        .map_err(|error| ToolError::writing(&options.out, &error))?;
-    let multi = match from_stdin {
-        true => "multi-master keys are not read from standard input; use --in FILE\n".to_owned(),
-        false => restore_multi(&multi_file(&options.r#in), &new.path())?,
-    };
-    new.publish()?;
+        .map_err(unwritable)?;
+    let mut multi_line = String::new();
+    if let Some((path, keys)) = multi {
+        multi::restore_folder(&multi_copy, &new.path().join(multi::FOLDER)).map_err(unwritable)?;
+        multi_line = format!("restored `{}`: multi-master keys {keys}\n", path.display());
+    }
+    new.publish(say)?;
     Ok(Report::new(format!(
-        "restored `{}`: {}\n{multi}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
+        "restored `{}`: {}\n{multi_line}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
          a backup has no secret: if the cluster was secured, add -secret FILE to both commands, \
          and repeat the revocations made since the backup",
-        options.r#in.display(),
+        path.display(),
         summary(&figures),
+        revisions::describe(first),
         identity.cluster,
         identity.name,
         identity.id,
@@ -65,21 +65,44 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     )))
 }
 
-/// Restores the multi-master keys, if the backup has any. Returns a line for the report.
-fn restore_multi(file: &Path, directory: &Path) -> Result<String, ToolError> {
-    let keys = match state_file::verify(file) {
-        Ok(keys) => keys,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
-        Err(error) => return Err(ToolError::reading(file, &error)),
-    };
-    let restored = multi::restore_folder(file, &directory.join(multi::FOLDER));
-    restored.map_err(|error| ToolError::writing(directory, &error))?;
-    Ok(format!(
-        "restored `{}`: multi-master keys {keys}\n",
-        file.display()
-    ))
+fn open(path: &Path, say: fn(&str)) -> io::Result<Box<dyn Read + Send>> {
+    if path == Path::new("-") {
+        return Ok(Box::new(io::stdin()));
+    }
+    let file = File::open(path)?;
+    if let Some(found) = file.metadata().ok().filter(std::fs::Metadata::is_file) {
+        say(&format!("reading {} bytes", found.len()));
+    }
+    Ok(Box::new(file))
 }
 
-fn open(path: &Path) -> Result<SnapshotFile, ToolError> {
-    SnapshotFile::open(path).map_err(|error| ToolError::reading(path, &error))
+/// Returns the second file of a backup. It may lie beside the target of a link such as `latest`.
+fn find_multi_file(path: &Path) -> Option<PathBuf> {
+    let names = [Some(path.to_owned()), path.canonicalize().ok()];
+    let mut files = names.into_iter().flatten().map(|name| multi_file(&name));
+    files.find(|file| path != Path::new("-") && file.symlink_metadata().is_ok())
+}
+
+/// Verifies and copies the multi-master keys, and returns their number.
+fn copy_multi(input: &mut impl Read, path: &Path, to: &Path) -> Result<u64, ToolError> {
+    let unwritable = |error| ToolError::writing(to, &error);
+    let copy = File::create_new(to).map_err(unwritable)?;
+    let keys =
+        state_file::verify(&mut Tee(input, &copy), path).map_err(|error| match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => unwritable(error),
+            _ => ToolError::reading(path, &error),
+        })?;
+    copy.sync_all().map_err(unwritable)?;
+    Ok(keys)
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> ToolError {
+    match error.kind() {
+        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+            let name = path.display();
+            let text = format!("`{name}` is damaged, truncated or not a backup: {error}");
+            ToolError::new(Status::Data, text)
+        }
+        _ => ToolError::reading(path, error),
+    }
 }

@@ -41,21 +41,22 @@ pub(super) fn read(path: &Path) -> Result<Secret, ToolError> {
 
 /// Returns a client that logs in with `-token` if given, else with `-secret`, else not at all.
 pub(super) fn client(flags: &CredentialFlags) -> Result<ToolClient, ToolError> {
-    Ok(ToolClient(
-        match (&flags.token, &flags.cacert, &flags.secret) {
-            (Some(path), Some(ca_file), _) => {
-                let token =
-                    TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
-                Some(
-                    Credentials::with_token(token, ca_file)
-                        .map_err(|error| ToolError::reading(ca_file, &error))?,
-                )
-            }
-            (_, _, Some(path)) => Some(Credentials::root(
-                &read(path)?,
-                &format!("`{}`", path.display()),
-            )),
-            _ => None,
-        },
-    ))
+    let token = match (&flags.token, &flags.secret, &flags.cacert) {
+        (Some(path), ..) => {
+            TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?
+        }
+        (None, Some(path), Some(_)) => read(path)?.token_key().root(),
+        (None, Some(path), None) => {
+            let holder = format!("`{}`", path.display());
+            let credentials = Credentials::root(&read(path)?, &holder);
+            return Ok(ToolClient(Some(credentials.with_proxy_advice())));
+        }
+        (None, None, _) => return Ok(ToolClient(None)),
+    };
+    // The command line has -cacert whenever it has -token.
+    let ca_file = flags.cacert.clone().unwrap_or_default();
+    let credentials = Credentials::with_token(token, &ca_file);
+    Ok(ToolClient(Some(
+        credentials.map_err(|error| ToolError::reading(&ca_file, &error))?,
+    )))
 }

@@ -115,6 +115,23 @@ pub struct DiskStatus {
     pub reserve_bytes: u64,
 }
 
+/// The memory that keys and locks take, and may take. Sizes are in bytes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MemoryStatus {
+    /// This node's memory limit; null with `-memory-limit off`.
+    pub limit_bytes: Option<u64>,
+    /// Estimated memory of both key spaces and the locks on this node.
+    pub used_bytes: u64,
+    /// The value of `used_bytes` from which writes that add data are refused; null if no member has
+    /// a limit.
+    pub capacity_bytes: Option<u64>,
+    /// Name of the member whose limit decides the capacity.
+    pub limited_by: Option<String>,
+    /// True while writes that add data are refused.
+    pub full: bool,
+}
+
 /// `GET /api/status`: this node's local view. No other node is contacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -176,6 +193,9 @@ pub struct NodeStatus {
     /// The disk of the data directory; null if the node writes nothing to disk.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
+    /// Null for older versions, which have no memory limit.
+    #[serde(default)]
+    pub memory: Option<MemoryStatus>,
     /// The longest recent or running sync of this node's log. Null unless one took at least 250 ms.
     #[serde(default)]
     pub slow_sync_ms: Option<u64>,

@@ -130,6 +130,8 @@ error_codes! {
     MemberNotFound = "member_not_found", 404, retry: false, [Members];
     /// Another membership change is under way, or this one is not possible now.
     MembershipConflict = "membership_conflict", 409, retry: true, [Members];
+    /// The keys fill the memory limit of the smallest member. Reads and deletes continue.
+    MemoryFull = "memory_full", 507, retry: true, [Write, Multi];
     /// The route does not take this method.
     MethodNotAllowed = "method_not_allowed", 405, retry: false, [Any];
     /// The files of this node's multi-master keys are damaged or cannot be written. `detail` says what to do.
@@ -151,7 +153,7 @@ error_codes! {
     /// The write may have been applied, or may still be. Look up its request id, or repeat it under that id.
     OutcomeUnknown = "outcome_unknown", 504, retry: true, [Write, Members];
     /// The node has too many requests at the moment.
-    Overloaded = "overloaded", 429, retry: true, [Read, Write, Members, Multi];
+    Overloaded = "overloaded", 429, retry: true, [Body, Read, Write, Members, Multi];
     /// A condition does not hold. `current` is the current record.
     PreconditionFailed = "precondition_failed", 412, retry: false, [Key];
     /// The node was started with `-read-only`. Other nodes take the request.

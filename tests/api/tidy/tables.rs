@@ -9,6 +9,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("clock", &[]),
     ("encoding", &[]),
     ("hosts", &[]),
+    ("listener", &[]),
+    ("memory", &[]),
     ("platform", &[]),
     ("signals", &["platform"]),
     ("text", &[]),
@@ -60,6 +62,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "formation",
             "encoding",
             "hosts",
+            "memory",
             "multi",
             "security",
             "runtime",
@@ -69,7 +72,9 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // `node` declares the traits that `network` implements.
     (
         "node",
-        &["raft", "state", "clock", "runtime", "metrics", "events"],
+        &[
+            "raft", "state", "clock", "runtime", "metrics", "events", "memory",
+        ],
     ),
     ("node/history", &["state", "runtime", "history"]),
     ("node/backup", &["clock", "runtime", "storage"]),
@@ -98,13 +103,16 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     (
         "config",
-        &["raft", "hosts", "text", "units", "storage", "security"],
+        &[
+            "raft", "hosts", "text", "units", "storage", "security", "memory", "platform",
+        ],
     ),
     ("telemetry", &["config"]),
     (
         "tools",
         &[
             "config", "storage", "raft", "clock", "multi", "security", "client", "platform",
+            "listener", "memory",
         ],
     ),
     ("testing", &[]),
@@ -120,6 +128,8 @@ pub(super) const EVERYTHING: &[&str] = &[
     "clock",
     "encoding",
     "hosts",
+    "listener",
+    "memory",
     "platform",
     "signals",
     "security",
@@ -204,6 +214,7 @@ pub(super) const LINUX_ONLY: &[&str] = &[
     "memfd_create",
     "fallocate(",
     "fadvise(",
+    "sysinfo(",
     "TMPFILE",
     "set_tcp_user_timeout",
     "SeekFrom::Hole",

@@ -150,6 +150,7 @@ const fn is_of_any_request(code: ErrorCode) -> bool {
             | ErrorCode::Starting
             | ErrorCode::Draining
             | ErrorCode::DiskFull
+            | ErrorCode::MemoryFull
     )
 }
 
@@ -169,6 +170,7 @@ const fn meaning(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::NotCaughtUp | ErrorCode::Starting => "The node is not ready yet",
         ErrorCode::Draining => "The node is stopping",
         ErrorCode::DiskFull => "Disk full",
+        ErrorCode::MemoryFull => "Memory limit reached (delete keys, or raise the limit)",
         ErrorCode::OutcomeUnknown | ErrorCode::ChangeUnfinished => "Outcome unknown",
         ErrorCode::Internal => "Internal error on the node",
         _ => return None,

@@ -192,6 +192,7 @@ pub(crate) mod tests {
             quorum_ack_age_ms: leads.then_some(80),
             commit_stalled_ms: None,
             slow_sync_ms: None,
+            memory: None,
             leader_contact_age_ms: None,
             followers: if leads {
                 (1..voters).map(follower).collect()

@@ -21,8 +21,10 @@ pub(crate) enum Need<'a> {
     Backup,
     Write(&'a str),
     Lock(&'a str),
-    /// Withdraw a request id.
-    Withdraw,
+    /// Permission to write some key. It allows withdrawing a request id.
+    AnyWrite,
+    /// Any permission beyond `status`. Every useful transaction needs one.
+    AnyData,
     /// A write, which needs permission for its operation and for the lock in `Conclave-Lock`.
     Request(&'a WriteRequest),
     Admin,
@@ -35,7 +37,7 @@ impl Need<'_> {
     /// # Errors
     ///
     /// `forbidden`, with the first missing permission.
-    pub(super) fn check(self, claims: &TokenClaims) -> Result<Option<String>, Failure> {
+    pub(crate) fn check(self, claims: &TokenClaims) -> Result<Option<String>, Failure> {
         let mut check = PermissionCheck {
             claims,
             audited: None,
@@ -70,7 +72,11 @@ impl<'a> PermissionCheck<'a> {
             Need::Backup => self.audited("backup".to_owned(), Permission::Read("")),
             Need::Write(key) => self.write(key),
             Need::Lock(name) => self.require(Permission::Lock(name)),
-            Need::Withdraw
+            Need::AnyData if self.claims.allow.iter().all(|it| *it == Permission::Status) => {
+                Err(Permission::Read("PREFIX"))
+            }
+            Need::AnyData => Ok(()),
+            Need::AnyWrite
                 if self
                     .claims
                     .allow
@@ -79,7 +85,7 @@ impl<'a> PermissionCheck<'a> {
             {
                 Ok(())
             }
-            Need::Withdraw => self
+            Need::AnyWrite => self
                 .require(Permission::Admin)
                 .or(Err(Permission::Write("PREFIX"))),
             Need::Request(request) => {
@@ -100,7 +106,7 @@ impl<'a> PermissionCheck<'a> {
             Op::Delete { key, .. } => self.write(key),
             Op::DeletePrefix { prefix } => self.delete_prefix(prefix),
             Op::Transaction(transaction) => self.transaction(transaction),
-            Op::SettleRequest { .. } => self.need(Need::Withdraw),
+            Op::SettleRequest { .. } => self.need(Need::AnyWrite),
             Op::ReleaseLock {
                 lock,
                 by: Release::Break,

@@ -25,11 +25,9 @@ pub(super) async fn history(
     let limit = extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
     let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let answer = edge
-        .node_for_read(Need::Read(key), &options)
-        .await?
-        .versions(&options, key, before, limit)
-        .await?;
+    let node = edge.node_for_read(Need::Read(key), &options).await?;
+    let share = edge.budget().reserve_page().await?;
+    let answer = node.versions(&options, key, before, limit).await?;
     let Some(versions) = &answer.value else {
         return Err(wire::key_not_found(key, answer.meta));
     };
@@ -51,7 +49,8 @@ pub(super) async fn history(
         more: versions.more,
         complete: versions.complete,
     };
-    wire::json_with_meta(StatusCode::OK, &history, &answer.meta)
+    let render = move || wire::json_with_meta(StatusCode::OK, &history, &answer.meta);
+    share.render(render).await
 }
 
 /// Consumes `?revision=` or `?at=`, which select an earlier version.

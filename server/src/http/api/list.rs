@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::Response;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use conclave_shared::{ErrorCode, Folder, KeyPage, ReadLevel, limits};
 use futures::stream;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue, LINK};
@@ -21,10 +21,10 @@ use crate::clock;
 use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
-use crate::http::headers;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::wire::{self, ListDetail, envelope_ref};
+use crate::http::{headers, json_text};
 use crate::node::listing::Cursor;
 use crate::node::{Answer, ReadOptions, ServiceError, StateView};
 use crate::state::Key;
@@ -57,8 +57,13 @@ pub(crate) async fn list(
     let answer = view(edge, &query, &options).await?;
     let (view, page_query) = (answer.value.clone(), query.clone());
     // A page may walk many keys: keep it off the connection thread.
-    let rendered = tokio::task::spawn_blocking(move || render_page(&view, &page_query)).await;
-    let (body, next) = rendered.map_err(|error| Failure::internal(&error))??;
+    let share = edge.budget().reserve_page().await?;
+    let rendered = tokio::task::spawn_blocking(move || {
+        render_page(&view, &page_query).map(|(body, next)| (share.hold(body), next))
+    });
+    let (body, next) = rendered
+        .await
+        .map_err(|error| Failure::internal(&error))??;
     if next.is_some() {
         edge.pins().keep(&answer, requested_at);
     }
@@ -96,6 +101,7 @@ pub(crate) async fn children(
     };
     let page_query = query.clone();
     let name = key.clone();
+    let share = edge.budget().reserve_page().await?;
     let rendered = tokio::task::spawn_blocking(move || {
         let page = page_query.page(&view);
         let record = view.state.get(&name);
@@ -106,7 +112,7 @@ pub(crate) async fn children(
         body.record = Some(record.map(|record| {
             envelope_ref(&name, record, ListDetail::Values, view.state.log_time_ms())
         }));
-        encode(&body).map(|bytes| Some((bytes, body.next)))
+        encode(&body).map(|bytes| Some((share.hold(bytes), body.next)))
     });
     match rendered
         .await
@@ -376,13 +382,13 @@ fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     headers::put(head, &meta);
     head.insert(
         CONTENT_TYPE,
-        HeaderValue::from_static("application/x-ndjson"),
+        HeaderValue::from_static("application/x-ndjson; charset=utf-8"),
     );
     response
 }
 
 fn chunk_of_lines(view: &StateView, query: &Query, start: &str) -> (Bytes, Option<String>) {
-    let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+    let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
     let from = start.max(&query.prefix);
     for (key, record) in view
         .state
@@ -393,9 +399,7 @@ fn chunk_of_lines(view: &StateView, query: &Query, start: &str) -> (Bytes, Optio
             return (chunk.into(), Some(key.to_string()));
         }
         let line = envelope_ref(key, record, query.show, view.state.log_time_ms());
-        let written = serde_json::to_writer(&mut chunk, &line);
-        debug_assert!(written.is_ok(), "writing text to memory cannot fail");
-        chunk.push(b'\n');
+        json_text::write_line(&mut chunk, &line);
     }
     (chunk.into(), None)
 }

@@ -66,10 +66,11 @@ fn session(text: &str) -> Result<SessionId, Failure> {
 pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let (parts, _) = request.into_parts();
     let mut params = Params::parse(parts.uri.query())?;
+    let only_shows = params.is_on("show")?;
     let Some(name) = name(&parts.uri, "", &mut params)? else {
         return list(&edge, params).await;
     };
-    if parts.method == Method::GET && is_claim(&parts.headers) {
+    if parts.method == Method::GET && !only_shows && is_claim(&parts.headers) {
         return hold(&edge, name, &parts, params).await;
     }
     let options = extract::read_options(&mut params)?;
@@ -125,8 +126,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         let list = page(&answer.value, &prefix, &start, limit);
         wire::json_with_meta(StatusCode::OK, &list, &answer.meta)
     };
-    let rendered = tokio::task::spawn_blocking(render).await;
-    rendered.map_err(|error| Failure::internal(&error))?
+    edge.budget().reserve_page().await?.render(render).await
 }
 
 fn page(view: &StateView, prefix: &str, start: &str, limit: usize) -> LockList {
@@ -178,10 +178,12 @@ pub(crate) async fn acquire(
     let frame = WriteFrame::parse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     params.finish()?;
+    edge.refuse_early(Need::Lock(&lock))?;
     let input: AcquireLock = body::read_optional_json(&edge, &headers, body).await?;
     let mut request = frame.request(Op::Tick);
     request.client = edge.client_label(request.client);
     let claim = claim(lock.clone(), &input, request.client.as_deref())?;
+    drop(input);
     if let Some(guard) = &request.guard {
         edge.authorize(Need::Lock(&guard.lock))?;
     }
@@ -268,6 +270,7 @@ pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<
     let lock = required_name(&uri, RENEW, &mut params)?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     params.finish()?;
+    edge.refuse_early(Need::Lock(&lock))?;
     let input: RenewLock = body::read_json(&edge, &headers, body).await?;
     let op = Op::RenewLock {
         lock: lock.clone(),

@@ -65,7 +65,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
             return Err(Failure::invalid(detail));
         }
     };
-    multi::finish(params)?;
+    multi::finish_read(params)?;
     let state = multi::state(edge, &key).await?;
     let values = state.values(&key);
     let shown = values.first().ok_or_else(|| multi::not_found(&key))?;
@@ -139,22 +139,19 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         limit: extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
         is_of_conflicts: params.is_on("conflicts")?,
     };
-    multi::finish(params)?;
+    multi::finish_read(params)?;
     let state = multi::state(edge, &listing.prefix).await?;
-    // A page may walk many keys: keep it off the connection thread.
-    let rendered = tokio::task::spawn_blocking(move || {
+    let render = move || {
         let (body, last) = listing.page(&state)?;
-        Ok::<_, Failure>((body, last.map(|last| listing.link(&last))))
-    });
-    let (body, next) = rendered
-        .await
-        .map_err(|error| Failure::internal(&error))??;
-    let mut response = wire::json_bytes(body);
-    if let Some(next) = next {
-        let next = HeaderValue::from_str(&next).map_err(|error| Failure::internal(&error))?;
-        response.headers_mut().insert(LINK, next);
-    }
-    Ok(response)
+        let mut response = wire::json_bytes(body);
+        if let Some(last) = last {
+            let next = HeaderValue::try_from(listing.link(&last));
+            let next = next.map_err(|error| Failure::internal(&error))?;
+            response.headers_mut().insert(LINK, next);
+        }
+        Ok(response)
+    };
+    edge.budget().reserve_page().await?.render(render).await
 }
 
 /// `PUT /api/multi/keys/{key}`.
@@ -163,7 +160,8 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEYS, &mut params)?;
     let names = multi::context(&headers, &key)?;
-    let body = body::read(&edge, &headers, body).await?;
+    edge.refuse_early(Need::Write(&key))?;
+    let (body, _share) = body::read(&edge, &headers, body).await?;
     let submitted = form::submitted(&headers, body, &mut params)?;
     multi::finish(params)?;
     let content = Content {

@@ -46,7 +46,7 @@ pub(crate) async fn settle(
     let id = id(uri.path())?;
     let settled = async {
         let answer = edge
-            .node_for_write(Need::Withdraw)
+            .node_for_write(Need::AnyWrite)
             .await?
             .settle(id, routing)
             .await?;

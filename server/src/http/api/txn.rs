@@ -15,7 +15,7 @@ use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
-use crate::http::request::{body, conditions};
+use crate::http::request::{body, conditions, json};
 use crate::http::wire;
 use crate::http::wire::{BINARY, PLAIN};
 use crate::node::{Answer, AnswerMeta};
@@ -37,7 +37,10 @@ pub(crate) async fn transact(
     conditions::refuse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     params.finish()?;
-    let input: txn::Transaction = body::read_json(&edge, &headers, body).await?;
+    edge.refuse_early(Need::AnyData)?;
+    let (body, share) = body::read(&edge, &headers, body).await?;
+    let input: txn::Transaction = json::parse_object(&body)?;
+    drop(body);
     let op = Op::Transaction(transaction(&input)?);
     let request = frame.request(op);
     let answer = match is_dry_run {
@@ -76,8 +79,10 @@ pub(crate) async fn transact(
     if bytes <= SHORT {
         return render();
     }
-    let rendered = tokio::task::spawn_blocking(render).await;
-    rendered.map_err(|error| Failure::internal(&error))?
+    drop(share);
+    // The transaction has been applied, so its result is sent even without a share.
+    let share = edge.budget().reserve(bytes).await.unwrap_or_default();
+    share.render(render).await
 }
 
 fn returned_bytes(result: &TxnResult) -> usize {

@@ -38,7 +38,8 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         };
         return write_put(&edge, &frame, &key, op, revisions).await;
     }
-    let body = body::read(&edge, &headers, body).await?;
+    edge.refuse_early(Need::Write(&key))?;
+    let (body, _share) = body::read(&edge, &headers, body).await?;
     let submitted = form::submitted(&headers, body, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
     let (condition, revisions) = conditions::of_write(&headers, &mut params)?;

@@ -53,7 +53,8 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
-    let body = body::read(&edge, &headers, body).await?;
+    edge.refuse_early(Need::Write(&key))?;
+    let (body, _share) = body::read(&edge, &headers, body).await?;
     let form::SubmittedValue {
         value,
         content_type,

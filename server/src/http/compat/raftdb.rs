@@ -25,7 +25,7 @@ use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
-use crate::http::request::{body, conditions};
+use crate::http::request::{body, conditions, json};
 use crate::http::wire::{self, PLAIN};
 use crate::http::{headers, members};
 use crate::node::{AnswerMeta, JoinRequest};
@@ -42,7 +42,10 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     conditions::refuse(&headers, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
     params.finish()?;
-    let object = body::read_json(&edge, &headers, body).await?;
+    edge.refuse_early(Need::AnyWrite)?;
+    let (body, _share) = body::read(&edge, &headers, body).await?;
+    let object = json::parse_object(&body)?;
+    drop(body);
     let op = Op::PutMany {
         puts: puts(object, ttl_ms)?,
     };

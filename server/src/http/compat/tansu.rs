@@ -29,7 +29,7 @@ use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::waiting::WaitPolicy;
-use crate::http::{sse, wire};
+use crate::http::{json_text, sse, wire};
 use crate::node::watch::{WatchEvent, WatchRequest, WatchStart};
 use crate::state::{Change, ChangeSet, Key, Record};
 
@@ -149,13 +149,13 @@ impl sse::EventFormat for Tansu {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum TansuValue<'a> {
-    Json(serde_json::Value),
+    Json(Box<serde_json::value::RawValue>),
     Text(Cow<'a, str>),
 }
 
 fn value(record: &Record) -> TansuValue<'_> {
     if &*record.content_type == "application/json"
-        && let Ok(json) = serde_json::from_slice(&record.value)
+        && let Ok(json) = json_text::compact(&record.value)
     {
         return TansuValue::Json(json);
     }

@@ -14,14 +14,14 @@ use conclave_shared::ErrorCode;
 use conclave_shared::api::compat::{YzmaJoin, YzmaResponse};
 use http::{StatusCode, Uri};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form, json};
-use crate::http::{members, multi, wire};
+use crate::http::{json_text, members, multi, wire};
 use crate::multi::{Content, context, distinct};
 use crate::node::JoinOutcome;
 use crate::state::shared;
@@ -40,15 +40,15 @@ pub(crate) async fn read(State(edge): State<Edge>, uri: Uri) -> Response {
 /// The response data, the key's context, and its number of values.
 type YzmaKeyData<T> = (T, String, usize);
 
-async fn try_read(edge: &Edge, uri: &Uri) -> Result<YzmaKeyData<Value>, Failure> {
+async fn try_read(edge: &Edge, uri: &Uri) -> Result<YzmaKeyData<Box<RawValue>>, Failure> {
     let mut params = Params::parse(uri.query())?;
     let key = extract::required_key(uri.path(), KEYS, &mut params)?;
-    multi::finish(params)?;
+    multi::finish_read(params)?;
     let state = multi::state(edge, &key).await?;
     let values = state.values(&key);
     let absent = || Failure::new(ErrorCode::KeyNotFound, "not found");
     let shown = values.first().ok_or_else(absent)?;
-    let value = serde_json::from_slice(&shown.content.bytes).map_err(|error| {
+    let value = json_text::compact(&shown.content.bytes).map_err(|error| {
         let detail = format!("the value of `{key}` is not JSON: {error}");
         Failure::new(ErrorCode::NotAcceptable, detail)
     })?;
@@ -66,7 +66,8 @@ async fn try_write(edge: &Edge, request: Request) -> Result<YzmaKeyData<String>,
     let mut params = Params::parse(parts.uri.query())?;
     let key = extract::required_key(parts.uri.path(), KEYS, &mut params)?;
     let names = multi::context(&parts.headers, &key)?;
-    let body = body::read(edge, &parts.headers, body).await?;
+    edge.refuse_early(Need::Write(&key))?;
+    let (body, _share) = body::read(edge, &parts.headers, body).await?;
     let submitted = form::raw(&parts.headers, body, &mut params)?;
     multi::finish(params)?;
     let bytes = json::validated(&submitted.value)?.into_owned().into();

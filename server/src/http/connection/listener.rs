@@ -154,7 +154,7 @@ impl Warnings {
     }
 }
 
-fn is_due(last: &mut Option<Instant>) -> bool {
+pub(super) fn is_due(last: &mut Option<Instant>) -> bool {
     let now = crate::clock::now();
     let due = last.is_none_or(|last| now.duration_since(last) >= WARN_EVERY);
     if due {

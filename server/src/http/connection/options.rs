@@ -28,6 +28,8 @@ pub struct HttpOptions {
     pub stream_comment: Duration,
     /// Time that running requests get to finish when the node stops.
     pub stop_grace: Duration,
+    /// Memory for all large requests in flight, in bytes; `None` for no limit.
+    pub request_bytes: Option<u64>,
     /// Whether client writes are refused.
     pub read_only: bool,
     /// TLS settings and the token key; `None` for an open node (one without a secret).
@@ -49,6 +51,7 @@ impl Default for HttpOptions {
             stream_wait: Duration::from_secs(600),
             stream_comment: Duration::from_secs(5),
             stop_grace: Duration::from_secs(5),
+            request_bytes: None,
             read_only: false,
             security: None,
             host_check: None,

@@ -2,21 +2,25 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use http::{Request, Response};
-use http_body::Body as _;
+use http_body::{Body as _, Frame, SizeHint};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
 use super::head_timer::HeadTimer;
+use super::listener::is_due;
 use super::stream::{ClientStream, ConnectionFlags};
 use super::threads::Thread;
 use crate::clock;
@@ -29,6 +33,9 @@ use crate::security::{MaybeTls, starts_with_tls};
 
 /// Time that a running request gets to finish after its token has expired or was revoked.
 const TOKEN_GRACE: Duration = Duration::from_secs(1);
+
+/// Limit of a connection's buffers. They stay as large as its largest request has made them.
+const BUFFER_BYTES: usize = 128 << 10;
 
 /// The state needed to serve one connection.
 pub(super) struct HttpConnection {
@@ -110,12 +117,14 @@ impl HttpConnection {
             if begun.route == Route::Locks {
                 request.extensions_mut().insert(socket_options.clone());
             }
+            let request = request.map(|body| WatchedBody::wrap(body, &socket_options));
             answer(service.clone(), request, begun)
         });
         let connection = http1::Builder::new()
             .timer(timer)
             .header_read_timeout(options.header_timeout)
             .max_header_size(options.max_header_bytes)
+            .max_buf_size(BUFFER_BYTES.max(2 * options.max_header_bytes))
             // No `pipeline_flush`: it stops hyper 1.12 from sending a 431, because hyper mistakes
             // unread header bytes for a pipelined request.
             .serve_connection(TokioIo::new(stream), handler);
@@ -143,26 +152,77 @@ impl HttpConnection {
         };
         match ended {
             Some(Ok(())) => {}
-            Some(Err(error)) => tracing::debug!(%error, "a connection ended: {error}"),
+            Some(Err(error)) => report(&error),
             None => tracing::debug!("a connection did not finish in time and was closed"),
         }
     }
 }
 
+/// Logs why a connection ended. hyper answers an invalid header with an empty 400, so the log is the
+/// only place that can name the cause.
+fn report(error: &hyper::Error) {
+    static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
+    let is_header = error.is_parse() && error.to_string().contains("header");
+    match is_header && is_due(&mut WARNED.lock()) {
+        true => tracing::warn!(
+            "refused a request with 400: {error}. A token from a file with Windows line ends leaves \
+             a carriage return in its header: remove it with tr -d '\\r'"
+        ),
+        false => tracing::debug!(%error, "a connection ended: {error}"),
+    }
+}
+
+/// A request body that tells its connection whether it was read to the end.
+struct WatchedBody {
+    body: Incoming,
+    flags: ConnectionFlags,
+}
+
+impl WatchedBody {
+    fn wrap(body: Incoming, flags: &ConnectionFlags) -> Body {
+        flags.set_unread_body(!body.is_end_stream());
+        let flags = || flags.clone();
+        // Most requests have no body, and `Body::empty` avoids an allocation for them.
+        match body.is_end_stream() {
+            true => Body::empty(),
+            false => Body::new(Self {
+                body,
+                flags: flags(),
+            }),
+        }
+    }
+}
+
+impl http_body::Body for WatchedBody {
+    type Data = bytes::Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+        if frame.is_none() || self.body.is_end_stream() {
+            self.flags.set_unread_body(false);
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
 async fn answer(
     mut service: RequestService,
-    request: Request<Incoming>,
+    request: Request<Body>,
     begun: RequestTimer,
 ) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
 {
-    // Most requests have no body, and `Body::empty` avoids an allocation for them.
-    let request = request.map(|body| {
-        if body.is_end_stream() {
-            Body::empty()
-        } else {
-            Body::new(body)
-        }
-    });
     let response = service.call(request).await?;
     begun.end(service.get_ref().metrics(), &response);
     Ok(response)

@@ -4,8 +4,8 @@
 //! clients that stop reading, which would otherwise hold a response in memory forever.
 //!
 //! Closing a socket with unread input resets it, and the client may lose the error response (413,
-//! 408, 431). So any pending input is read and discarded for a short time before closing (RFC 9112
-//! §9.6).
+//! 401, 431). So input that is pending, or still expected, is read and discarded before closing (RFC
+//! 9112 §9.6).
 
 use std::future::Future as _;
 use std::io;
@@ -20,8 +20,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
-/// Time limit for discarding unread input.
-const LINGER: Duration = Duration::from_secs(2);
+/// Discarding unread input ends after a pause of this length, and at the latest after `LINGER`.
+const LINGER_PAUSE: Duration = Duration::from_secs(2);
+const LINGER: Duration = Duration::from_secs(30);
 /// Size limit for discarding unread input.
 const LINGER_BYTES: usize = 64 << 20;
 
@@ -42,13 +43,24 @@ impl Socket for TcpStream {
 
 /// Socket options that a request can set on its connection.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ConnectionFlags(Arc<AtomicBool>);
+pub(crate) struct ConnectionFlags(Arc<FlagValues>);
+
+#[derive(Debug, Default)]
+struct FlagValues {
+    detects_dead_client: AtomicBool,
+    has_unread_body: AtomicBool,
+}
 
 impl ConnectionFlags {
     /// Closes the connection when sent data stays unacknowledged for 10 s (`TCP_USER_TIMEOUT`, RFC
     /// 5482).
     pub(crate) fn detect_dead_client(&self) {
-        self.0.store(true, Ordering::Release);
+        self.0.detects_dead_client.store(true, Ordering::Release);
+    }
+
+    /// Records whether the client may still be sending the latest request's body.
+    pub(super) fn set_unread_body(&self, is_unread: bool) {
+        self.0.has_unread_body.store(is_unread, Ordering::Release);
     }
 }
 
@@ -71,6 +83,7 @@ enum CloseState {
     /// The write side is closed, and `thrown` bytes of input were discarded.
     Lingering {
         thrown: usize,
+        last_input: Instant,
         until: Instant,
     },
     Done,
@@ -124,28 +137,43 @@ impl<S> ClientStream<S> {
 }
 
 impl<S: AsyncRead + Unpin> ClientStream<S> {
-    fn poll_linger(&mut self, cx: &mut Context<'_>, mut thrown: usize, until: Instant) -> Poll<()> {
+    fn poll_linger(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let mut space = [MaybeUninit::uninit(); 8 << 10];
-        loop {
+        let expects_input = self
+            .socket_options
+            .0
+            .has_unread_body
+            .load(Ordering::Acquire);
+        while let CloseState::Lingering {
+            thrown,
+            last_input,
+            until,
+        } = &mut self.ending
+        {
             let mut buffer = ReadBuf::uninit(&mut space);
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
-                Poll::Ready(Ok(())) if !buffer.filled().is_empty() && thrown < LINGER_BYTES => {
-                    thrown += buffer.filled().len();
-                    self.ending = CloseState::Lingering { thrown, until };
+                Poll::Ready(Ok(())) if !buffer.filled().is_empty() && *thrown < LINGER_BYTES => {
+                    *thrown += buffer.filled().len();
+                    *last_input = Instant::from_std(crate::clock::now());
                 }
-                Poll::Ready(_) => return Poll::Ready(()),
+                Poll::Ready(_) => break,
                 // There is no unread input, so closing causes no reset.
-                Poll::Pending if thrown == 0 => return Poll::Ready(()),
-                Poll::Pending => return self.poll_timer(cx, until),
+                Poll::Pending if *thrown == 0 && !expects_input => break,
+                Poll::Pending => {
+                    let deadline = (*last_input + LINGER_PAUSE).min(*until);
+                    return self.poll_timer(cx, deadline);
+                }
             }
         }
+        Poll::Ready(())
     }
 }
 
 impl<S: Socket> ClientStream<S> {
     fn apply_socket_options(&self) {
-        if self.socket_options.0.load(Ordering::Acquire)
-            && self.socket_options.0.swap(false, Ordering::AcqRel)
+        let is_wanted = &self.socket_options.0.detects_dead_client;
+        if is_wanted.load(Ordering::Acquire)
+            && is_wanted.swap(false, Ordering::AcqRel)
             && let Err(error) = self.stream.limit_unacknowledged(DEAD_CLIENT_TIMEOUT)
         {
             tracing::warn!(%error, "cannot set TCP_USER_TIMEOUT: {error}");
@@ -197,15 +225,15 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
         if matches!(self.ending, CloseState::NotYet) {
             let done = Pin::new(&mut self.stream).poll_shutdown(cx);
             ready!(self.progressed(cx, done))?;
+            let now = Instant::from_std(crate::clock::now());
             self.ending = CloseState::Lingering {
                 thrown: 0,
-                until: Instant::from_std(crate::clock::now()) + LINGER,
+                last_input: now,
+                until: now + LINGER,
             };
         }
-        if let CloseState::Lingering { thrown, until } = self.ending {
-            ready!(self.poll_linger(cx, thrown, until));
-            self.ending = CloseState::Done;
-        }
+        ready!(self.poll_linger(cx));
+        self.ending = CloseState::Done;
         Poll::Ready(Ok(()))
     }
 }

@@ -10,7 +10,7 @@ use super::Edge;
 use crate::http::access::{self, Caller, Need};
 use crate::http::error::Failure;
 use crate::http::waiting::WaitPolicy;
-use crate::multi::Multi;
+use crate::multi::{Multi, MultiWrite};
 use crate::node::{
     Answer, JoinOutcome, Node, ReadOptions, RevisionList, ServiceError, WriteRequest,
 };
@@ -63,6 +63,13 @@ impl Edge {
             None if self.options().security.is_none() => Ok(()),
             None => Err(access::no_token()),
         }
+    }
+
+    /// Refuses a token that lacks a permission, so that its request's body need not be read. The
+    /// full check follows when the request reaches the node.
+    pub(crate) fn refuse_early(&self, need: Need<'_>) -> Result<(), Failure> {
+        self.token()
+            .map_or(Ok(()), |token| need.check(&token.claims).map(drop))
     }
 
     /// Returns whether this node has applied a revocation of the token. Always false during
@@ -200,12 +207,17 @@ impl Edge {
         Ok(self.shared.multi.get().ok_or_else(starting)?)
     }
 
-    /// Returns the multi-master store for a write or delete of `key`.
-    pub(crate) async fn multi_for_write(&self, key: &str) -> Result<&Multi, Failure> {
-        if self.writable_node(Need::Write(key))?.is_removed() {
+    /// Returns the multi-master store for a write or a delete.
+    pub(crate) async fn multi_for_write(&self, write: &MultiWrite) -> Result<&Multi, Failure> {
+        let node = self.writable_node(Need::Write(&write.key))?;
+        if node.is_removed() {
             return Err(ServiceError::Removed.into());
         }
-        self.multi(Need::Write(key)).await
+        let multi = self.multi(Need::Write(&write.key)).await?;
+        match node.check_memory() {
+            Err(full) if multi.state().await?.grows_by(write) => Err(full.into()),
+            Ok(()) | Err(_) => Ok(multi),
+        }
     }
 
     /// Moves this node to the cluster of `peers`.

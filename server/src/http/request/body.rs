@@ -12,32 +12,46 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::{content_encoding, json};
+use crate::http::budget::{BudgetShare, RequestBudget, SMALL_BYTES};
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 
 /// Limits concurrent decompression. A small body can expand to megabytes.
 static DECODERS: Semaphore = Semaphore::const_new(8);
 
-/// Reads a whole body, and decompresses it according to its headers.
+/// Reads a whole body, and decompresses it according to its headers. The caller keeps the share of
+/// the request budget for as long as it holds the body or anything made from it.
 ///
 /// # Errors
 ///
 /// As [`receive`], [`content_encoding::of`] and [`content_encoding::decode`].
-pub(crate) async fn read(edge: &Edge, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let bytes = receive(body, edge.options().body_idle_timeout).await?;
+pub(crate) async fn read(
+    edge: &Edge,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<(Bytes, BudgetShare), Failure> {
     let layers = content_encoding::of(headers)?;
+    let (idle, budget) = (edge.options().body_idle_timeout, edge.budget());
+    let (bytes, share) = receive(body, idle, budget, !layers.is_empty()).await?;
     if layers.is_empty() || bytes.is_empty() {
-        return Ok(bytes);
+        return Ok((bytes, share.unwrap_or_default()));
     }
+    let mut share = match share {
+        Some(share) => share,
+        None => budget.reserve(limits::BODY_BYTES).await?,
+    };
     let turn = DECODERS.acquire().await;
     let decoded = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        content_encoding::decode(&layers, bytes)
+        let decoded = content_encoding::decode(&layers, bytes)?;
+        share.shrink_to(decoded.len());
+        Ok((decoded, share))
     });
     decoded.await.map_err(|error| Failure::internal(&error))?
 }
 
-/// Reads a body as a JSON object, regardless of its content type.
+/// Reads a body as a JSON object, regardless of its content type. For routes that keep only small
+/// parts of it.
 ///
 /// # Errors
 ///
@@ -47,7 +61,7 @@ pub(crate) async fn read_json<T: DeserializeOwned>(
     headers: &HeaderMap,
     body: Body,
 ) -> Result<T, Failure> {
-    json::parse_object(&read(edge, headers, body).await?)
+    json::parse_object(&read(edge, headers, body).await?.0)
 }
 
 /// As [`read_json`], but an empty body yields `T::default()`.
@@ -57,44 +71,66 @@ pub(crate) async fn read_optional_json<T: DeserializeOwned + Default>(
     body: Body,
 ) -> Result<T, Failure> {
     match read(edge, headers, body).await? {
-        bytes if bytes.is_empty() => Ok(T::default()),
-        bytes => json::parse_object(&bytes),
+        (bytes, _) if bytes.is_empty() => Ok(T::default()),
+        (bytes, _share) => json::parse_object(&bytes),
     }
 }
 
-/// Reads a whole body of at most [`limits::BODY_BYTES`].
+/// Reads a whole body of at most [`limits::BODY_BYTES`]. Memory is reserved once the body proves
+/// large, so a client that only announces a size reserves nothing.
 ///
 /// If `Content-Length` exceeds the limit, the body is refused without being read. The connection
 /// then cannot be reused.
 ///
 /// # Errors
 ///
-/// 413 above the limit, 408 when nothing arrives for `idle`, 400 when the body is truncated.
-async fn receive(mut body: Body, idle: Duration) -> Result<Bytes, Failure> {
+/// 413 above the limit, 408 when nothing arrives for `idle`, 400 when the body is truncated, 429
+/// when the budget stays used up.
+async fn receive(
+    mut body: Body,
+    idle: Duration,
+    budget: &RequestBudget,
+    is_compressed: bool,
+) -> Result<(Bytes, Option<BudgetShare>), Failure> {
     let most = limits::BODY_BYTES;
     if body.size_hint().lower() > most as u64 {
         return Err(too_large());
     }
-    let Some(first) = next_chunk(&mut body, idle).await? else {
-        return Ok(Bytes::new());
-    };
-    if body.is_end_stream() && first.len() <= most {
-        // Copy, because the chunk is a slice of the connection's read buffer. A stored value would
-        // keep the whole buffer alive.
-        return Ok(Bytes::copy_from_slice(&first));
-    }
-    let expected = usize::try_from(body.size_hint().lower())
-        .unwrap_or(0)
-        .min(most);
-    let mut whole = Vec::with_capacity(first.len() + expected);
-    whole.extend_from_slice(&first);
+    let announced = body.size_hint().exact().map(|length| length as usize);
+    let (mut whole, mut share) = (Vec::new(), None);
     while let Some(chunk) = next_chunk(&mut body, idle).await? {
-        if whole.len() + chunk.len() > most {
+        let length = whole.len() + chunk.len();
+        if length > most {
             return Err(too_large());
         }
-        whole.extend_from_slice(&chunk);
+        if length > SMALL_BYTES && share.is_none() {
+            let decoded = announced.filter(|_| !is_compressed);
+            share = Some(Box::pin(budget.reserve(decoded.unwrap_or(most))).await?);
+            whole.reserve_exact(announced.unwrap_or(0).saturating_sub(whole.len()));
+        }
+        // Copy, because the chunk is a slice of the connection's read buffer. A stored value would
+        // keep the whole buffer alive.
+        match whole.capacity() {
+            0 => whole = chunk.to_vec(),
+            _ => whole.extend_from_slice(&chunk),
+        }
+        if body.is_end_stream() {
+            break;
+        }
     }
-    Ok(Bytes::from(whole))
+    if let Some(share) = share.as_mut().filter(|_| !is_compressed) {
+        share.shrink_to(whole.len());
+    }
+    Ok((without_spare_capacity(whole), share))
+}
+
+/// Returns bytes that retain no more memory than their length. `shrink_to_fit` would not do: the
+/// allocator keeps a block that is at least half used.
+pub(super) fn without_spare_capacity(bytes: Vec<u8>) -> Bytes {
+    match bytes.len() == bytes.capacity() {
+        true => bytes.into(),
+        false => Bytes::copy_from_slice(&bytes),
+    }
 }
 
 async fn next_chunk(body: &mut Body, idle: Duration) -> Result<Option<Bytes>, Failure> {
@@ -132,6 +168,11 @@ mod tests {
     use super::*;
 
     const IDLE: Duration = Duration::from_millis(20);
+
+    async fn receive(body: Body, idle: Duration) -> Result<Bytes, Failure> {
+        let budget = RequestBudget::new(Some(0));
+        Ok(super::receive(body, idle, &budget, false).await?.0)
+    }
 
     fn chunks(chunks: Vec<Bytes>) -> Body {
         Body::from_stream(stream::iter(chunks.into_iter().map(Ok::<_, Infallible>)))

@@ -99,8 +99,7 @@ pub(super) fn decode(layers: &[Compression], mut body: Bytes) -> Result<Bytes, F
                 limits::BODY_BYTES,
             ));
         }
-        // Drop spare capacity, which a stored value would otherwise retain.
-        body = decoded.into_boxed_slice().into();
+        body = super::body::without_spare_capacity(decoded);
     }
     Ok(body)
 }

@@ -50,7 +50,35 @@ pub(crate) fn submitted(
         true => Some(value_field(url_encoded(&body).map(decode_field), params)?),
         false => multipart_value(label.as_deref(), &body, params)?,
     };
+    if field.is_none()
+        && label
+            .as_ref()
+            .is_some_and(|label| has_type(label, URL_ENCODED))
+    {
+        refuse_saved_form(&body)?;
+    }
     checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
+}
+
+/// Refuses a form with a condition or a TTL that a shell or an editor has given a line end or a byte
+/// order mark. Stored as a file, it would overwrite the key unconditionally.
+fn refuse_saved_form(body: &[u8]) -> Result<(), Failure> {
+    if !body.contains(&b'&') {
+        return Ok(());
+    }
+    let text = crate::text::decode(body);
+    let line = text.as_deref().map_or(body, str::as_bytes).trim_ascii_end();
+    let has = |field: &str| url_encoded(line).any(|(name, _)| name == field.as_bytes());
+    if line.contains(&b'\n') || !has("value") {
+        return Ok(());
+    }
+    FIELDS.into_iter().find(|field| has(field)).map_or(Ok(()), |field| {
+        Err(Failure::invalid(format!(
+            "the body is a form with `value` and `{field}`, but has a line end or a byte order mark. \
+             Send it without them, as curl -d does; to store the whole body, send it with another \
+             Content-Type, such as text/plain"
+        )))
+    })
 }
 
 /// As [`submitted`], but does not parse URL-encoded forms: the body `value=text` is stored
@@ -150,6 +178,8 @@ fn value_field(
                 .as_deref()
                 .map(extract::to_content_type)
                 .transpose()?;
+            // Copy, so that a stored value does not retain the rest of the body's memory.
+            let content = Bytes::copy_from_slice(&content);
             if value.replace(unchanged(label, content)).is_some() {
                 return Err(Failure::invalid("the form has two `value` fields"));
             }
@@ -159,7 +189,7 @@ fn value_field(
                     "form field `{name}` is not UTF-8"
                 )));
             };
-            params.add(name, text);
+            params.add(name, text)?;
         } else {
             return Err(Failure::invalid(format!(
                 "the form has a field `{name:.40}` beside `value`; to store the whole body, send it \
@@ -261,6 +291,41 @@ mod tests {
         )
         .unwrap();
         assert_eq!(params.take("prevExist").unwrap().as_deref(), Some("false"));
+    }
+
+    #[test]
+    fn a_condition_is_never_stored_as_part_of_a_file() {
+        let utf16: Vec<u8> = "\u{feff}cas=0&value=x\r\n"
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect();
+        for body in [
+            &b"prevExist=false&value=x\n"[..],
+            b"value=x&prevValue=a\r\n",
+            b"value=\xff&ttl=5\n\n",
+            b"\xef\xbb\xbfvalue=x&prevIndex=7",
+            &utf16,
+        ] {
+            let failure = submit(Some(FORM), body).unwrap_err();
+            assert!(failure.detail().contains("line end"), "{failure:?}");
+            assert_eq!(submit(Some("text/plain"), body).unwrap().0, body);
+        }
+        for file in [&b"value=x\n"[..], b"a=1&ttl=5\n", b"# a\nvalue=x&cas=0\n"] {
+            assert_eq!(submit(Some(FORM), file).unwrap().0, file);
+        }
+    }
+
+    #[test]
+    fn a_multipart_field_is_found_however_its_name_is_written() {
+        for disposition in [
+            r#"form-data; NAME="value""#,
+            r#"form-data; filename="my name.txt"; name="value""#,
+            r#"form-data; filename="a\"; name=b"; name=value"#,
+        ] {
+            let body = format!("--b\r\nContent-Disposition: {disposition}\r\n\r\nx\r\n--b--\r\n");
+            let found = submit(Some("multipart/form-data; boundary=b"), body.as_bytes());
+            assert_eq!(found.unwrap().0, b"x", "{disposition}");
+        }
     }
 
     #[test]

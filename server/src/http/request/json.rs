@@ -2,7 +2,9 @@
 //! the surrounding single quotes that Windows' `cmd` does not remove.
 
 use std::borrow::Cow;
+use std::io::Write as _;
 
+use conclave_shared::limits;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::http::error::Failure;
@@ -10,6 +12,14 @@ use crate::text;
 
 /// Number of bytes of an invalid body quoted in the error.
 const SHOWN_BYTES: usize = 32;
+/// Longest error of the parser that is passed on.
+const ERROR_BYTES: usize = 512;
+/// Most values of any type in an object body. The largest transaction has about 2,000.
+const VALUES: usize = 4_096;
+/// Deepest nesting, as in the parser.
+const DEPTH: usize = 128;
+/// Longest string in an object body. The largest value in base64 has 1.4 MiB.
+const STRING_BYTES: usize = 2 * limits::VALUE_BYTES;
 
 /// Parses a body that must be one JSON object.
 ///
@@ -22,10 +32,67 @@ pub(crate) fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failur
     if !text.trim_start().starts_with('{') {
         return Err(malformed(body, "expected an object"));
     }
+    check_size(&text)?;
     serde_json::from_str(&text).map_err(|error| match error.is_data() {
-        true => Failure::invalid(format!("the JSON body is invalid for this route: {error}")),
+        true => Failure::invalid(format!(
+            "the JSON body is invalid for this route: {}",
+            shortened(&error)
+        )),
         false => malformed(body, &error.to_string()),
     })
+}
+
+/// Refuses a text that would take many times its size once it is parsed. No valid request comes
+/// near these limits.
+fn check_size(text: &str) -> Result<(), Failure> {
+    if text.len() <= VALUES {
+        return Ok(());
+    }
+    let (mut values, mut string, mut bytes) = (0, None, text.bytes());
+    let mut depth = 0_usize;
+    while let Some(byte) = bytes.next() {
+        match (byte, &mut string) {
+            (b'[' | b'{', None) if depth == DEPTH => {
+                return Err(malformed(text.as_bytes(), "it is nested too deeply"));
+            }
+            (b']' | b'}', None) => depth = depth.saturating_sub(1),
+            (b'"', None) => string = Some(0),
+            (b',' | b'[' | b'{', None) if values == VALUES => {
+                let most = limits::OPS_PER_REQUEST;
+                let detail = format!(
+                    "the JSON body has more than {VALUES} values; a request may have {most} keys, operations or conditions"
+                );
+                return Err(Failure::too_large(detail, most));
+            }
+            (b',', None) => values += 1,
+            (b'[' | b'{', None) => (values, depth) = (values + 1, depth + 1),
+            (_, None) => {}
+            (b'"', Some(length)) if *length > STRING_BYTES => {
+                let detail = "a string in the JSON body is above the limit for values";
+                let failure = Failure::too_large(detail, limits::VALUE_BYTES);
+                return Err(failure.with_count(*length as u64));
+            }
+            (b'"', Some(_)) => string = None,
+            (byte, Some(length)) => {
+                // An escape counts as one byte.
+                if byte == b'\\' && bytes.next() == Some(b'u') {
+                    bytes.nth(3);
+                }
+                *length += 1;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the start of a parser's error, which may quote a whole string of the body.
+fn shortened(error: &serde_json::Error) -> String {
+    let mut start = [0; ERROR_BYTES];
+    let mut rest = &mut start[..];
+    let is_whole = write!(rest, "{error}").is_ok();
+    let length = ERROR_BYTES - rest.len();
+    let text = String::from_utf8_lossy(&start[..length]).into_owned();
+    if is_whole { text } else { text + "…" }
 }
 
 /// Checks that a body is valid JSON of any type, and returns it as UTF-8.

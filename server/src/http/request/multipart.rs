@@ -4,6 +4,7 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use futures::{FutureExt as _, stream};
+use http::header::CONTENT_DISPOSITION;
 
 use crate::http::error::Failure;
 
@@ -47,10 +48,27 @@ async fn parse(content_type: &str, body: Bytes) -> multer::Result<Vec<FormField>
         && let Some(field) = form.next_field().await?
     {
         fields.push(FormField {
-            name: field.name().unwrap_or_default().to_owned(),
+            name: name_of(&field).unwrap_or_default(),
             content_type: field.content_type().map(ToString::to_string),
             content: field.bytes().await?,
         });
     }
     Ok(fields)
+}
+
+/// Returns the parameter `name` of a field. multer misses it in upper case, and after a file name
+/// that contains the word.
+fn name_of(field: &multer::Field<'_>) -> Option<String> {
+    let header = String::from_utf8_lossy(field.headers().get(CONTENT_DISPOSITION)?.as_bytes());
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut parameters = header.split(|c| {
+        is_quoted ^= c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        c == ';' && !is_quoted
+    });
+    parameters.find_map(|parameter| {
+        let (name, value) = parameter.split_once('=')?;
+        let is_name = name.trim().eq_ignore_ascii_case("name");
+        is_name.then(|| value.trim().trim_matches('"').to_owned())
+    })
 }

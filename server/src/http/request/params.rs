@@ -54,12 +54,28 @@ impl<'q> Params<'q> {
         Ok(Self(params))
     }
 
+    /// Drops all parameters but those named.
+    pub(crate) fn only(mut self, names: &[&str]) -> Self {
+        self.0.retain(|param| names.contains(&&*param.name));
+        self
+    }
+
     /// Adds a form field as a query parameter.
-    pub(crate) fn add(&mut self, name: String, value: String) {
+    ///
+    /// # Errors
+    ///
+    /// 400 for too many parameters.
+    pub(crate) fn add(&mut self, name: String, value: String) -> Result<(), Failure> {
+        if self.0.len() >= MOST {
+            return Err(Failure::invalid(format!(
+                "more than {MOST} form fields and query parameters"
+            )));
+        }
         self.0.push(Param {
             name: Cow::Owned(name),
             value: Some(Cow::Owned(value)),
         });
+        Ok(())
     }
 
     /// Removes a parameter and returns its value.

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use conclave_shared::{ErrorCode, ErrorScope, Problem, ReadLevel, limits};
 use http::{Method, StatusCode};
 use schemars::generate::SchemaSettings;
-use schemars::transform::{ReplaceBoolSchemas, Transform as _};
+use schemars::transform::{RecursiveTransform, ReplaceBoolSchemas, Transform};
 use schemars::{Schema, SchemaGenerator};
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::parameters::{self, Parameter, ParameterType};
 use super::row::{Media, Needs, RouteRow};
+use crate::http::wire::BINARY;
 
 const JSON: &str = "application/json";
 const DESCRIPTION: &str = "A distributed key-value and lock store. Every node takes every request. \
@@ -22,6 +24,11 @@ const TOKEN: &str = "From `conclave token create`. Only secured nodes require it
 pub(crate) fn document(rows: &[RouteRow]) -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();
+    // Generators cannot read the schema `true`, and take a field with a default for a required one.
+    let without_default = RecursiveTransform(|schema: &mut Schema| drop(schema.remove("default")));
+    let settings = settings
+        .with_transform(without_default)
+        .with_transform(WithoutTrue);
     let mut builder = DocumentBuilder {
         requests: settings.clone().for_deserialize().into_generator(),
         responses: settings.for_serialize().into_generator(),
@@ -52,6 +59,33 @@ pub(crate) fn document(rows: &[RouteRow]) -> Value {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": TOKEN}},
         },
     })
+}
+
+/// Replaces the schema `true` with `{}`. `additionalProperties: false` stays.
+#[derive(Clone)]
+struct WithoutTrue;
+
+impl Transform for WithoutTrue {
+    fn transform(&mut self, schema: &mut Schema) {
+        let mut replace = ReplaceBoolSchemas::default();
+        replace.skip_additional_properties = true;
+        replace.transform(schema);
+    }
+}
+
+/// Serialises the document with `application/octet-stream` before the other media types. Generators
+/// take the first type that they know, and a stored value need not be JSON.
+pub(crate) struct BinaryFirst<'a>(pub(crate) &'a Value);
+
+impl Serialize for BinaryFirst<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Value::Object(fields) = self.0 else {
+            return self.0.serialize(serializer);
+        };
+        let (first, rest): (Vec<_>, Vec<_>) = fields.iter().partition(|(name, _)| *name == BINARY);
+        let fields = first.into_iter().chain(rest);
+        serializer.collect_map(fields.map(|(name, value)| (name, Self(value))))
+    }
 }
 
 /// Collects schemas. Fields with a default are optional in requests and required in responses.
@@ -138,9 +172,9 @@ impl DocumentBuilder {
             .map(|code| format!("- `{code}`: {}", code.meaning()))
             .collect();
         let mut content = content(other_bodies, &mut self.responses);
-        let problem = self.responses.subschema_for::<Problem>();
+        // The description lists the codes. Generators cannot narrow an enumeration with `allOf`.
         content["application/problem+json"]["schema"] =
-            json!({"allOf": [problem, {"properties": {"code": {"enum": codes}}}]});
+            self.responses.subschema_for::<Problem>().into();
         json!({"description": lines.join("\n"), "content": content})
     }
 }
@@ -164,9 +198,8 @@ fn security(needs: Needs) -> Value {
 fn content(bodies: &[Media], generator: &mut SchemaGenerator) -> Value {
     let mut types = BTreeMap::<&str, Vec<Value>>::new();
     let mut add = |name, mut value: Value| {
-        // Many tools cannot read `true`, the short form of the schema that allows anything.
         if let Ok(schema) = <&mut Schema>::try_from(&mut value) {
-            ReplaceBoolSchemas::default().transform(schema);
+            WithoutTrue.transform(schema);
         }
         types.entry(name).or_default().push(value);
     };
@@ -192,11 +225,15 @@ fn content(bodies: &[Media], generator: &mut SchemaGenerator) -> Value {
             Media::Stored => {
                 let description =
                     "A value of at most 1 MiB, with the content type that it was written with.";
-                add(JSON, json!({"description": description}));
+                add(
+                    BINARY,
+                    json!({"type": "string", "format": "binary", "description": description}),
+                );
                 for name in ["text/plain", "*/*"] {
                     add(name, json!({"type": "string", "description": description}));
                 }
             }
+            Media::Other(BINARY) => add(BINARY, json!({"type": "string", "format": "binary"})),
             Media::Other(name) => add(name, json!({"type": "string"})),
         }
     }
@@ -243,9 +280,10 @@ fn described(parameter: &Parameter) -> Value {
         ParameterType::Texts => json!({"type": "array", "items": {"type": "string"}}),
         ParameterType::Number => json!({"type": "integer", "minimum": 0}),
         ParameterType::PageSize => json!({
-            "type": "integer", "minimum": 1, "maximum": limits::PAGE_ENTRIES, "default": limits::PAGE_ENTRIES_DEFAULT,
+            "type": "integer", "minimum": 1, "maximum": limits::PAGE_ENTRIES,
         }),
         ParameterType::Switch => json!({"type": "boolean"}),
+        ParameterType::SwitchOn => json!({"type": "boolean", "default": true}),
         ParameterType::Duration => json!({"type": "string", "examples": ["2s"]}),
         ParameterType::Level => json!({"type": "string", "enum": ReadLevel::ALL}),
         ParameterType::OneOf(words) => json!({"type": "string", "enum": words}),

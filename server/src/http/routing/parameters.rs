@@ -1,6 +1,6 @@
 //! Descriptions of query parameters and headers for `/openapi.json`, grouped for the route table.
 
-use ParameterType::{Duration, Level, Number, OneOf, PageSize, Switch, Text, Texts};
+use ParameterType::{Duration, Level, Number, OneOf, PageSize, Switch, SwitchOn, Text, Texts};
 
 /// A query parameter or a header.
 #[derive(Debug)]
@@ -20,6 +20,8 @@ pub(super) enum ParameterType {
     Number,
     PageSize,
     Switch,
+    /// A switch that generated clients should send as `true`.
+    SwitchOn,
     Duration,
     Level,
     OneOf(&'static [&'static str]),
@@ -182,7 +184,11 @@ pub(crate) const KEY_DELETE: &[Parameter] = &[query(
 
 pub(crate) const PREV: &[Parameter] = &[query("prev", Switch, "Return the previous record.")];
 
-pub(crate) const LIMIT: &[Parameter] = &[query("limit", PageSize, "Entries per page.")];
+pub(crate) const LIMIT: &[Parameter] = &[query(
+    "limit",
+    PageSize,
+    "Entries per page, 100 by default.",
+)];
 
 pub(crate) const PREFIX: &[Parameter] = &[query(
     "prefix",
@@ -243,6 +249,11 @@ pub(crate) const LOCK_NAME: &[Parameter] = &[query(
 )];
 
 pub(crate) const LOCK_HOLD: &[Parameter] = &[
+    query(
+        "show",
+        SwitchOn,
+        "`true` only shows the lock. Without it, a request that accepts any type takes the lock.",
+    ),
     query(
         "owner",
         Text,

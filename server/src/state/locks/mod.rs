@@ -317,6 +317,31 @@ impl Locks {
         }
     }
 
+    /// Drops all waiters, and gives every holder a new session and token. Deadlines stay.
+    pub(super) fn supersede_all(&mut self, moment: &mut LockContext<'_>) {
+        for (name, lock) in &std::mem::take(self).locks {
+            for (left, waiter) in (0..lock.waiters.len()).rev().zip(&lock.waiters) {
+                moment.note(name, LockChangeKind::Left, waiter, None, left);
+            }
+            let (token, kind) = (moment.index, LockChangeKind::Broken);
+            moment.note(name, kind, &lock.holder, Some(lock.token), 0);
+            let holder = Claim {
+                session: SessionId(moment.index),
+                ..lock.holder.clone()
+            };
+            moment.note(name, LockChangeKind::Granted, &holder, Some(token), 0);
+            let waiters = Vec::new();
+            self.restore(
+                name,
+                Lock {
+                    holder,
+                    token,
+                    waiters,
+                },
+            );
+        }
+    }
+
     /// Returns a rejection unless the guard's lock is held under its token.
     pub(super) fn refuse(&self, guard: &Guard) -> Option<Rejection> {
         match self.locks.get(&guard.lock) {
@@ -347,6 +372,11 @@ impl Locks {
     #[must_use]
     pub fn len(&self) -> usize {
         self.locks.len()
+    }
+
+    /// Returns the number of holders and waiters.
+    pub(super) fn claims(&self) -> usize {
+        self.ledger.deadlines.len()
     }
 
     /// Returns true when no lock is held.

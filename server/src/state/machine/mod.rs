@@ -14,6 +14,9 @@ use super::locks::{ClaimOptions, Lock, LockContext, Locks};
 use super::{Command, Guard, Key, KeyCondition, LockName, Op, Outcome, Put, Record, Rejection};
 use crate::mutants::{self, Mutant};
 
+/// Estimated memory of a lock's holder or waiter with the longest names, bytes.
+const CLAIM_BYTES: u64 = 1 << 10;
+
 /// Keys and locks at one revision.
 #[derive(Debug, Clone, Default)]
 pub struct State {
@@ -309,6 +312,12 @@ impl State {
         self.keys.bytes()
     }
 
+    /// Estimates the memory that keys and locks take, in bytes.
+    #[must_use]
+    pub fn footprint(&self) -> u64 {
+        self.keys.footprint() + self.locks.claims() as u64 * CLAIM_BYTES
+    }
+
     /// Returns a digest of all keys, records, locks and claims, kept incrementally: the wrapping
     /// sum of one XXH3 hash for each, so that it does not depend on the order of the writes.
     #[must_use]
@@ -359,6 +368,14 @@ impl State {
         copy.advance(command);
         copy.execute(index, command, &mut Vec::new())
     }
+
+    /// Returns true if a command would increase the [footprint](Self::footprint) now.
+    #[must_use]
+    pub fn grows_by(&self, command: &Command) -> bool {
+        let mut copy = self.clone();
+        copy.execute(self.revision + 1, command, &mut Vec::new());
+        copy.footprint() > self.footprint()
+    }
 }
 
 /// Rebuilding from a snapshot.
@@ -372,6 +389,20 @@ impl State {
             wall_time_ms,
             ..Self::default()
         }
+    }
+
+    /// Continues a restored state at a later revision, and returns the changes of its locks. They
+    /// stay held until their TTL, but no client has their sessions and tokens: the lost cluster may
+    /// have granted them again.
+    pub fn continue_at(&mut self, revision: u64) -> Vec<Change> {
+        let mut changes = Vec::new();
+        self.revision = revision;
+        self.locks.supersede_all(&mut LockContext {
+            index: revision,
+            now_ms: self.log_time_ms,
+            changes: &mut changes,
+        });
+        changes
     }
 
     /// Restores one key from a snapshot.

@@ -119,6 +119,7 @@ pub(super) async fn examine(
                     config.raft_options.round_trip,
                 ));
                 findings.extend(super::disk::of_node(&asked.status));
+                findings.extend(super::memory::of_node(&asked.status));
                 findings.extend(paths::examine(client, &node, &asked.status).await);
             }
             Err(HttpFailure::Secret(reason)) => {

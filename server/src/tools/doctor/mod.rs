@@ -3,6 +3,7 @@
 mod directory;
 mod disk;
 mod members;
+mod memory;
 mod multicast;
 mod network;
 mod paths;
@@ -126,11 +127,14 @@ impl Findings {
 pub(super) async fn examine(config: &Config) -> Findings {
     let (dir_info, mut checks) = directory::examine(config);
     checks.extend(disk::examine(&dir_info));
+    checks.push(memory::examine(config));
     checks.extend(network::names(config).await);
     let (client, findings) = security::examine(config, &dir_info);
     checks.extend(findings);
+    checks.extend(security::custom_certificate(config));
     let running = members::running_here(&client, config).await;
     checks.extend(running.as_ref().and_then(disk::of_node));
+    checks.extend(running.as_ref().and_then(memory::of_node));
     checks.extend(network::ports(config, running.as_ref(), &dir_info).await);
     checks.extend(members::examine(&client, config, running.as_ref(), &dir_info).await);
     checks.extend(multicast::examine(config).await);

@@ -1,7 +1,7 @@
 //! Checks name resolution and ports.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 
 use conclave_shared::NodeStatus;
 
@@ -84,7 +84,7 @@ pub(super) async fn ports(
         let Ok(resolved) = address.resolve().await else {
             continue; // already reported by `names`
         };
-        findings.push(match (bind(&resolved), running) {
+        findings.push(match (bind(&resolved).await, running) {
             (Ok(()), _) => Finding::ok(what, "free"),
             (Err(error), Some(node)) if error.kind() == io::ErrorKind::AddrInUse => {
                 let name = &node.node;
@@ -141,10 +141,10 @@ async fn shared_port(config: &Config) -> Option<Finding> {
     overlap.then(|| Finding::fail(format!("port {}", http.port), text))
 }
 
-fn bind(addresses: &[SocketAddr]) -> io::Result<()> {
+async fn bind(addresses: &[SocketAddr]) -> io::Result<()> {
     let mut bound = Vec::new();
     for address in addresses {
-        match TcpListener::bind(address) {
+        match crate::listener::bind(*address).await {
             Ok(listener) => bound.push(listener),
             // `localhost` may name ::1 on a machine without IPv6.
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {}

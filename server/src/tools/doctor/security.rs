@@ -3,8 +3,9 @@
 use super::Finding;
 use super::directory::DirectoryInfo;
 use crate::client::ToolClient;
+use crate::clock;
 use crate::config::{Config, SecretPlan};
-use crate::security::{Credentials, missing_from_certificate};
+use crate::security::{Credentials, CustomCertificate, missing_from_certificate};
 
 const WHAT: &str = "security";
 
@@ -33,4 +34,22 @@ pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (ToolClient,
         ToolClient(credentials),
         finding.into_iter().chain(warnings).collect(),
     )
+}
+
+/// Checks the files of `-tls-cert` and `-tls-key`.
+pub(super) fn custom_certificate(config: &Config) -> Option<Finding> {
+    const WHAT: &str = "certificate";
+    let (certificate, key) = config.tls_files.as_ref()?;
+    let now_s = clock::wall_ms() / 1_000;
+    Some(match CustomCertificate::read(certificate, key) {
+        Err(error) => Finding::fail(WHAT, error),
+        Ok(custom) => match custom.expiry_warning(now_s) {
+            Some(text) if custom.expires < now_s => Finding::fail(WHAT, text),
+            Some(text) => Finding::warn(WHAT, text),
+            None => Finding::ok(
+                WHAT,
+                format!("`{}` and its key can be used", certificate.display()),
+            ),
+        },
+    })
 }

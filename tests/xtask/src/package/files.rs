@@ -11,7 +11,7 @@ use crate::process::{output_of, run};
 use crate::workspace::Workspace;
 
 /// Repository files that are packaged unchanged.
-const FILES: [&str; 7] = [
+const FILES: [&str; 8] = [
     "LICENSE-APACHE",
     "LICENSE-MIT",
     "CHANGELOG.md",
@@ -19,6 +19,7 @@ const FILES: [&str; 7] = [
     "packaging/conclave.service",
     "packaging/conclave.sysusers",
     "packaging/conclave.toml.example",
+    "packaging/grafana.json",
 ];
 
 /// Fills a folder with the stripped binary and its accompanying files.

@@ -38,7 +38,7 @@ pub(crate) fn packaging(workspace: &Workspace) -> Result<Tally> {
 
 fn alerts(workspace: &Workspace) -> Result<()> {
     let mut promtool = workspace.command("promtool");
-    promtool.args(["check", "rules", "packaging/alerts.yml"]);
+    promtool.args(["test", "rules", "tests/alerts.test.yml"]);
     run(promtool)
 }
 
@@ -58,7 +58,11 @@ fn unit(workspace: &Workspace, folder: &Path) -> Result<()> {
 fn manifest(workspace: &Workspace) -> Result<()> {
     let validator = tools::ensure_python(workspace, KUBERNETES)?.join("kubernetes-validate");
     let mut validator = workspace.command(validator);
-    validator.args(["--strict", "packaging/conclave.yaml"]);
+    validator.args([
+        "--strict",
+        "packaging/conclave.yaml",
+        "packaging/restore.yaml",
+    ]);
     run(validator)
 }
 

@@ -160,6 +160,7 @@ fn is_before_the_log(failure: &ApiError) -> bool {
             failure.code(),
             Some(
                 ErrorCode::DiskFull
+                    | ErrorCode::MemoryFull
                     | ErrorCode::NodeRemoved
                     | ErrorCode::ReadOnly
                     | ErrorCode::BodyTimeout

@@ -224,8 +224,12 @@ impl Topology {
         }
         let leads = self.tenure.as_ref().map(|tenure| tenure.leader.as_str());
         for node_view in &mut self.nodes {
-            // Without a leader, the current commit index is unknown, and so is the lag.
-            let applied = node_view.log.map(|log| log.applied);
+            // Without a leader, the current commit index is unknown, and so is the lag. An empty
+            // node has none either: after a restore, the log does not begin at 0.
+            let applied = node_view
+                .log
+                .map(|log| log.applied)
+                .filter(|index| *index > 0);
             node_view.lag = leads
                 .and(applied)
                 .map(|applied| self.commit.saturating_sub(applied));

@@ -153,15 +153,18 @@ fn numbers(choice: Choice) -> El {
 /// Revisions applied per second, used as the unfiltered event rate.
 fn rate_of_all(live: Live) -> RwSignal<u64> {
     let rate = RwSignal::new(0);
-    let mut last = None;
+    let mut last: Option<(u64, u64, String)> = None;
     effect(move || {
-        let now = live
-            .status
-            .with(|status| status.as_ref().map(|s| (s.revision, s.now_ms)));
-        if let (Some((revision, now_ms)), Some((before, before_ms))) = (now, last)
+        let now = live.status.with(|status| {
+            let status = status.as_ref()?;
+            Some((status.revision, status.now_ms, status.cluster_id.clone()))
+        });
+        // A restored cluster has another id, and its revisions jump.
+        if let (Some((revision, now_ms, cluster)), Some((before, before_ms, earlier))) =
+            (now.clone(), last.take())
             && now_ms > before_ms
+            && cluster == earlier
         {
-            let (revision, before): (u64, u64) = (revision, before);
             let span: u64 = now_ms - before_ms;
             rate.set(revision.saturating_sub(before) * 1_000 / span);
         }

@@ -1,0 +1,40 @@
+# Restores a backup from standard input into a new volume for the first pod of conclave.yaml.
+# docs/backup.md has the commands.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-conclave-0
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 4Gi}}
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: conclave-restore
+spec:
+  restartPolicy: Never
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: {type: RuntimeDefault}
+  containers:
+    - name: restore
+      image: conclave:0.3.0
+      args: [restore, --in, "-", --out, /data, --id, conclave-0]
+      stdin: true
+      stdinOnce: true
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
+      volumeMounts:
+        - {name: data, mountPath: /data}
+  volumes:
+    - name: data
+      persistentVolumeClaim: {claimName: data-conclave-0}
