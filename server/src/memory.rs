@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 const MIB: u64 = 1 << 20;
 /// Memory that does not grow with the state: the program, the log's cache, the newest changes,
-/// request outcomes, history and connections.
-const FIXED_BYTES: u64 = 160 * MIB;
+/// request outcomes, history, proposals, pages that are being rendered, and connections.
+const FIXED_BYTES: u64 = 256 * MIB;
 /// With `-inmem`, the log and the snapshots are in memory too, and take this many copies of the
 /// state in all.
 const COPIES_IN_MEMORY: u64 = 8;
@@ -29,7 +29,7 @@ impl MemoryLimit {
     /// The smallest limit that can be set.
     pub const LEAST_BYTES: u64 = 64 * MIB;
     /// The smallest limit that has room for all fixed costs beside the state and the requests.
-    pub const SAFE_BYTES: u64 = 320 * MIB;
+    pub const SAFE_BYTES: u64 = 448 * MIB;
 
     /// Divides a limit. Below [`Self::SAFE_BYTES`], the state still gets a share: under light load
     /// the fixed costs are far below their maximum.
@@ -51,7 +51,7 @@ impl MemoryLimit {
 }
 
 fn for_requests(limit: u64) -> u64 {
-    (limit / 4).clamp(32 * MIB, 1_024 * MIB)
+    (limit / 8).clamp(64 * MIB, 1_024 * MIB)
 }
 
 #[cfg(test)]
@@ -64,8 +64,8 @@ mod tests {
             let limit = MemoryLimit::new(mib * MIB, true);
             (limit.request_bytes() / MIB, limit.capacity / MIB)
         };
-        let expected = [(32, 16), (80, 40), (128, 112), (256, 304), (1_024, 3_504)];
-        assert_eq!([128, 320, 512, 1_024, 8_192].map(shares), expected);
+        let expected = [(64, 32), (64, 64), (64, 96), (128, 320), (1_024, 3_456)];
+        assert_eq!([256, 448, 512, 1_024, 8_192].map(shares), expected);
         for bytes in (MemoryLimit::SAFE_BYTES..8_192 * MIB).step_by(7 << 20) {
             let limit = MemoryLimit::new(bytes, true);
             assert!(FIXED_BYTES + limit.request_bytes() + 2 * limit.capacity <= bytes);

@@ -85,7 +85,7 @@ async fn no_node_passes_its_limit_and_writes_resume_after_a_delete() {
     );
 
     let written = fill(&cluster[through], "/api/keys/k", 1 << 20).await;
-    assert!((90..112).contains(&written), "{written}");
+    assert!((80..96).contains(&written), "{written}");
     cluster.assert_converged().await;
     let mut peaks = vec![peak_mib(&cluster[away])];
     let missed = cluster[leader].status_number("applied_index").await + 1;

@@ -6,31 +6,64 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
 use conclave_shared::{ErrorCode, limits};
+use http::response::Parts;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::Failure;
 
 /// Bodies up to this size need no reservation.
 pub(crate) const SMALL_BYTES: usize = 16 << 10;
+/// Pages up to this size need none either: the socket's buffer takes them at once.
+const SMALL_PAGE_BYTES: usize = 64 << 10;
 /// A body is held this many times: as received, as parsed, in the log, and on its way to members.
 const COPIES: usize = 4;
 /// Longest wait for a reservation.
 const WAIT: Duration = Duration::from_secs(20);
+/// One page may be rendered at a time for each of this many bytes of the budget.
+const BYTES_PER_PAGE: usize = 16 << 20;
 
-/// The budget, in KiB; `None` without a memory limit.
-#[derive(Debug)]
-pub(crate) struct RequestBudget(Option<Arc<Semaphore>>);
+/// The budget; clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct RequestBudget {
+    /// `None` without a memory limit, as is `pages`.
+    kib: Option<Arc<Semaphore>>,
+    /// Limits the pages that are being rendered, whose size is not known yet.
+    pages: Option<Arc<Semaphore>>,
+}
 
 /// A part of the budget, returned on drop.
 #[derive(Debug, Default)]
 pub(crate) struct BudgetShare(Option<OwnedSemaphorePermit>);
 
+/// The permission to render one page.
+#[derive(Debug)]
+pub(crate) struct PageTurn {
+    _permit: Option<OwnedSemaphorePermit>,
+    budget: RequestBudget,
+}
+
 fn kib(bytes: usize) -> usize {
     bytes.div_ceil(1 << 10)
+}
+
+/// Takes permits, in the order of the requests.
+async fn acquire(
+    from: Option<&Arc<Semaphore>>,
+    permits: usize,
+) -> Result<Option<OwnedSemaphorePermit>, Failure> {
+    let Some(semaphore) = from.cloned() else {
+        return Ok(None);
+    };
+    match tokio::time::timeout(WAIT, semaphore.acquire_many_owned(permits as u32)).await {
+        Ok(permit) => Ok(permit.ok()),
+        Err(_elapsed) => Err(Failure::new(
+            ErrorCode::Overloaded,
+            "other large requests fill this node's memory for requests",
+        )),
+    }
 }
 
 impl RequestBudget {
@@ -38,41 +71,37 @@ impl RequestBudget {
     pub(crate) fn new(bytes: Option<u64>) -> Self {
         let bytes = bytes.and_then(|bytes| usize::try_from(bytes).ok());
         let bytes = bytes.map(|bytes| bytes.max(COPIES * limits::BODY_BYTES));
-        Self(bytes.map(|bytes| Arc::new(Semaphore::new(kib(bytes)))))
+        Self {
+            kib: bytes.map(|bytes| Arc::new(Semaphore::new(kib(bytes)))),
+            pages: bytes.map(|bytes| Arc::new(Semaphore::new(bytes / BYTES_PER_PAGE))),
+        }
     }
 
-    /// Reserves the memory for a body of up to `bytes`. Requests wait in their order.
+    /// Reserves the memory for a request body of up to `bytes`.
     ///
     /// # Errors
     ///
     /// 429 after [`WAIT`].
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, Failure> {
-        let Some(budget) = &self.0 else {
-            return Ok(BudgetShare(None));
-        };
         let wanted = kib(COPIES * bytes.min(limits::BODY_BYTES));
-        let reserved = budget.clone().acquire_many_owned(wanted as u32);
-        match tokio::time::timeout(WAIT, reserved).await {
-            Ok(permit) => Ok(BudgetShare(permit.ok())),
-            Err(_elapsed) => Err(Failure::new(
-                ErrorCode::Overloaded,
-                "other large requests fill this node's memory for requests",
-            )),
-        }
+        acquire(self.kib.as_ref(), wanted).await.map(BudgetShare)
     }
 
-    /// Reserves the memory to render a response of unknown size.
+    /// Waits until a page may be rendered.
     ///
     /// # Errors
     ///
     /// As [`Self::reserve`].
-    pub(crate) async fn reserve_page(&self) -> Result<BudgetShare, Failure> {
-        self.reserve(limits::BODY_BYTES).await
+    pub(crate) async fn page_turn(&self) -> Result<PageTurn, Failure> {
+        Ok(PageTurn {
+            _permit: acquire(self.pages.as_ref(), 1).await?,
+            budget: self.clone(),
+        })
     }
 }
 
 impl BudgetShare {
-    /// Returns the part that a body of `bytes` does not need.
+    /// Returns the part that a request body of `bytes` does not need.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         if let Some(permit) = &mut self.0 {
             let spare = permit.num_permits().saturating_sub(kib(COPIES * bytes));
@@ -80,8 +109,8 @@ impl BudgetShare {
         }
     }
 
-    /// Keeps a rendered body's size reserved until the client has read it.
-    pub(crate) fn hold(mut self, body: Bytes) -> Bytes {
+    /// Keeps a response body's size reserved until the client has read it.
+    fn hold(mut self, body: Bytes) -> Bytes {
         struct HeldBytes {
             body: Bytes,
             _share: BudgetShare,
@@ -91,26 +120,48 @@ impl BudgetShare {
                 &self.body
             }
         }
-        if body.len() <= SMALL_BYTES {
-            return body;
-        }
         self.shrink_to(body.len() / COPIES);
         Bytes::from_owner(HeldBytes { body, _share: self })
     }
 
-    /// Renders a response off the connection thread, and holds this share as [`Self::hold`] does.
-    pub(crate) async fn render(
-        self,
-        render: impl FnOnce() -> Result<Response, Failure> + Send + 'static,
-    ) -> Result<Response, Failure> {
-        // The share moves along, because rendering goes on if the client disconnects.
-        let rendered = tokio::task::spawn_blocking(move || (render(), self)).await;
-        let (response, share) = rendered.map_err(|error| Failure::internal(&error))?;
-        let (parts, body) = response?.into_parts();
-        let body = axum::body::to_bytes(body, usize::MAX).await;
-        let body = body.map_err(|error| Failure::internal(&error))?;
-        Ok(Response::from_parts(parts, Body::from(share.hold(body))))
+    /// Renders a response for which this share was reserved.
+    pub(crate) async fn render(self, render: impl Render) -> Result<Response, Failure> {
+        let (parts, body, share) = rendered(render, self).await?;
+        Ok(Response::from_parts(parts, share.hold(body).into()))
     }
+}
+
+impl PageTurn {
+    /// Renders a page. A large one then waits for its share of the budget.
+    pub(crate) async fn render(self, render: impl Render) -> Result<Response, Failure> {
+        let (parts, mut body, turn) = rendered(render, self).await?;
+        if body.len() > SMALL_PAGE_BYTES {
+            body = turn.budget.reserve(body.len() / COPIES).await?.hold(body);
+        }
+        Ok(Response::from_parts(parts, body.into()))
+    }
+}
+
+/// A function that renders a whole response.
+pub(crate) trait Render: FnOnce() -> Result<Response, Failure> + Send + 'static {}
+
+impl<F: FnOnce() -> Result<Response, Failure> + Send + 'static> Render for F {}
+
+/// Renders off the connection thread. `held` moves along, because rendering goes on if the client
+/// disconnects.
+async fn rendered<T: Send + 'static>(
+    render: impl Render,
+    held: T,
+) -> Result<(Parts, Bytes, T), Failure> {
+    let rendered = tokio::task::spawn_blocking(move || (render(), held)).await;
+    let (response, held) = rendered.map_err(|error| Failure::internal(&error))?;
+    let (parts, body) = response?.into_parts();
+    let body = axum::body::to_bytes(body, usize::MAX).await;
+    Ok((
+        parts,
+        body.map_err(|error| Failure::internal(&error))?,
+        held,
+    ))
 }
 
 #[cfg(test)]
@@ -122,12 +173,16 @@ mod tests {
     #[tokio::test]
     async fn a_share_lasts_as_long_as_its_bytes() {
         let budget = RequestBudget::new(Some(0));
-        let share = budget.reserve_page().await.unwrap();
-        assert!(budget.reserve(1).now_or_never().is_none());
-        let body = share.hold(vec![0; 1 << 20].into());
+        let page = async |bytes: usize| {
+            let turn = budget.page_turn().await.unwrap();
+            let render = move || Ok(Response::new(vec![0; bytes].into()));
+            turn.render(render).await.unwrap()
+        };
+        let unread = page(1 << 20).await;
+        assert!(budget.reserve(8 << 20).now_or_never().is_none());
         assert!(budget.reserve(7 << 20).now_or_never().is_some());
-        assert!(budget.reserve_page().now_or_never().is_none());
-        drop(body);
-        assert!(budget.reserve_page().now_or_never().is_some());
+        drop(unread);
+        let _all = budget.reserve(8 << 20).now_or_never().unwrap();
+        page(SMALL_PAGE_BYTES).await;
     }
 }

@@ -275,6 +275,18 @@ impl Multi {
         self.0.shown.footprint.clone()
     }
 
+    /// Estimates the memory of the changes that members have and this node lacks, in bytes.
+    #[must_use]
+    pub fn missing_bytes(&self) -> u64 {
+        let missing = self.sync_status().missing;
+        let state = (missing > 0)
+            .then(|| self.view().ok())
+            .flatten()
+            .map(|view| view.state);
+        let average = state.and_then(|it| it.footprint().checked_div(it.keys() as u64));
+        missing.saturating_mul(average.unwrap_or(0))
+    }
+
     /// Returns this node's replication status.
     #[must_use]
     pub fn sync_status(&self) -> SyncStatus {

@@ -86,7 +86,7 @@ impl Node {
         let Some((id, limit)) = self.smallest_limit(facts) else {
             return Ok(());
         };
-        let used = self.used_memory() + pending;
+        let used = self.used_memory().saturating_add(pending);
         if used < limit.capacity.saturating_add(extra) {
             return Ok(());
         }
@@ -98,13 +98,13 @@ impl Node {
         })
     }
 
-    /// Checks that multi-master keys may grow.
+    /// Checks that multi-master keys may grow while `pending` bytes are on their way from members.
     ///
     /// # Errors
     ///
     /// `MemoryFull`.
-    pub fn check_memory(&self) -> Result<(), ServiceError> {
-        self.check_capacity(&self.0.consensus.facts(), 0, 0)
+    pub fn check_memory(&self, pending: u64) -> Result<(), ServiceError> {
+        self.check_capacity(&self.0.consensus.facts(), pending, 0)
     }
 
     /// Checks that a command may be proposed while other proposals of `pending` bytes are in flight.

@@ -26,7 +26,7 @@ pub(super) async fn history(
     let options = extract::read_options(&mut params)?;
     params.finish()?;
     let node = edge.node_for_read(Need::Read(key), &options).await?;
-    let share = edge.budget().reserve_page().await?;
+    let turn = edge.budget().page_turn().await?;
     let answer = node.versions(&options, key, before, limit).await?;
     let Some(versions) = &answer.value else {
         return Err(wire::key_not_found(key, answer.meta));
@@ -50,7 +50,7 @@ pub(super) async fn history(
         complete: versions.complete,
     };
     let render = move || wire::json_with_meta(StatusCode::OK, &history, &answer.meta);
-    share.render(render).await
+    turn.render(render).await
 }
 
 /// Consumes `?revision=` or `?at=`, which select an earlier version.

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Instant;
 
 use axum::body::Body;
 use axum::response::Response;
@@ -55,23 +56,13 @@ pub(crate) async fn list(
     // Take the time before the read, so that later pages never understate the age of their data.
     let requested_at = clock::now();
     let answer = view(edge, &query, &options).await?;
-    let (view, page_query) = (answer.value.clone(), query.clone());
-    // A page may walk many keys: keep it off the connection thread.
-    let share = edge.budget().reserve_page().await?;
-    let rendered = tokio::task::spawn_blocking(move || {
-        render_page(&view, &page_query).map(|(body, next)| (share.hold(body), next))
-    });
-    let (body, next) = rendered
-        .await
-        .map_err(|error| Failure::internal(&error))??;
-    if next.is_some() {
-        edge.pins().keep(&answer, requested_at);
-    }
-    Ok(page_response(
-        body,
-        next.map(|cursor| query.link(&cursor)),
-        &answer,
-    ))
+    let shared = edge.clone();
+    let render = move || {
+        let page = query.page(&answer.value);
+        let body = page_body(&answer.value, &page, &query);
+        page_response(&shared, &body, &query, (&answer, requested_at))
+    };
+    edge.budget().page_turn().await?.render(render).await
 }
 
 /// `GET /api/keys/{key}?children=true`: the key and its direct children.
@@ -99,37 +90,20 @@ pub(crate) async fn children(
         limit,
         ..Query::of(below)
     };
-    let page_query = query.clone();
-    let name = key.clone();
-    let share = edge.budget().reserve_page().await?;
-    let rendered = tokio::task::spawn_blocking(move || {
-        let page = page_query.page(&view);
-        let record = view.state.get(&name);
+    let shared = edge.clone();
+    let render = move || {
+        let page = query.page(&view);
+        let record = view.state.get(&key);
         if record.is_none() && page.entries.is_empty() {
-            return Ok(None);
+            return Err(wire::key_not_found(&key, answer.meta));
         }
-        let mut body = page_body(&view, &page, &page_query);
+        let mut body = page_body(&view, &page, &query);
         body.record = Some(record.map(|record| {
-            envelope_ref(&name, record, ListDetail::Values, view.state.log_time_ms())
+            envelope_ref(&key, record, ListDetail::Values, view.state.log_time_ms())
         }));
-        encode(&body).map(|bytes| Some((share.hold(bytes), body.next)))
-    });
-    match rendered
-        .await
-        .map_err(|error| Failure::internal(&error))??
-    {
-        None => Err(wire::key_not_found(&key, answer.meta)),
-        Some((body, next)) => {
-            if next.is_some() {
-                edge.pins().keep(&answer, requested_at);
-            }
-            Ok(page_response(
-                body,
-                next.map(|cursor| query.link(&cursor)),
-                &answer,
-            ))
-        }
-    }
+        page_response(&shared, &body, &query, (&answer, requested_at))
+    };
+    edge.budget().page_turn().await?.render(render).await
 }
 
 /// The options of a listing.
@@ -332,29 +306,21 @@ fn page_body<'a>(view: &StateView, page: &'a Page, query: &Query) -> KeyPage<&'a
     }
 }
 
-fn render_page(view: &StateView, query: &Query) -> Result<(Bytes, Option<String>), Failure> {
-    let page = query.page(view);
-    let body = page_body(view, &page, query);
-    encode(&body).map(|bytes| (bytes, body.next))
-}
-
-fn encode(body: &KeyPage<&str>) -> Result<Bytes, Failure> {
-    match serde_json::to_vec(body) {
-        Ok(bytes) => Ok(bytes.into()),
-        Err(error) => Err(Failure::internal(&error)),
+/// Renders a page, and pins its view if more pages follow.
+fn page_response(
+    edge: &Edge,
+    body: &KeyPage<&str>,
+    query: &Query,
+    (answer, requested_at): (&Answer<Arc<StateView>>, Instant),
+) -> Result<Response, Failure> {
+    let mut response = wire::json_with_meta(StatusCode::OK, body, &answer.meta)?;
+    if let Some(cursor) = &body.next {
+        edge.pins().keep(answer, requested_at);
+        if let Ok(link) = format!("<{}>; rel=\"next\"", query.link(cursor)).parse() {
+            response.headers_mut().insert(LINK, link);
+        }
     }
-}
-
-fn page_response(body: Bytes, link: Option<String>, answer: &Answer<Arc<StateView>>) -> Response {
-    let mut response = Response::new(Body::from(body));
-    *response.status_mut() = StatusCode::OK;
-    let head = response.headers_mut();
-    headers::put(head, &answer.meta);
-    head.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    if let Some(value) = link.and_then(|link| format!("<{link}>; rel=\"next\"").parse().ok()) {
-        head.insert(LINK, value);
-    }
-    response
+    Ok(response)
 }
 
 fn accepts_lines(headers: &HeaderMap) -> bool {
@@ -411,6 +377,15 @@ mod tests {
     use super::*;
     use crate::http::wire::tests::{meta, record};
     use crate::state::State;
+
+    fn render_page(
+        view: &StateView,
+        query: &Query,
+    ) -> serde_json::Result<(Vec<u8>, Option<String>)> {
+        let page = query.page(view);
+        let body = page_body(view, &page, query);
+        Ok((serde_json::to_vec(&body)?, body.next))
+    }
 
     fn view(keys: usize, value: &[u8]) -> Arc<StateView> {
         let mut state = State::restore(7, 0, 0);

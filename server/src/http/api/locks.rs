@@ -126,7 +126,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         let list = page(&answer.value, &prefix, &start, limit);
         wire::json_with_meta(StatusCode::OK, &list, &answer.meta)
     };
-    edge.budget().reserve_page().await?.render(render).await
+    edge.budget().page_turn().await?.render(render).await
 }
 
 fn page(view: &StateView, prefix: &str, start: &str, limit: usize) -> LockList {

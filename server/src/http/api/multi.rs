@@ -151,7 +151,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         }
         Ok(response)
     };
-    edge.budget().reserve_page().await?.render(render).await
+    edge.budget().page_turn().await?.render(render).await
 }
 
 /// `PUT /api/multi/keys/{key}`.

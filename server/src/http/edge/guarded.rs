@@ -214,7 +214,7 @@ impl Edge {
             return Err(ServiceError::Removed.into());
         }
         let multi = self.multi(Need::Write(&write.key)).await?;
-        match node.check_memory() {
+        match node.check_memory(multi.missing_bytes()) {
             Err(full) if multi.state().await?.grows_by(write) => Err(full.into()),
             Ok(()) | Err(_) => Ok(multi),
         }

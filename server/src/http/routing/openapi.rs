@@ -27,6 +27,7 @@ pub(crate) fn document(rows: &[RouteRow]) -> Value {
     // Generators cannot read the schema `true`, and take a field with a default for a required one.
     let without_default = RecursiveTransform(|schema: &mut Schema| drop(schema.remove("default")));
     let settings = settings
+        .with_transform(RecursiveTransform(to_enumeration))
         .with_transform(without_default)
         .with_transform(WithoutTrue);
     let mut builder = DocumentBuilder {
@@ -59,6 +60,32 @@ pub(crate) fn document(rows: &[RouteRow]) -> Value {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": TOKEN}},
         },
     })
+}
+
+/// Turns a choice of documented constants into one `enum`, and lists their meanings in its
+/// description. Generators fail on such a choice.
+fn to_enumeration(schema: &mut Schema) {
+    let choices = schema.get("oneOf").and_then(Value::as_array);
+    let mut description = schema
+        .get("description")
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+        .to_owned();
+    let mut words = Vec::new();
+    for choice in choices.into_iter().flatten() {
+        match (&choice["const"], &choice["enum"], &choice["description"]) {
+            (Value::String(word), _, Value::String(meaning)) => {
+                description += &format!("\n- `{word}`: {meaning}");
+                words.push(word.as_str().into());
+            }
+            (_, Value::Array(undocumented), _) => words.extend(undocumented.iter().cloned()),
+            _ => return,
+        }
+    }
+    if !words.is_empty() {
+        *schema =
+            schemars::json_schema!({"type": "string", "description": description, "enum": words});
+    }
 }
 
 /// Replaces the schema `true` with `{}`. `additionalProperties: false` stays.
@@ -339,9 +366,12 @@ mod tests {
             assert!(ids.insert(id), "{id}");
         }
         assert!(ids.contains("get_api_keys_by_key"));
+        let paths = document["paths"].to_string();
         for code in ErrorCode::ALL {
-            assert!(text.contains(&format!("- `{code}`")), "{code}");
+            assert!(paths.contains(&format!("- `{code}`")), "{code}");
         }
+        let codes = &document["components"]["schemas"]["ErrorCode"]["enum"];
+        assert_eq!(*codes, json!(ErrorCode::ALL));
     }
 
     #[test]
