@@ -5,8 +5,10 @@
 //! ignore unknown fields.
 
 pub mod api;
+pub mod etag;
 pub mod limits;
 pub mod read_level;
+pub mod verdict;
 
 pub use api::cluster::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
 pub use api::error::{Applied, ErrorCode, ErrorScope, Problem};

@@ -2,6 +2,7 @@
 //! them, so they need neither root nor other programs. A test that takes more than 5 s belongs in
 //! `tests/it`. To run one topic: `cargo test --test api -- locks::`.
 
+mod changes;
 mod cluster;
 mod compatibility;
 mod configuration;

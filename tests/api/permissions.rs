@@ -65,6 +65,11 @@ RW GET /api/keys Accept:application/x-ndjson
 RW GET /api/events
 RW GET /api/events?prefix=a/&prefix=b/ Accept:text/event-stream
 rwRW GET /api/events?prefix=a/
+RW GET /api/history
+rwRW GET /api/history?prefix=a/
+rwlRW GET /api/history?prefix=a/&types=lock
+RW GET /api/keys?contains=a
+rwRW GET /api/keys?prefix=a/&contains=a
 rwlRW GET /api/events?prefix=a/&types=lock
 any GET /api/events?types=member,leader&heartbeat=1s
 rwRW POST /api/txn {"then":[{"op":"get","key":"a/1"}]}

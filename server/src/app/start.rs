@@ -150,6 +150,8 @@ pub(super) async fn start_node(
         Contact::default(),
     );
     node.attach_history(recorder.history.clone());
+    let summarised = multi.clone();
+    node.attach_multi_summary(move || summarised.summary());
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Before serving the other founders: Raft refuses the first membership once this node has voted.

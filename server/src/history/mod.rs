@@ -20,6 +20,7 @@ mod index;
 mod page;
 mod query;
 mod recovery;
+mod scan;
 mod segments;
 mod store;
 #[cfg(test)]
@@ -40,6 +41,7 @@ use crate::runtime;
 use crate::state::ChangeSet;
 
 pub use query::{HistoryError, Version, Versions};
+pub use scan::{ChangeCursor, ChangeQuery, ScanEnd};
 
 use index::guarded;
 use store::Store;

@@ -81,7 +81,7 @@ pub(crate) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> R
         edge.scheme(),
         members.iter().map(|member| member.http.as_str()),
     );
-    ready(EMBEDDED_FILES.answer(uri.path(), &headers, &members))
+    ready(EMBEDDED_FILES.answer(&uri, &headers, &members))
 }
 
 /// Returns CSP source expressions for the members, each preceded by a space.
@@ -114,17 +114,24 @@ fn is_source(address: &str) -> bool {
 impl Embedded {
     /// Serves a path below `/ui`. The router strips the body for HEAD. `members` are the other
     /// origins that the page may connect to.
-    fn answer(&self, path: &str, headers: &HeaderMap, members: &str) -> Response {
-        let mut response = if let Some(name) = path.strip_prefix(PREFIX) {
-            self.file_or_page(name, headers, members)
-        } else {
-            redirect()
+    fn answer(&self, uri: &Uri, headers: &HeaderMap, members: &str) -> Response {
+        let query = uri.query().map(|query| format!("?{query}"));
+        let query = query.unwrap_or_default();
+        let mut response = match uri.path().strip_prefix(PREFIX) {
+            Some(name) => self.file_or_page(name, &query, headers, members),
+            None => redirect(&format!("ui/{query}")),
         };
         self.guard(response.headers_mut(), members);
         response
     }
 
-    fn file_or_page(&self, name: &str, headers: &HeaderMap, members: &str) -> Response {
+    fn file_or_page(
+        &self,
+        name: &str,
+        query: &str,
+        headers: &HeaderMap,
+        members: &str,
+    ) -> Response {
         if let Some(file) = self.find(name) {
             return file.answer(headers, members);
         }
@@ -132,6 +139,11 @@ impl Embedded {
         if last.contains('.') {
             let detail = "the dashboard of this node has no such file";
             return Failure::new(ErrorCode::RouteNotFound, detail).into_response();
+        }
+        // The page loads its files by relative addresses, so it must be one segment below `ui/`.
+        if let Some((screen, rest)) = name.split_once('/') {
+            let up = "../".repeat(rest.split('/').count());
+            return redirect(&format!("{up}{screen}{query}"));
         }
         let Some(page) = self.find(PAGE) else {
             let detail = "this node was built without a dashboard";
@@ -285,7 +297,8 @@ fn is_hashed(name: &str) -> bool {
         .rsplit('-')
         .next()
         .unwrap_or_default();
-    digest.len() == 16 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
+    // Trunk leaves out leading zeros.
+    (14..=16).contains(&digest.len()) && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// Returns a file's media type. Browsers stream-compile Wasm only if it is `application/wasm`.
@@ -304,12 +317,13 @@ fn content_type(name: &str) -> &'static str {
     }
 }
 
-fn redirect() -> Response {
+/// `location` is relative, so that the path of a proxy is kept.
+fn redirect(location: &str) -> Response {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::PERMANENT_REDIRECT;
-    response
-        .headers_mut()
-        .insert(LOCATION, HeaderValue::from_static(PREFIX));
+    if let Ok(location) = HeaderValue::try_from(location) {
+        response.headers_mut().insert(LOCATION, location);
+    }
     response
 }
 
@@ -345,7 +359,7 @@ mod tests {
             .iter()
             .map(|(name, value)| (name.clone(), HeaderValue::from_static(value)))
             .collect();
-        embedded.answer(path, &headers, "")
+        embedded.answer(&path.parse().unwrap(), &headers, "")
     }
 
     fn header(response: &Response, name: HeaderName) -> &str {
@@ -408,7 +422,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_of_the_dashboard_is_its_index() {
-        for path in ["/ui/", "/ui/nodes", "/ui/keys/a"] {
+        for path in ["/ui/", "/ui/nodes"] {
             let page = get(&BUILT, path, &[]);
             assert_eq!(page.status(), StatusCode::OK, "{path}");
             assert_eq!(body(page).await, "page", "{path}");
@@ -439,7 +453,9 @@ mod tests {
     fn the_path_without_slash_moves_to_the_one_with() {
         let moved = get(&BUILT, "/ui", &[]);
         assert_eq!(moved.status(), StatusCode::PERMANENT_REDIRECT);
-        assert_eq!(header(&moved, LOCATION), "/ui/");
+        assert_eq!(header(&moved, LOCATION), "ui/");
+        let deep = get(&BUILT, "/ui/keys/a/?key=b", &[]);
+        assert_eq!(header(&deep, LOCATION), "../../keys?key=b");
     }
 
     #[test]
@@ -463,7 +479,7 @@ mod tests {
         let page = |members: &str, known: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(IF_NONE_MATCH, known.parse().unwrap());
-            BUILT.answer("/ui/nodes", &headers, members)
+            BUILT.answer(&Uri::from_static("/ui/nodes"), &headers, members)
         };
         let two = sources("http", ["n1:1", "n2.example:2"].into_iter());
         let first = page(&two, "\"none\"");
@@ -476,7 +492,7 @@ mod tests {
         assert!(header(&again, CONTENT_SECURITY_POLICY).contains(expected));
         let one = sources("http", ["n1:1"].into_iter());
         assert_eq!(page(&one, tag).status(), StatusCode::OK);
-        let file = BUILT.answer(WASM, &HeaderMap::new(), &two);
+        let file = BUILT.answer(&Uri::from_static(WASM), &HeaderMap::new(), &two);
         assert_eq!(header(&file, ETAG), "\"aa\"", "same tag for any members");
     }
 
@@ -523,7 +539,6 @@ mod tests {
     fn versions_and_digests_count_as_hashes() {
         assert!(is_hashed("tokens-302289a2e458dd3e.css"));
         assert!(is_hashed("conclave-ui-16947d4f75d30d25_bg.wasm"));
-        assert!(is_hashed("screens-7b5065ff46be778d.wasm"));
         assert!(is_hashed("fonts/red-hat-mono-v5.3.0.woff2"));
         assert!(!is_hashed("index.html"));
         assert!(!is_hashed("fonts/red-hat-mono-OFL.txt"));

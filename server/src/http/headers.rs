@@ -17,6 +17,7 @@ pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempote
 pub(crate) const CLIENT: HeaderName = HeaderName::from_static("conclave-client");
 pub(crate) const LOCK: HeaderName = HeaderName::from_static("conclave-lock");
 pub(crate) const TTL: HeaderName = HeaderName::from_static("ttl");
+pub(crate) const STORED_TYPE: HeaderName = HeaderName::from_static("conclave-content-type");
 pub(crate) const TTL_MS: HeaderName = HeaderName::from_static("conclave-ttl-ms");
 /// Identifies the values of a multi-master key that a client has seen.
 pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("conclave-context");

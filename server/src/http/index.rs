@@ -42,7 +42,7 @@ pub(crate) async fn index(headers: HeaderMap) -> Response {
         .iter()
         .filter_map(|accept| accept.to_str().ok());
     let mut response = if accepts.any(|accept| accept.contains("text/html")) {
-        let location = [(LOCATION, HeaderValue::from_static("/ui/"))];
+        let location = [(LOCATION, HeaderValue::from_static("ui/"))];
         (StatusCode::TEMPORARY_REDIRECT, location).into_response()
     } else {
         wire::text(StatusCode::OK, route_list())

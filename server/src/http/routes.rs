@@ -97,6 +97,11 @@ fn key_routes() -> Vec<RouteRow> {
             .takes(&[p::EVENTS, p::RESUME])
             .returns(200, Media::events::<events::EventData>())
             .errors(&[Read, Stream]),
+        get("/api/history", api::changes::changes)
+            .about(Events, Needs::Varying, "List earlier changes, newest first")
+            .takes(&[p::HISTORY, p::LIMIT])
+            .returns(200, json::<conclave_shared::api::history::ChangePage>())
+            .errors(&[Read]),
         get("/api/requests/{id}", api::requests::look_up)
             .about(Requests, Needs::Status, "Look up the outcome of a write")
             .returns(200, json::<requests::RequestOutcome>())

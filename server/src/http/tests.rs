@@ -376,7 +376,7 @@ async fn the_root_sends_browsers_to_the_dashboard() {
     let browser = ask("GET", "/", &[("accept", "text/html,*/*;q=0.8")], "").await;
     assert_eq!(
         (browser.status.as_u16(), &browser.headers["location"]),
-        (307, &"/ui/".parse().unwrap())
+        (307, &"ui/".parse().unwrap())
     );
     let curl = ask("GET", "/", &[("accept", "*/*")], "").await;
     assert_eq!(

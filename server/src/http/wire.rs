@@ -91,11 +91,14 @@ pub(crate) fn raw_value(record: &Record, meta: &AnswerMeta) -> Response {
 
 /// Responds with client-supplied content, which must never execute on the dashboard's origin.
 pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
-    let label = with_charset(stored_as, &value).unwrap_or_else(|| content_type(stored_as));
+    let (stored, completed) = (content_type(stored_as), with_charset(stored_as, &value));
     let mut response = Response::new(Body::from(value));
     let headers = response.headers_mut();
     headers.reserve(20);
-    headers.insert(CONTENT_TYPE, label);
+    if completed.is_some() {
+        headers.insert(headers::STORED_TYPE, stored.clone());
+    }
+    headers.insert(CONTENT_TYPE, completed.unwrap_or(stored));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     if !is_inert(stored_as) {
         headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));

@@ -345,6 +345,7 @@ mod tests {
             commit_stalled_ms: None,
             slow_sync_ms: None,
             memory: None,
+            multi: None,
             leader_contact_age_ms: None,
             followers: vec![FollowerProgress {
                 node: "node1".to_owned(),

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use conclave_shared::api::cluster::DiskState;
+use conclave_shared::api::multi::MultiSummary;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -291,6 +292,26 @@ impl Multi {
     #[must_use]
     pub fn sync_status(&self) -> SyncStatus {
         **self.0.sync_status.load()
+    }
+
+    /// Returns the figures that the node's status shows.
+    #[must_use]
+    pub fn summary(&self) -> MultiSummary {
+        let (found, sync_status) = (self.state_now(), self.sync_status());
+        let state = match &found {
+            Ok(_) => "open",
+            Err(Error::Starting) => "starting",
+            Err(_) => "closed",
+        };
+        let known = found.unwrap_or_default();
+        MultiSummary {
+            state: state.to_owned(),
+            keys: known.keys() as u64,
+            conflicts: known.conflicts(),
+            hash: format!("{:016x}", known.hash()),
+            missing: sync_status.missing,
+            unsent: sync_status.unsent,
+        }
     }
 
     /// Returns the last contact with each other member.

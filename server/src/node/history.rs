@@ -1,4 +1,4 @@
-//! History reads: a key's earlier versions, and its value at a revision or time.
+//! History reads: a key's earlier versions, its value at a revision or time, and all changes.
 //!
 //! History is local to each node (`history`). The read level decides how fresh a result is; the
 //! node's retention decides how far back it goes.
@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Answer, Node, ReadOptions, ServiceError};
-use crate::history::{History, HistoryError, Versions};
+use crate::history::{ChangeCursor, ChangeQuery, History, HistoryError, ScanEnd, Versions};
 use crate::runtime;
-use crate::state::{Key, Record, StateView};
+use crate::state::{Change, ChangeSet, Key, Record, StateView};
 
 /// Longest wait for the history to catch up with the applied state.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -81,11 +81,10 @@ impl Node {
     ) -> Result<Answer<Option<Versions>>, ServiceError> {
         let answer = self.view(options).await?;
         let exists = answer.value.state.get(key).is_some();
-        let asked = key.clone();
-        let look = move |history: &History, current: Option<&Arc<Record>>| {
-            history.versions(&asked, current.map(AsRef::as_ref), before, most)
-        };
-        let found = self.look_back(key, &answer.value, 0, look).await?;
+        let (asked, current) = (key.clone(), answer.value.state.get(key).cloned());
+        let look =
+            move |history: &History| history.versions(&asked, current.as_deref(), before, most);
+        let found = self.look_back(&answer.value, 0, look).await?;
         let is_known = exists || before.is_some() || !found.versions.is_empty();
         Ok(Answer {
             value: is_known.then_some(found),
@@ -115,28 +114,53 @@ impl Node {
             HistoryPoint::WallTime(_) => 0,
         };
         self.refuse_skipped(requested).await?;
-        let asked = key.clone();
-        let look = move |history: &History, current: Option<&Arc<Record>>| {
+        let (asked, current) = (key.clone(), answer.value.state.get(key).cloned());
+        let look = move |history: &History| {
             let revision = match point {
                 HistoryPoint::Revision(revision) => revision,
                 HistoryPoint::WallTime(wall_ms) => history.revision_at(wall_ms)?,
             };
-            history.value_at(&asked, current, revision)
+            history.value_at(&asked, current.as_ref(), revision)
         };
-        let value = self.look_back(key, &answer.value, requested, look).await?;
+        let value = self.look_back(&answer.value, requested, look).await?;
         Ok(Answer {
             value,
             meta: answer.meta,
         })
     }
 
-    /// Queries the history for a key, once the history has caught up with `view`.
+    /// Returns the changes that `query` selects up to the state's revision, newest first, each as
+    /// `show` converts it.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::versions`]. Cancel safe.
+    pub async fn changes<T: Send + 'static>(
+        &self,
+        options: &ReadOptions,
+        mut query: ChangeQuery,
+        show: fn(&ChangeSet, &Change) -> T,
+    ) -> Result<Answer<(Vec<T>, ScanEnd)>, ServiceError> {
+        let answer = self.view(options).await?;
+        let newest = ChangeCursor::before(answer.value.state.revision() + 1);
+        query.before = query.before.min(newest);
+        let look = move |history: &History| {
+            let mut shown = Vec::new();
+            let end = history.scan(&query, |set, change| shown.push(show(set, change)))?;
+            Ok((shown, end))
+        };
+        Ok(Answer {
+            value: self.look_back(&answer.value, 0, look).await?,
+            meta: answer.meta,
+        })
+    }
+
+    /// Queries the history, once the history has caught up with `view`.
     async fn look_back<T: Send + 'static>(
         &self,
-        key: &Key,
         view: &Arc<StateView>,
         requested: u64,
-        look: impl FnOnce(&History, Option<&Arc<Record>>) -> Result<T, HistoryError> + Send + 'static,
+        look: impl FnOnce(&History) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, ServiceError> {
         let events = self.0.consensus.published().events().clone();
         let current = view.state.revision();
@@ -157,12 +181,11 @@ impl Node {
                 applied: current,
             });
         }
-        let record = view.state.get(key).cloned();
         let permit = self.0.history.permit().await?;
         let looked = runtime::blocking(move || {
             // Hold the permit until the read ends, even if the request was cancelled.
             let _permit = permit;
-            look(&history, record.as_ref())
+            look(&history)
         })
         .await;
         match looked.map_err(|error| ServiceError::Internal(error.to_string()))? {

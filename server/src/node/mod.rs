@@ -168,6 +168,8 @@ struct NodeInner {
     /// This node's history; set once, before requests are served.
     #[cfg(not(feature = "simulation"))]
     history: history::HistoryAccess,
+    /// Reads the figures of the multi-master keys; set once, before requests are served.
+    multi_summary: std::sync::OnceLock<status::MultiSource>,
     /// Wakes streams when the leader changes or is lost.
     facts_changed: Notify,
 }
@@ -231,6 +233,7 @@ impl Node {
             backups: Arc::new(Semaphore::new(backup::AT_ONCE)),
             #[cfg(not(feature = "simulation"))]
             history: history::HistoryAccess::new(),
+            multi_summary: std::sync::OnceLock::new(),
             facts_changed: Notify::new(),
         }))
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
+use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
 
 use super::consensus::Facts;
@@ -42,7 +43,14 @@ impl StateStats {
     }
 }
 
+pub(super) type MultiSource = Box<dyn Fn() -> MultiSummary + Send + Sync>;
+
 impl Node {
+    /// Attaches the source of the status's multi-master figures. Later calls are ignored.
+    pub fn attach_multi_summary(&self, source: impl Fn() -> MultiSummary + Send + Sync + 'static) {
+        drop(self.0.multi_summary.set(Box::new(source)));
+    }
+
     /// Returns this node's status without contacting any peer.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
@@ -95,6 +103,7 @@ impl Node {
             round_trip_ms: clock::millis(inner.options.raft.round_trip),
             disk: inner.consensus.disk().status(),
             memory: Some(self.memory_status(&facts)),
+            multi: inner.multi_summary.get().map(|source| source()),
             slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
                 .filter(|ms| *ms > 0),
             security: Some(match inner.options.secret_id {

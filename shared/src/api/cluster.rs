@@ -196,6 +196,9 @@ pub struct NodeStatus {
     /// Null for older versions, which have no memory limit.
     #[serde(default)]
     pub memory: Option<MemoryStatus>,
+    /// The multi-master keys on this node. Null for older versions.
+    #[serde(default)]
+    pub multi: Option<super::multi::MultiSummary>,
     /// The longest recent or running sync of this node's log. Null unless one took at least 250 ms.
     #[serde(default)]
     pub slow_sync_ms: Option<u64>,

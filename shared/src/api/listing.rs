@@ -24,6 +24,12 @@ pub struct KeyPage<S = String> {
     pub count: Option<u64>,
     /// Cursor of the following page; null at the end.
     pub next: Option<String>,
+    /// With `contains=`: the number of names that this request compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scanned: Option<u64>,
+    /// With `contains=`: the `start` at which the search continues. Absent at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_start: Option<String>,
 }
 
 /// The keys that share a prefix up to the delimiter.

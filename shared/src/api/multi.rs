@@ -68,3 +68,20 @@ pub struct MultiPeer {
     pub node: String,
     pub last_contact_ms: Option<u64>,
 }
+
+/// The figures of `GET /api/multi` that a node's status repeats.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MultiSummary {
+    /// `open`, `starting` or `closed`.
+    pub state: String,
+    pub keys: u64,
+    /// Number of keys with more than one value.
+    pub conflicts: u64,
+    /// 16 hexadecimal digits. Nodes with the same values have the same hash.
+    pub hash: String,
+    /// Number of changes that other members have reported and this node has not received yet.
+    pub missing: u64,
+    /// Number of changes that only this node has.
+    pub unsent: u64,
+}

@@ -193,6 +193,7 @@ pub(crate) mod tests {
             commit_stalled_ms: None,
             slow_sync_ms: None,
             memory: None,
+            multi: None,
             leader_contact_age_ms: None,
             followers: if leads {
                 (1..voters).map(follower).collect()

@@ -19,7 +19,7 @@ use crate::http::waiting::WaitPolicy;
 use crate::http::wire::{ListDetail, envelope_ref};
 use crate::node::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
-use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockName};
+use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockName, Record};
 
 /// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;
@@ -75,7 +75,7 @@ fn watch_request(request: &Request) -> Result<(WatchRequest, NativeFormat), Fail
     Ok((request, NativeFormat { show }))
 }
 
-fn types(text: Option<&str>) -> Result<(Vec<ChangeKind>, bool), Failure> {
+pub(super) fn types(text: Option<&str>) -> Result<(Vec<ChangeKind>, bool), Failure> {
     let Some(text) = text else {
         return Ok((ChangeKind::ALL.to_vec(), true));
     };
@@ -114,7 +114,7 @@ fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
     }
 }
 
-fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
+pub(super) fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
     let prefixes = params.take_all("prefix")?;
     if prefixes.len() > PREFIXES {
         return Err(Failure::invalid(format!(
@@ -160,25 +160,10 @@ impl sse::EventFormat for NativeFormat {
             }
             Change::Lock(change) => return sse::event(out, name, id, &lock_event(change, set)),
             Change::Members { before, after } => {
-                let data = events::MemberChange {
-                    revision: set.revision,
-                    wall_time_ms: set.wall_time_ms,
-                    members: after.to_vec(),
-                    changes: member_changes(before, after),
-                };
-                return sse::event(out, name, id, &data);
+                return sse::event(out, name, id, &member_event(before, after, set));
             }
         };
-        let change = events::KeyChange::<&str> {
-            key,
-            revision: set.revision,
-            origin: &set.origin,
-            client: set.client.as_deref(),
-            wall_time_ms: set.wall_time_ms,
-            bytes: record.map(|record| record.value.len() as u64),
-            previous_bytes: previous.map(|record| record.value.len() as u64),
-            previous_revision: previous.map(|record| record.mod_revision),
-        };
+        let change = key_event::<&str>(key, record, previous, set);
         if self.show == ListDetail::KeysOnly {
             return sse::event(out, name, id, &change);
         }
@@ -259,7 +244,38 @@ fn write_state(out: &mut BytesMut, part: &StatePart, show: ListDetail) {
     }
 }
 
-fn lock_event(change: &ClaimChange, set: &ChangeSet) -> events::LockChange {
+pub(super) fn key_event<'a, S: From<&'a str>>(
+    key: &'a str,
+    record: Option<&Record>,
+    previous: Option<&Record>,
+    set: &'a ChangeSet,
+) -> events::KeyChange<S> {
+    events::KeyChange {
+        key: key.into(),
+        revision: set.revision,
+        origin: (&*set.origin).into(),
+        client: set.client.as_deref().map(Into::into),
+        wall_time_ms: set.wall_time_ms,
+        bytes: record.map(|record| record.value.len() as u64),
+        previous_bytes: previous.map(|record| record.value.len() as u64),
+        previous_revision: previous.map(|record| record.mod_revision),
+    }
+}
+
+pub(super) fn member_event(
+    before: &[MemberAddress],
+    after: &[MemberAddress],
+    set: &ChangeSet,
+) -> events::MemberChange {
+    events::MemberChange {
+        revision: set.revision,
+        wall_time_ms: set.wall_time_ms,
+        members: after.to_vec(),
+        changes: member_changes(before, after),
+    }
+}
+
+pub(super) fn lock_event(change: &ClaimChange, set: &ChangeSet) -> events::LockChange {
     let kind = match change.kind {
         LockChangeKind::Granted => "granted",
         LockChangeKind::Queued => "queued",

@@ -60,7 +60,7 @@ pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<HistoryPoint>, Fa
     match (revision, at) {
         (None, None) => Ok(None),
         (Some(revision), None) => Ok(Some(HistoryPoint::Revision(revision))),
-        (None, Some(text)) => wall_time(&text).map(|ms| Some(HistoryPoint::WallTime(ms))),
+        (None, Some(text)) => wall_time("at", &text).map(|ms| Some(HistoryPoint::WallTime(ms))),
         (Some(_), Some(_)) => Err(Failure::invalid(
             "`revision` and `at` contradict each other; give one",
         )),
@@ -69,7 +69,7 @@ pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<HistoryPoint>, Fa
 
 /// Parses an RFC 3339 time into Unix milliseconds. Accepts a space for the offset's `+`, because
 /// query decoding turns an unescaped `+` into a space.
-fn wall_time(text: &str) -> Result<u64, Failure> {
+pub(super) fn wall_time(name: &str, text: &str) -> Result<u64, Failure> {
     // Replace only the last space: `date --rfc-3339` also puts one between date and time.
     let parsed: Result<Timestamp, _> = text.parse().or_else(|_invalid| {
         let (time, offset) = text.rsplit_once(' ').unwrap_or_default();
@@ -78,7 +78,7 @@ fn wall_time(text: &str) -> Result<u64, Failure> {
     let ms = parsed.ok().map(|time| time.as_millisecond());
     ms.and_then(|ms| u64::try_from(ms).ok()).ok_or_else(|| {
         Failure::invalid(format!(
-            "`at` is `{text}`; expected a time such as 2026-01-31T12:00:00Z"
+            "`{name}` is `{text}`; expected a time such as 2026-01-31T12:00:00Z"
         ))
     })
 }

@@ -18,6 +18,7 @@ use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue, LINK};
 use http::{HeaderMap, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::search::NameSearch;
 use crate::clock;
 use crate::http::access::Need;
 use crate::http::edge::Edge;
@@ -58,6 +59,9 @@ pub(crate) async fn list(
     let answer = view(edge, &query, &options).await?;
     let shared = edge.clone();
     let render = move || {
+        if let Some(search) = query.search() {
+            return wire::json_with_meta(StatusCode::OK, &search.page(&answer.value), &answer.meta);
+        }
         let page = query.page(&answer.value);
         let body = page_body(&answer.value, &page, &query);
         page_response(&shared, &body, &query, (&answer, requested_at))
@@ -116,6 +120,7 @@ struct Query {
     cursor: Option<Cursor>,
     show: ListDetail,
     is_counted: bool,
+    contains: Option<String>,
 }
 
 impl Query {
@@ -128,6 +133,7 @@ impl Query {
             cursor: None,
             show: ListDetail::Values,
             is_counted: false,
+            contains: None,
         }
     }
 
@@ -162,10 +168,34 @@ impl Query {
         if let Some(start) = start {
             query.start = start;
         }
+        query.contains = bounded("contains", params.take("contains")?)?;
+        let is_listing = query.delimiter.is_some() || query.cursor.is_some() || query.is_counted;
+        if query.contains.is_some() && is_listing {
+            return Err(Failure::invalid(
+                "`contains` does not support `delimiter`, `cursor` or `count`; \
+                 continue a search with `start`",
+            ));
+        }
         Ok(query)
     }
 
+    fn search(&self) -> Option<NameSearch<'_>> {
+        Some(NameSearch {
+            prefix: &self.prefix,
+            start: &self.start,
+            text: self.contains.as_ref()?,
+            show: self.show,
+            limit: self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
+            bytes: self.most_bytes(),
+        })
+    }
+
     fn check_streamable(&self) -> Result<(), Failure> {
+        if self.contains.is_some() {
+            return Err(Failure::invalid(
+                "an NDJSON listing does not support `contains`; request JSON",
+            ));
+        }
         let is_paged = self.limit.is_some() || self.cursor.is_some() || self.is_counted;
         if is_paged || self.delimiter.is_some() {
             return Err(Failure::invalid(
@@ -176,12 +206,16 @@ impl Query {
         Ok(())
     }
 
-    fn page(&self, view: &StateView) -> Page {
-        let bytes = match self.show {
+    const fn most_bytes(&self) -> usize {
+        match self.show {
             ListDetail::Values => PAGE_BYTES,
             // Without values, the entry limit already keeps a page small.
             ListDetail::KeysOnly => usize::MAX / 2,
-        };
+        }
+    }
+
+    fn page(&self, view: &StateView) -> Page {
+        let bytes = self.most_bytes();
         let limit = self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
         let (prefix, start) = (&*self.prefix, &*self.start);
         let delimiter = self.delimiter.as_deref();
@@ -298,11 +332,11 @@ fn page_body<'a>(view: &StateView, page: &'a Page, query: &Query) -> KeyPage<&'a
         .then(|| listing::count(&view.state, &query.prefix));
     KeyPage {
         revision,
-        record: None,
         keys,
         folders,
         count,
         next,
+        ..KeyPage::default()
     }
 }
 

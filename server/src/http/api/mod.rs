@@ -1,6 +1,7 @@
 //! Conclave's own API below `/api`, one file per resource.
 
 pub(super) mod backup;
+pub(super) mod changes;
 pub(super) mod cluster;
 pub(super) mod events;
 mod history;
@@ -9,6 +10,7 @@ mod list;
 pub(super) mod locks;
 pub(super) mod multi;
 pub(super) mod requests;
+mod search;
 pub(super) mod series;
 pub(super) mod txn;
 pub(super) mod write;

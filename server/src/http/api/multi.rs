@@ -22,7 +22,7 @@ use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form};
 use crate::http::{multi, wire};
-use crate::multi::{Content, Error, PeerContact, Sibling, context, distinct};
+use crate::multi::{Content, PeerContact, Sibling, context, distinct};
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/api/multi/keys/";
@@ -210,26 +210,20 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> 
 pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     multi::finish(Params::parse(uri.query())?)?;
     let multi = edge.multi(Need::Status).await?;
-    let (found, sync_status) = (multi.state_now(), multi.sync_status());
-    let (state, reason) = match &found {
-        Ok(_) => ("open", None),
-        Err(error @ Error::Starting) => ("starting", Some(error.to_string())),
-        Err(error) => ("closed", Some(error.to_string())),
-    };
-    let known = found.unwrap_or_default();
+    let (found, summary) = (multi.state_now(), multi.summary());
     let member = |contact: PeerContact| MultiPeer {
         node: contact.node,
         last_contact_ms: contact.age.map(clock::millis),
     };
     let status = MultiStatus {
-        state: state.to_owned(),
-        reason,
-        keys: known.keys() as u64,
-        bytes: known.bytes(),
-        conflicts: known.conflicts(),
-        hash: format!("{:016x}", known.hash()),
-        missing: sync_status.missing,
-        unsent: sync_status.unsent,
+        state: summary.state,
+        reason: found.as_ref().err().map(ToString::to_string),
+        keys: summary.keys,
+        bytes: found.map_or(0, |state| state.bytes()),
+        conflicts: summary.conflicts,
+        hash: summary.hash,
+        missing: summary.missing,
+        unsent: summary.unsent,
         members: multi.contacts().into_iter().map(member).collect(),
     };
     wire::json(StatusCode::OK, &status)

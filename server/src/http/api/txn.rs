@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     fn parse(json: &str) -> Result<TxnCommand, Failure> {
-        transaction(&crate::http::request::json::parse_object(json.as_bytes())?)
+        transaction(&json::parse_object(json.as_bytes())?)
     }
 
     #[test]

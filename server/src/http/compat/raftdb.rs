@@ -192,10 +192,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<Put>, Failure> {
-        puts(
-            crate::http::request::json::parse_object(text.as_bytes())?,
-            None,
-        )
+        puts(json::parse_object(text.as_bytes())?, None)
     }
 
     #[test]

@@ -2,18 +2,17 @@
 //! Consul's parameters.
 
 use bytes::Bytes;
+use conclave_shared::etag::revision;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName};
 
-use super::params::{Params, number};
+use super::params::Params;
 use crate::http::error::Failure;
 use crate::node::RevisionList;
 use crate::state::KeyCondition;
 
 /// Maximum number of entity tags in one header of a write.
 const TAGS: usize = 64;
-/// What Apache and Caddy append to an entity tag when they compress the response.
-const SUFFIXES: [&str; 4] = ["-gzip", "-br", "-deflate", "-zstd"];
 
 /// Takes the condition of a write from its headers (RFC 9110 §13.1) and parameters.
 ///
@@ -161,22 +160,6 @@ fn tags<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &
         .into_iter()
         .filter_map(|line| line.to_str().ok());
     lines.flat_map(|line| line.split(',')).map(str::trim)
-}
-
-/// Returns the revision in an entity tag. A weak tag counts too: nginx weakens the tags of
-/// compressed responses.
-fn revision(tag: &str) -> Option<u64> {
-    fn without_suffix(tag: &str) -> &str {
-        SUFFIXES
-            .iter()
-            .find_map(|suffix| tag.strip_suffix(suffix))
-            .unwrap_or(tag)
-    }
-    let tag = without_suffix(tag.strip_prefix("W/").unwrap_or(tag));
-    let unquoted = tag
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'));
-    number("revision", without_suffix(unquoted.unwrap_or(tag))).ok()
 }
 
 #[cfg(test)]

@@ -207,6 +207,49 @@ pub(crate) const KEY_LIST: &[Parameter] = &[
     query("cursor", Text, "The `next` of the previous page."),
     query("keys", Switch, "Leave the values out."),
     query("count", Switch, "Count all keys of the prefix."),
+    query(
+        "contains",
+        Text,
+        "Only keys whose name contains this text, in any case.",
+    ),
+];
+
+pub(crate) const HISTORY: &[Parameter] = &[
+    query(
+        "before",
+        Text,
+        "A revision, or the `next` of the previous page.",
+    ),
+    query(
+        "from",
+        Text,
+        "Only changes at or after this time (RFC 3339).",
+    ),
+    query(
+        "to",
+        Text,
+        "Only changes at or before this time (RFC 3339).",
+    ),
+    query(
+        "prefix",
+        Texts,
+        "Only keys and locks that start with one of these texts, at most 32.",
+    ),
+    query(
+        "types",
+        Text,
+        "Comma-separated event types: put, delete, expire, lock, member.",
+    ),
+    query(
+        "client",
+        Text,
+        "Only changes whose client label or lock owner contains this text.",
+    ),
+    query(
+        "min_revision",
+        Number,
+        "Wait until the node has applied this revision.",
+    ),
 ];
 
 pub(crate) const RESUME: &[Parameter] = &[

@@ -1,0 +1,194 @@
+//! A backward scan over the changes of all keys, locks and members.
+
+use std::io;
+use std::ops::{ControlFlow, RangeInclusive};
+
+use super::page;
+use super::store::Store;
+use super::{History, HistoryError};
+use crate::events::Filter;
+use crate::state::{Change, ChangeSet};
+
+/// Maximum number of changes that one scan compares.
+const SCANNED_CHANGES: usize = 50_000;
+/// Size of the pages after which a scan ends, in bytes.
+const SCANNED_BYTES: u64 = 32 << 20;
+
+/// A position between two changes. The changes before it are those of earlier revisions, and the
+/// first `changes` changes of `revision`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ChangeCursor {
+    pub revision: u64,
+    pub changes: usize,
+}
+
+impl ChangeCursor {
+    /// The position before all changes of a revision.
+    #[must_use]
+    pub const fn before(revision: u64) -> Self {
+        let changes = 0;
+        Self { revision, changes }
+    }
+}
+
+/// The changes that a scan selects.
+#[derive(Debug, Clone)]
+pub struct ChangeQuery {
+    pub before: ChangeCursor,
+    /// Wall clock times, in milliseconds since 1970.
+    pub times: RangeInclusive<u64>,
+    pub filter: Filter,
+    /// Text that the client's label, or the lock's owner, must contain.
+    pub client: Option<String>,
+    /// Maximum number of changes.
+    pub limit: usize,
+}
+
+/// Where a scan ended, and how far back the history goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScanEnd {
+    /// Where the next scan continues; `None` if no older change can match.
+    pub next: Option<ChangeCursor>,
+    /// First revision that is kept.
+    pub oldest: u64,
+    pub oldest_wall_ms: Option<u64>,
+}
+
+impl History {
+    /// Passes the selected changes to `found`, newest first. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// `TooFar`, or `Failed`.
+    pub fn scan(
+        &self,
+        query: &ChangeQuery,
+        found: impl FnMut(&ChangeSet, &Change),
+    ) -> Result<ScanEnd, HistoryError> {
+        let mut position = query.before;
+        if *query.times.end() < u64::MAX {
+            let newest = match self.revision_at(*query.times.end()) {
+                Err(HistoryError::Gone { .. }) => 0,
+                revision => revision?,
+            };
+            position = position.min(ChangeCursor::before(newest + 1));
+        }
+        let floor = self.0.floor();
+        // Read the open page first, so that a page stored concurrently cannot be missed.
+        let open = self.0.open.read().clone();
+        let mut scan = ChangeScan {
+            query,
+            floor,
+            position,
+            found,
+            room: query.limit,
+            budget: SCANNED_CHANGES,
+        };
+        Ok(self.0.using(|store| {
+            let mut newest = open.iter().rev();
+            let is_cut = newest.try_for_each(|it| scan.set(it.set())).is_break()
+                || scan.pages(store)?.is_break();
+            let first_open = open.first().map(|entry| entry.set().wall_time_ms);
+            Ok(ScanEnd {
+                next: is_cut.then_some(scan.position),
+                oldest: floor + 1,
+                oldest_wall_ms: oldest_time(store, floor)?.or(first_open),
+            })
+        })?)
+    }
+}
+
+/// Returns the time of the first stored change after revision `floor`.
+fn oldest_time(store: &Store, floor: u64) -> io::Result<Option<u64>> {
+    let stored = match page::at_or_below(&store.index, floor)? {
+        Some(stored) if stored.header.last > floor => Some(stored),
+        _ => page::next(&store.index, floor)?,
+    };
+    let Some(page) = stored.map_or(Ok(None), |stored| stored.read(store))? else {
+        return Ok(None);
+    };
+    let mut kept = page.sets.iter();
+    let first = kept.find(|set| set.revision > floor && set.wall_time_ms > 0);
+    Ok(first.map(|set| set.wall_time_ms))
+}
+
+/// A scan in progress. Its steps break when a limit is reached.
+struct ChangeScan<'a, F> {
+    query: &'a ChangeQuery,
+    floor: u64,
+    position: ChangeCursor,
+    found: F,
+    /// Numbers of the changes that may still be selected, and compared.
+    room: usize,
+    budget: usize,
+}
+
+impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
+    fn pages(&mut self, store: &Store) -> io::Result<ControlFlow<()>> {
+        let ChangeCursor { revision, changes } = self.position;
+        let mut newest = revision.saturating_sub(u64::from(changes == 0));
+        let mut bytes = 0;
+        while let Some(stored) = page::at_or_below(&store.index, newest)? {
+            let header = stored.header;
+            if header.last <= self.floor || header.wall_ms < *self.query.times.start() {
+                break;
+            }
+            if bytes >= SCANNED_BYTES {
+                return Ok(ControlFlow::Break(()));
+            }
+            bytes += u64::from(header.body);
+            let Some(page) = stored.read(store)? else {
+                break;
+            };
+            let mut sets = page.sets.iter().rev();
+            if sets.try_for_each(|set| self.set(set)).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+            match stored.first.checked_sub(1) {
+                Some(older) => newest = older,
+                None => break,
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn set(&mut self, set: &ChangeSet) -> ControlFlow<()> {
+        let revision = set.revision;
+        if revision > self.position.revision || revision <= self.floor {
+            return ControlFlow::Continue(());
+        }
+        let count = match revision == self.position.revision {
+            true => self.position.changes,
+            false => usize::MAX,
+        };
+        for (index, change) in set.changes.iter().enumerate().take(count).rev() {
+            let is_selected = self.selects(set, change);
+            if self.budget == 0 || (is_selected && self.room == 0) {
+                return ControlFlow::Break(());
+            }
+            self.budget -= 1;
+            if is_selected {
+                self.room -= 1;
+                (self.found)(set, change);
+            }
+            self.position = ChangeCursor {
+                revision,
+                changes: index,
+            };
+        }
+        self.position = ChangeCursor::before(revision);
+        ControlFlow::Continue(())
+    }
+
+    fn selects(&self, set: &ChangeSet, change: &Change) -> bool {
+        let query = self.query;
+        let client = match change {
+            Change::Lock(change) => Some(&*change.owner),
+            _ => set.client.as_deref(),
+        };
+        let is_by = |text: &str| client.is_some_and(|label| label.contains(text));
+        query.filter.matches(change)
+            && query.times.contains(&set.wall_time_ms)
+            && query.client.as_deref().is_none_or(is_by)
+    }
+}

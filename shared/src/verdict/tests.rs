@@ -1,0 +1,165 @@
+//! Tests of the verdict's cases.
+
+use serde_json::json;
+
+use super::*;
+use crate::api::cluster::{DiskStatus, MemoryStatus};
+
+/// The status of node `at` in a healthy cluster that `node0` leads.
+fn status(at: u64, voters: u64) -> NodeStatus {
+    let member =
+        |n| json!({"node": format!("node{n}"), "id": n, "http": "", "raft": "", "voter": true});
+    let status = json!({
+        "node": format!("node{at}"), "id": at, "cluster_id": "", "env": "", "term": 2,
+        "role": if at == 0 { "leader" } else { "follower" }, "leader": "node0",
+        "last_log_index": 0, "commit_index": 0, "applied_index": 0, "snapshot_index": 0,
+        "purged_index": 0, "revision": 0, "state_hash": {"revision": 0, "hash": ""},
+        "quorum_ack_age_ms": 10, "leader_contact_age_ms": 10, "followers": [],
+        "members": (0..voters).map(member).collect::<Vec<_>>(), "watchers": 0, "locks": 0,
+        "keys": 0, "bytes": 0, "uptime_ms": 0, "version": "", "ui_build": "", "now_ms": 0,
+    });
+    serde_json::from_value(status).unwrap()
+}
+
+/// The verdict of the first of `reached`, which reaches only the others in that list.
+fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> Verdict {
+    let member = |address: &crate::MemberAddress| {
+        let status = reached.iter().find(|it| it.node == address.node);
+        let mut member = json!(address);
+        member["reachable"] = json!(status.is_some());
+        member["state"] = json!("ok");
+        member["status"] = json!(status);
+        member
+    };
+    let cluster = json!({
+        "term": 2, "quorum": {"voters": 0, "healthy": 0, "can_lose": 0},
+        "members": reached[0].members.iter().rev().map(member).collect::<Vec<_>>(),
+    });
+    Verdict::of(
+        &reached[0],
+        &serde_json::from_value(cluster).unwrap(),
+        direct,
+    )
+}
+
+fn first(count: u64, voters: u64) -> Vec<NodeStatus> {
+    (0..count).map(|at| status(at, voters)).collect()
+}
+
+fn leaderless(mut status: NodeStatus) -> NodeStatus {
+    (status.role, status.leader) = (Role::Candidate, None);
+    status
+}
+
+#[test]
+fn a_working_cluster_names_its_failure_tolerance() {
+    for (up, voters, headline, advice) in [
+        (1, 1, "Single node: no replicas yet.", ""),
+        (2, 2, "2 of 2 voters up. One failure stops all writes.", ""),
+        (3, 3, "Healthy: 3 of 3 voters up, 1 may fail.", ""),
+        (
+            2,
+            3,
+            "node2 is down. One more failure stops all writes.",
+            "Start node2.",
+        ),
+        (
+            4,
+            5,
+            "node4 is down. 4 of 5 voters up, 1 more may fail.",
+            "Start node4.",
+        ),
+        (
+            3,
+            5,
+            "node3 and node4 are down. One more failure stops all writes.",
+            "Start node3 and node4.",
+        ),
+    ] {
+        let found = verdict(&first(up, voters), &[]);
+        assert_eq!((&*found.headline, &*found.advice), (headline, advice));
+    }
+}
+
+#[test]
+fn a_lost_majority_names_the_nodes_to_start_and_the_other_explanation() {
+    let found = verdict(&[leaderless(status(0, 3))], &[]);
+    assert_eq!((found.kind, found.tone), ("no-quorum", Tone::Danger));
+    assert!(
+        found
+            .advice
+            .starts_with("Start node1 or node2. One is enough. If the other")
+    );
+    let found = verdict(&[leaderless(status(0, 5))], &[]);
+    assert!(
+        found
+            .advice
+            .starts_with("Start 2 of node1, node2, node3 and node4.")
+    );
+    let found = verdict(&[leaderless(status(0, 3))], &[&leaderless(status(1, 3))]);
+    assert!(
+        found
+            .advice
+            .starts_with("node0 cannot reach node1, although it is running.")
+    );
+}
+
+#[test]
+fn a_cut_off_leader_is_not_the_leader() {
+    let (mut old, mut new) = (status(0, 3), status(1, 3));
+    old.quorum_ack_age_ms = Some(5_000);
+    new.role = Role::Leader;
+    let found = verdict(&[old], &[&new]);
+    assert_eq!(
+        found.headline,
+        "node0 is cut off. node1 is the leader, the cluster works."
+    );
+    assert_eq!(
+        verdict(&[leaderless(status(1, 3)), status(2, 3)], &[]).kind,
+        "electing"
+    );
+}
+
+#[test]
+fn disks_memory_and_stalled_commits_are_seen_from_a_follower() {
+    let with = |at: usize, change: &dyn Fn(&mut NodeStatus)| {
+        let mut all = first(3, 3);
+        change(&mut all[at]);
+        all.reverse();
+        verdict(&all, &[])
+    };
+    let low = |status: &mut NodeStatus| {
+        status.disk = Some(DiskStatus {
+            state: DiskState::Low,
+            free_bytes: 1,
+            reserve_bytes: 2,
+        });
+    };
+    assert_eq!(
+        with(0, &low).headline,
+        "Writes are refused: no disk space on node0."
+    );
+    assert_eq!(with(1, &low).advice, "Free disk space on node1.");
+    assert_eq!(with(1, &low).tone, Tone::Warn);
+    assert_eq!(
+        with(0, &|it| it.commit_stalled_ms = Some(4_000)).kind,
+        "stalled"
+    );
+    let memory = |used_bytes: u64| {
+        with(0, &|status| {
+            status.memory = Some(MemoryStatus {
+                limit_bytes: None,
+                used_bytes,
+                capacity_bytes: Some(100),
+                limited_by: Some("node1".to_owned()),
+                full: used_bytes >= 100,
+            });
+        })
+    };
+    assert_eq!(memory(89).tone, Tone::Calm);
+    assert_eq!(memory(90).label, "Low memory");
+    assert_eq!(
+        memory(100).advice,
+        "Delete keys, or raise -memory-limit on node1."
+    );
+}
