@@ -32,7 +32,7 @@ impl Tone {
 
 /// The state of a cluster in words.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Verdict {
+pub struct HealthVerdict {
     /// A stable name of the case, such as `healthy` or `no-quorum`.
     pub kind: &'static str,
     pub tone: Tone,
@@ -46,7 +46,7 @@ pub struct Verdict {
     pub advice: String,
 }
 
-impl Verdict {
+impl HealthVerdict {
     /// Creates a verdict without advice.
     #[must_use]
     pub fn new(kind: &'static str, tone: Tone, label: &str, headline: String) -> Self {
@@ -174,21 +174,21 @@ impl<'a> MemberViews<'a> {
             || followers.any(|it| it.node == *name && it.last_ack_ms.is_some_and(is_recent))
     }
 
-    fn without_majority(self, direct: &[&NodeStatus]) -> Verdict {
+    fn without_majority(self, direct: &[&NodeStatus]) -> HealthVerdict {
         let (node, all, up) = (&self.status.node, self.voters(), self.voters_up());
         let works = format!("On {node}, only stale reads and multi-master keys work.");
         if let Some(leader) = direct.iter().find(|other| is_confirmed_leader(other)) {
             let leader = &leader.node;
             let headline = format!("{node} is cut off. {leader} is the leader, the cluster works.");
             let advice = format!("Use another node, and check the network of {node}.");
-            return Verdict::new("cut-off", Tone::Warn, "Cut off", headline)
+            return HealthVerdict::new("cut-off", Tone::Warn, "Cut off", headline)
                 .advising(&works, &advice);
         }
         if up >= self.majority() {
             let headline =
                 format!("No leader: {up} of {all} voters are electing one. Writes wait.");
             let advice = "An election takes about a second. If it lasts, run conclave doctor.";
-            return Verdict::new("electing", Tone::Warn, "No leader", headline)
+            return HealthVerdict::new("electing", Tone::Warn, "No leader", headline)
                 .advising(&works, advice);
         }
         let runs = |name: &&str| direct.iter().any(|other| other.node == *name);
@@ -211,7 +211,8 @@ impl<'a> MemberViews<'a> {
         };
         let headline =
             format!("No majority: {node} reaches {up} of {all} voters. Writes are refused.");
-        Verdict::new("no-quorum", Tone::Danger, "No majority", headline).advising(&works, &advice)
+        HealthVerdict::new("no-quorum", Tone::Danger, "No majority", headline)
+            .advising(&works, &advice)
     }
 
     /// The names of the voters whose disk is in one of these states.
@@ -222,7 +223,7 @@ impl<'a> MemberViews<'a> {
     }
 
     /// The verdict on a cluster that has a majority and still takes no writes.
-    fn refusal(self) -> Option<Verdict> {
+    fn refusal(self) -> Option<HealthVerdict> {
         let low = self.disks(&[DiskState::Low, DiskState::Full]);
         let leads = |name: &&str| self.status.leader.as_deref() == Some(name);
         let spare = self.voters() - self.majority();
@@ -230,7 +231,7 @@ impl<'a> MemberViews<'a> {
             let names = listed(&low, "and");
             let headline = format!("Writes are refused: no disk space on {names}.");
             let advice = format!("Free disk space on {names}, or enlarge the volume.");
-            let verdict = Verdict::new("disk-full", Tone::Danger, "Disk full", headline);
+            let verdict = HealthVerdict::new("disk-full", Tone::Danger, "Disk full", headline);
             return Some(verdict.advising("Reads work.", &advice));
         }
         let leader = self.leader().unwrap_or(self.status);
@@ -239,7 +240,7 @@ impl<'a> MemberViews<'a> {
                 "No write has committed for {} s, although a majority responds.",
                 ms / 1_000
             );
-            let verdict = Verdict::new("stalled", Tone::Danger, "Writes stalled", headline);
+            let verdict = HealthVerdict::new("stalled", Tone::Danger, "Writes stalled", headline);
             return Some(verdict.advising(
                 "Stale reads and multi-master keys work.",
                 "Run conclave doctor. A disk may hang, or the network may drop large packets.",
@@ -250,12 +251,12 @@ impl<'a> MemberViews<'a> {
         let headline =
             format!("Writes that add data are refused: the memory limit of {name} is reached.");
         let advice = format!("Delete keys, or raise -memory-limit on {name}.");
-        let verdict = Verdict::new("memory-full", Tone::Danger, "Memory full", headline);
+        let verdict = HealthVerdict::new("memory-full", Tone::Danger, "Memory full", headline);
         Some(verdict.advising("Reads, deletes and lock renewals work.", &advice))
     }
 
     /// The verdict on a cluster that takes writes.
-    fn working(self) -> Verdict {
+    fn working(self) -> HealthVerdict {
         let mut verdict = self.failure_tolerance();
         let learners = listed(&self.down(false), "and");
         if !learners.is_empty() {
@@ -287,11 +288,11 @@ impl<'a> MemberViews<'a> {
         verdict
     }
 
-    fn failure_tolerance(self) -> Verdict {
+    fn failure_tolerance(self) -> HealthVerdict {
         let (all, down) = (self.voters(), self.down(true));
         let spare = self.voters_up() - self.majority();
         let up = format!("{} of {all} voters up", self.voters_up());
-        let healthy = |tone, label, headline| Verdict::new("healthy", tone, label, headline);
+        let healthy = |tone, label, headline| HealthVerdict::new("healthy", tone, label, headline);
         if down.is_empty() {
             return match (self.cluster.members.len(), all, spare) {
                 (1, ..) => healthy(

@@ -118,8 +118,7 @@ pub(super) async fn start_node(
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
     let local = local(config, &identity, multi);
-    let addresses = Addresses::default();
-    let events = Events::default();
+    let (addresses, events) = (Addresses::default(), Events::default());
     let disk = disk::of(config)?;
     let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
@@ -150,8 +149,7 @@ pub(super) async fn start_node(
         Contact::default(),
     );
     node.attach_history(recorder.history.clone());
-    let summarised = multi.clone();
-    node.attach_multi_summary(move || summarised.summary());
+    node.attach_multi_summary(multi.summariser());
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Before serving the other founders: Raft refuses the first membership once this node has voted.

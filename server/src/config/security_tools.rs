@@ -126,7 +126,7 @@ pub struct CredentialFlags {
     /// Log in with the token in this file instead of the secret.
     #[arg(long, value_name = "FILE", requires = "cacert", group = "login")]
     pub token: Option<PathBuf>,
-    /// Certificates to trust; needed with -token. The output of conclave secret certificate, or the
+    /// Certificates to trust, which -token needs. The output of conclave secret certificate, or the
     /// authority of a proxy's certificate.
     #[arg(long, value_name = "FILE", requires = "login")]
     pub cacert: Option<PathBuf>,

@@ -314,6 +314,12 @@ impl Multi {
         }
     }
 
+    /// Returns a function that reads the [summary](Self::summary).
+    pub fn summariser(&self) -> impl Fn() -> MultiSummary + Send + Sync + use<> {
+        let multi = self.clone();
+        move || multi.summary()
+    }
+
     /// Returns the last contact with each other member.
     #[must_use]
     pub fn contacts(&self) -> Vec<PeerContact> {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Answer, Node, ReadOptions, ServiceError};
-use crate::history::{ChangeCursor, ChangeQuery, History, HistoryError, ScanEnd, Versions};
+pub use crate::history::{ChangeCursor, ChangeQuery};
+use crate::history::{History, HistoryError, ScanEnd, Versions};
 use crate::runtime;
 use crate::state::{Change, ChangeSet, Key, Record, StateView};
 

@@ -22,7 +22,7 @@ fn status(at: u64, voters: u64) -> NodeStatus {
 }
 
 /// The verdict of the first of `reached`, which reaches only the others in that list.
-fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> Verdict {
+fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> HealthVerdict {
     let member = |address: &crate::MemberAddress| {
         let status = reached.iter().find(|it| it.node == address.node);
         let mut member = json!(address);
@@ -35,7 +35,7 @@ fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> Verdict {
         "term": 2, "quorum": {"voters": 0, "healthy": 0, "can_lose": 0},
         "members": reached[0].members.iter().rev().map(member).collect::<Vec<_>>(),
     });
-    Verdict::of(
+    HealthVerdict::of(
         &reached[0],
         &serde_json::from_value(cluster).unwrap(),
         direct,

@@ -9,7 +9,6 @@ use http::{StatusCode, Uri};
 use super::events::{key_event, lock_event, member_event, prefixes, types};
 use super::history::wall_time;
 use crate::events::Filter;
-use crate::history::{ChangeCursor, ChangeQuery};
 use crate::http::access::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
@@ -17,6 +16,7 @@ use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
 use crate::http::wire;
 use crate::node::ReadOptions;
+use crate::node::history::{ChangeCursor, ChangeQuery};
 use crate::state::{Change, ChangeSet};
 
 /// `GET /api/history?before=&from=&to=&prefix=&types=&client=&limit=&min_revision=`.
