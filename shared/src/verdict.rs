@@ -327,7 +327,8 @@ impl<'a> MemberViews<'a> {
             _ => format!("{names} {verb} down. {up}, {spare} more may fail."),
         };
         let mut verdict = healthy(Tone::Warn, "", String::new());
-        verdict.warn(&label, &problem, &format!("Start {names}."));
+        let advice = format!("Start {names}, or check the network.");
+        verdict.warn(&label, &problem, &advice);
         verdict
     }
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
 import { serveFrom } from './dist.mjs';
@@ -37,7 +38,7 @@ export const FAULTS = [
  * `dist.mjs`), except of a `plain` one, in which nothing stands between the browser and the node.
  */
 export async function launch(flags = []) {
-  const executablePath = process.env.CONCLAVE_CHROMIUM ?? '/usr/bin/chromium';
+  const executablePath = process.env.CONCLAVE_CHROMIUM ?? '/usr/bin/chromium-headless-shell';
   const args = [...FLAGS, ...flags, `--host-resolver-rules=MAP ${ELSEWHERE} 127.0.0.1`];
   const browser = await chromium.launch({ executablePath, headless: true, args });
   const folder = process.env.CONCLAVE_UI_DIST;
@@ -150,6 +151,15 @@ export async function noSidewaysScroll(page) {
     return [innerWidth, document.documentElement.scrollWidth, names];
   });
   assert.ok(content <= width, `${content} px of content in ${width} px; too wide:\n${wide.join('\n')}`);
+}
+
+/** Takes pictures of both themes at 360 and 1,440 px, and checks fit and accessibility once in each. */
+export async function inspect(page, name) {
+  await eachLook(page, [[360, 740], [1440, 900]], async (look) => {
+    await noSidewaysScroll(page);
+    if (['light-360', 'dark-1440'].includes(look)) assert.deepEqual(await axe(page), [], look);
+    await page.screenshot({ path: join(artefacts, `${name}-${look}.png`), animations: 'disabled' });
+  });
 }
 
 /**

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { FAULTS, artefacts, axe, eachLook, launch, live, noSidewaysScroll, open, readBar } from './browser.mjs';
+import { ELSEWHERE, FAULTS, artefacts, axe, eachLook, launch, live, noSidewaysScroll, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 
@@ -15,7 +15,7 @@ let cluster;
 let browser;
 
 before(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ flags: ['-hosts', ELSEWHERE] });
   browser = await launch();
 });
 
@@ -74,8 +74,8 @@ test('F-1 a node that is cut off says so, how old its copy is, and where to look
   try {
     await bar(page, 'cut-off');
     const said = await barText(page);
-    assert.match(said, new RegExp(`^${follower} is cut off from the quorum\\. The data shown is .+ \\(index [\\d,]+\\)\\. `));
-    assert.match(said, /Writing is disabled\.$/);
+    assert.match(said, new RegExp(`^${follower} is cut off\\. ${leader} is the leader, the cluster works\\. The data shown is .+ old\\.$`));
+    assert.equal(await page.getByTestId('go-on').getAttribute('href'), `${cluster.node(leader).url}/ui/events?prefix=a%2F`);
     const old = (text) => Number(/([\d.]+) s old/.exec(text)?.[1]);
     await eventually('the age ticks', async () => old(await barText(page)) > old(said) + 1);
     await eventually('the status line says how old it is', async () =>
@@ -100,7 +100,8 @@ test('F-2 without a majority anywhere the page says that no node can commit, and
   for (const id of cluster.ids) cluster.cut(id);
   try {
     await bar(page, 'no-quorum');
-    assert.match(await barText(page), /^No majority: your browser reaches 3 of 3 voters, but none can commit\./);
+    await page.getByTestId('bar-advice').getByText('although they are running. Check the network').waitFor();
+    assert.match(await barText(page), new RegExp(`^No majority: ${follower} reaches 1 of 3 voters\\. Writes are refused\\.`));
     assert.equal(await page.locator('[data-testid="bar-node"][data-reachable="true"]').count(), 2);
     assert.equal(await page.locator('main h1').textContent(), 'Nodes');
   } finally {
@@ -159,16 +160,16 @@ test('F-4 another leader is shown at once and announced once; the page stays as 
   assert.deepEqual(complaints, []);
 });
 
-test('F-5 a leader that is cut off is shown as unconfirmed, and since when', async () => {
+test('F-5 a leader without a majority is shown as unconfirmed, and since when', async () => {
   const { leader } = await aFollower();
   const { page, complaints } = await openAt(leader);
-  cluster.cut(leader);
+  for (const id of cluster.ids) cluster.cut(id);
   try {
-    await eventually('it is unconfirmed', async () =>
-      /^unconfirmed [2-9]/.test(await page.getByTestId('unconfirmed').textContent()));
+    await page.getByTestId('unconfirmed').getByText('unconfirmed').waitFor();
+    await page.getByTestId('connection').getByText(/^Stale [2-9]/).waitFor();
     const mark = page.locator('.fact.led .mark');
     assert.equal(await mark.getAttribute('data-role'), 'unconfirmed');
-    await bar(page, 'cut-off');
+    await bar(page, 'no-quorum');
   } finally {
     cluster.heal();
   }
@@ -176,14 +177,14 @@ test('F-5 a leader that is cut off is shown as unconfirmed, and since when', asy
   assert.deepEqual(complaints, []);
 });
 
-test('F-6 a node that is killed is said to be lost, tried again, and had back at once on demand', async () => {
+test('F-6 a node that is killed is said to be lost, tried again, and is live within 3 s of its return', async () => {
   const { follower, leader } = await aFollower();
   const { page, complaints, allow } = await openAt(follower);
   allow(...FAULTS);
   await cluster.kill(follower);
   try {
     await bar(page, 'lost');
-    assert.match(await barText(page), new RegExp(`^${follower} is unreachable\\. The data shown is .+ \\(index [\\d,]+\\)`));
+    assert.match(await barText(page), new RegExp(`^${follower} is unreachable\\. .*The data shown is .+ old\\.$`));
     await eventually('attempts are counted', async () =>
       /^Reconnecting \([3-9]\)/.test(await page.getByTestId('connection').textContent()));
     await page.locator(`[data-testid="bar-node"][data-node="${leader}"][data-reachable="true"]`).waitFor();
@@ -195,8 +196,6 @@ test('F-6 a node that is killed is said to be lost, tried again, and had back at
     await cluster.start(follower);
   }
   const asked = Date.now();
-  // It may be back by itself meanwhile.
-  await page.getByTestId('bar-retry').click({ timeout: 500 }).catch(() => {});
   await live(page);
   assert.ok(Date.now() - asked < 3_000, `back after ${Date.now() - asked} ms`);
   await noBar(page);
@@ -224,13 +223,19 @@ test('F-6 a frozen node is lost after five silent seconds', async () => {
 
 test('F-6 a browser without a network says so, and is back as soon as it has one', async () => {
   const { follower } = await aFollower();
-  const { page, allow, complaints } = await openAt(follower);
+  const { page, allow, complaints } = await openPage(`http://${ELSEWHERE}:${cluster.node(follower).port}/ui/`, {
+    allow: [/Cross-Origin-Opener-Policy/],
+  });
+  const { page: local } = await openAt(follower);
+  await live(page);
   allow(...FAULTS, /ERR_INTERNET_DISCONNECTED/);
-  await page.context().setOffline(true);
+  for (const one of [page, local]) await one.context().setOffline(true);
   // What is open already goes on; its node ends it.
   await cluster.kill(follower);
   await stream(page, 'offline');
   await bar(page, 'no-network');
+  // A node on this machine needs no network.
+  await bar(local, 'lost');
   await cluster.start(follower);
   await page.context().setOffline(false);
   await live(page);
@@ -377,7 +382,7 @@ test('F-14 without JavaScript or WebAssembly the page says what it needs', async
   const { url } = cluster.node(follower);
   const still = await openPage(`${url}/ui/`, { javaScriptEnabled: false });
   assert.match(await still.page.locator('noscript p').innerText(), /^JavaScript is off\. /);
-  assert.equal(await still.page.locator('noscript a').getAttribute('href'), '/api/status');
+  assert.equal(await still.page.locator('noscript a').getAttribute('href'), '../api/status');
 
   const { page, allow } = await openPage('about:blank');
   allow(/WebAssembly/);

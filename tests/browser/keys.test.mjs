@@ -15,6 +15,8 @@ const LANES = 16;
 const FIRST_ROWS_MS = 400;
 /** Longest time without rows while the list is scrolled. */
 const BLANK_MS = 100;
+/** From Enter to a key among 100,000. The full run is for an optimised server on an idle machine. */
+const FOUND_MS = process.env.FULL ? 1_000 : 3_000;
 /** Most elements for rows; one more may hold the focus. */
 const MOST_ROWS = 80;
 
@@ -128,12 +130,13 @@ test('KV-1 keys are a tree by the delimiter of the address, or a flat list', asy
   await close();
 });
 
-test('KV-1 MO on a narrow page the pane is a sheet of the whole height', async () => {
+test('KV-1 MO on a narrow page the pane takes the place of the list', async () => {
   const { page, complaints, close, key } = await openKeys('', { viewport: { width: 360, height: 740 } });
   await key('lone').click();
   const pane = page.locator('.keys-right');
   await page.getByTestId('value-pane').waitFor();
-  assert.deepEqual(await pane.boundingBox(), { x: 0, y: 0, width: 360, height: 740 });
+  const verdict = await page.getByTestId('verdict').boundingBox();
+  assert.ok(verdict.y + verdict.height <= (await pane.boundingBox()).y, 'the verdict stays in sight');
   await noSidewaysScroll(page);
   const isBack = () => document.activeElement?.dataset.testid === 'pane-close';
   await page.waitForFunction(isBack);
@@ -170,7 +173,7 @@ test('KV-4 puts and deletes appear in place, and nothing else moves', async () =
   for (let at = 0; at < 60; at += 1) await put(`live/${String(at).padStart(2, '0')}`, 'v');
   const { page, complaints, close, key, folder } = await openKeys();
   await folder('live/').click();
-  await key('live/30').waitFor();
+  await key('live/05').waitFor();
   await page.getByTestId('key-list').evaluate((list) => list.scrollTo(0, 500));
   const first = () => page.getByTestId('key-list').evaluate((list) => {
     const top = list.getBoundingClientRect().top;
@@ -405,6 +408,22 @@ test('KV-2 a list of 100,000 keys', async () => {
   assert.ok(firstRows < FIRST_ROWS_MS, `first rows after ${firstRows} ms`);
   assert.ok(scrolled.rows <= MOST_ROWS && most <= MOST_ROWS, `${scrolled.rows} rows`);
   assert.ok(scrolled.blank <= BLANK_MS, `blank for ${scrolled.blank} ms`);
+  assert.deepEqual(complaints, []);
+  await close();
+});
+
+test('job 2: a key is found among 100,000', async () => {
+  await put('config/prod/payments/database', 'x');
+  const { page, complaints, close } = await open(browser, `${node.url}/ui/`);
+  await live(page);
+  await page.keyboard.press('Control+k');
+  await page.getByTestId('palette-input').fill('payments');
+  const began = Date.now();
+  await page.keyboard.press('Enter');
+  await page.waitForFunction(() => new URL(location).searchParams.get('key') === 'config/prod/payments/database');
+  const took = Date.now() - began;
+  console.log(`a key among ${MANY} was found in ${took} ms`);
+  assert.ok(took < FOUND_MS, `${took} ms`);
   assert.deepEqual(complaints, []);
   await close();
 });

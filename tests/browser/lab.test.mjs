@@ -111,28 +111,32 @@ test('LAB-2 a probe counts the key up and reads every cell at once', async () =>
   await close();
 });
 
-test('LAB-2 a value that is no counter is not overwritten', async () => {
-  await cluster.api('PUT', '/api/keys/app/mine', 'precious');
-  const { page, close } = await screen(leader, 'app/mine');
+test('LAB-2 no other key than the probe is written, and no probe that is not a counter', async () => {
+  const stored = async (key) => (await fetch(`${cluster.node(leader).url}/api/keys/${key}?level=consistent`)).text();
+  await cluster.api('PUT', '/api/keys/app/limit', '200');
+  await cluster.api('PUT', '/api/keys/lab/probe', 'precious');
+  const { page, close } = await screen(leader, 'app/limit');
+  for (const control of ['lab-write', 'lab-run']) assert.ok(await page.getByTestId(control).isDisabled(), control);
+  await page.getByTestId('lab-only-probe').getByRole('link').click();
   await page.getByTestId('lab-write').click();
   await says(page.getByTestId('lab-said'), /is not a counter, so it was not overwritten/);
-  const stored = await fetch(`${cluster.node(leader).url}/api/keys/app/mine?level=consistent`);
-  assert.equal(await stored.text(), 'precious');
+  assert.deepEqual([await stored('app/limit'), await stored('lab/probe')], ['200', 'precious']);
+  await cluster.api('DELETE', '/api/keys/lab/probe');
   await close();
 });
 
 test('LAB-2 a run of fifty writes draws a dot for each node and write', async () => {
-  const { page, complaints, close } = await screen(followers[0], 'lab/run');
+  const { page, complaints, close } = await screen(followers[0], 'lab/probe');
   await page.getByTestId('lab-run').click();
   for (const id of cluster.ids) {
     await page.waitForSelector(`[data-testid="lab-strip"][data-node="${id}"][data-dots="50"]`, { timeout: 30_000 });
     const strip = page.locator(`[data-testid="lab-strip"][data-node="${id}"]`);
-    assert.equal(await strip.locator('.lab-dot').count(), 50);
+    assert.equal((await strip.locator('.lab-dot').getAttribute('d')).split('M').length - 1, 50);
     await says(strip, /50 of 50 seen, median \d+(\.\d)? ms, slowest/);
   }
-  await page.getByTestId('lab-stop').waitFor({ state: 'detached' });
+  await page.getByTestId('lab-stop').waitFor({ state: 'hidden' });
   await answered(page);
-  const stored = await fetch(`${cluster.node(leader).url}/api/keys/lab/run?level=consistent`);
+  const stored = await fetch(`${cluster.node(leader).url}/api/keys/lab/probe?level=consistent`);
   assert.equal(await stored.text(), '50');
   await page.screenshot({ path: join(artefacts, 'lab-run.png'), fullPage: true });
   assert.deepEqual(complaints.filter((text) => !/status of 404/.test(text)), []);
@@ -141,9 +145,9 @@ test('LAB-2 a run of fifty writes draws a dot for each node and write', async ()
 
 test('LAB-4 the minority of a partition gives its old value at stale and refuses the rest', async () => {
   const [served, cutOff] = followers;
-  await cluster.api('PUT', '/api/keys/lab/cut', '1');
+  await cluster.api('PUT', '/api/keys/lab/probe', '1');
   await cluster.caughtUp(cutOff);
-  const { page, allow, complaints, close } = await screen(served, 'lab/cut');
+  const { page, allow, complaints, close } = await screen(served, 'lab/probe');
   allow(...FAULTS);
   cluster.cut(cutOff);
   try {

@@ -204,7 +204,7 @@ test('LK-4 a tab that is cut off says loudly that it no longer holds its lock, a
     await page.getByTestId('lock-lost').waitFor();
     assert.equal(await mine(page, 'lost', 'held').count(), 0);
     assert.ok(Date.now() - cutAt <= SHORT_MS + 1_000, 'not held longer than its TTL');
-    assert.match(await page.title(), /^Locks/);
+    assert.match(await page.title(), /Locks · Conclave$/);
     assert.match(await page.getByTestId('lock-lost').textContent(), /You no longer hold lost \(expired .* ago\)/);
     const newer = await eventually('the lock is free for others', () => claim('lost', 'other').catch(() => {}));
     assert.ok(newer.token > token);

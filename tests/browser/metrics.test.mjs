@@ -108,7 +108,7 @@ test('ME-2 one crosshair stands on all charts, holds on a click, and a series ca
   const earlier = Number(new URL(page.url()).searchParams.get('at'));
   assert.ok(Math.abs(moment - earlier - 1_000) < 50, `${earlier} is a second before ${moment}`);
   await page.keyboard.press('Escape');
-  await page.getByTestId('resume').waitFor({ state: 'detached' });
+  await page.getByTestId('resume').waitFor({ state: 'hidden' });
   assert.equal(new URL(page.url()).search, '');
   await ticks(page, 3);
 
@@ -273,7 +273,7 @@ test('F-13 each kind of refusal has words of its own, and one that is not known 
     shape = answer;
     if (await said.count()) await page.getByTestId('retry').click();
     await page.waitForFunction((words) => {
-      const text = document.querySelector('[data-testid="problem"] .problem-text')?.textContent;
+      const text = document.querySelector('[data-testid="problem"]')?.textContent;
       return text && new RegExp(words).test(text);
     }, words.source);
   }

@@ -128,7 +128,7 @@ test('F-2 a page of a node without leader shows what the others say of themselve
     await has(row(page, leader), 'data-role', 'leader');
     await says(note(page, leader), new RegExp(`${served} cannot reach ${leader}; your browser can\\.`));
     await says(page.getByTestId('done-by'), new RegExp(`${served} has no leader`));
-    for (const id of ['member-add', 'member-remove', 'member-step-down']) {
+    for (const id of ['member-remove', 'member-step-down']) {
       assert.equal(await page.getByTestId(id).isDisabled(), true, id);
       assert.match(await page.getByTestId(id).getAttribute('title'), /\w/, 'the reason is said');
     }
@@ -136,7 +136,7 @@ test('F-2 a page of a node without leader shows what the others say of themselve
     cluster.heal();
   }
   await cluster.caughtUp(served);
-  await eventually('changes can be made again', () => page.getByTestId('member-add').isEnabled(), SEEN_WITHIN_MS);
+  await eventually('changes can be made again', () => page.getByTestId('member-remove').isEnabled(), SEEN_WITHIN_MS);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -236,7 +236,7 @@ test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', a
     await row(page, followers[1]).getByTestId('node-open').click();
     await page.getByTestId('member-remove').click();
     await says(page.getByTestId('plan-refusal'), new RegExp(`Without ${followers[1]} the cluster would lose its quorum`));
-    await says(page.getByTestId('plan-after'), /1 of 2 voters up: no quorum/);
+    await says(page.getByTestId('plan-after'), /1 of 2 voters up: no majority/);
     await page.getByTestId('member-name').fill(followers[1]);
     assert.equal(await page.getByTestId('confirm').isDisabled(), true);
     await page.getByTestId('member-force').check();
@@ -274,27 +274,17 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await row(page, gone).waitFor({ state: 'detached' });
   await says(page.getByTestId('node-gone'), /is not a member/);
 
-  // Its address is taken by a node with an empty directory, which waits to be joined.
+  // Its address is taken by a node with an empty directory.
   await cluster.kill(gone);
-  const ports = { http: cluster.node(gone).port, raft: await freePort() };
-  second = makeNode(gone, ports, ['-join', `localhost:${await freePort()}`]);
-  const add = async (raft) => {
-    await page.getByTestId('member-add').click();
-    await page.getByTestId('add-name').fill(gone);
-    await page.getByTestId('add-http').fill(`localhost:${ports.http}`);
-    await page.getByTestId('add-raft').fill(`localhost:${raft}`);
-    await page.getByTestId('confirm').click();
-  };
-  await add(ports.raft);
-  await says(page.getByTestId('member-problem'), /\w/);
+  await page.getByTestId('member-add').click();
+  await says(page.getByTestId('join-progress'), /^Waiting for the node/);
   await page.screenshot({ path: join(artefacts, 'nodes-add.png') });
+  const ports = { http: cluster.node(gone).port, raft: await freePort() };
+  second = makeNode(gone, ports, ['-join', `localhost:${cluster.node(leader).port}`]);
+  await second.start();
+  await says(page.getByTestId('join-progress'), new RegExp(`${gone} has joined, and is a voter`));
+  await says(page.getByTestId('join-advice'), /A fourth voter tolerates no further failure/);
   await page.getByTestId('cancel').click();
-  await page.getByTestId('add-name').waitFor({ state: 'detached' });
-
-  second.spawn();
-  await eventually('it waits', async () => (await (await fetch(`${second.url}/api/cluster/here`)).json()).waiting_for, SEEN_WITHIN_MS);
-  await add(ports.raft);
-  await says(page.getByTestId('toast').last(), new RegExp(`${gone} was added`));
   await eventually('it votes', async () => (await cluster.status(leader)).members.filter(({ voter }) => voter).length === 3, SEEN_WITHIN_MS);
   await says(note(page, gone), new RegExp(`Replaced id ${oldId}`));
   assert.equal(await page.getByTestId('node-row').count(), 3, 'one row for both ids');

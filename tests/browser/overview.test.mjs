@@ -154,20 +154,22 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, 
   await close();
 });
 
-test('OV-4 the centre says term, commit index, rate, and since when the leader leads', async () => {
+test('OV-4 the centre says term, rate, and since when the leader leads', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   const { term } = await cluster.status(leader);
-  await says(page, 'term', new RegExp(`^${term}$`));
+  await says(page, 'term', new RegExp(`^Term ${term}$`));
   await says(page, 'reign', new RegExp(`^${leader} leader for (over )?[<\\d]`));
+  // A TTL makes the leader append entries that change nothing.
+  await cluster.api('PUT', '/api/keys/session?ttl=1h', 'value');
+  await says(page, 'rate', /^0\.\d writes\/s$/);
   await says(page, 'rate', /^0 writes\/s$/);
+  await cluster.api('DELETE', '/api/keys/session');
   const writing = (async () => {
     for (let n = 0; n < 150; n += 1) await write(n % 60, leader);
   })();
   await says(page, 'rate', /^(\d+\.\d|[1-9][\d,]*) writes\/s$/);
   await writing;
-  const { commit_index: commit } = await cluster.status(leader);
-  await says(page, 'commit', new RegExp(`^${commit.toLocaleString('en')} committed$`));
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -176,6 +178,8 @@ test('OV-5 a column names its index and its event, and leads to it', async () =>
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   await page.waitForFunction(() => document.querySelectorAll('[data-testid="ribbon-row"]').length === 3);
+  assert.equal(await page.getByTestId('ribbon').isVisible(), false, 'equal logs need no bars');
+  await page.getByTestId('log-bars').locator('summary').click();
   const { revision } = await write('pointed', leader);
   await eventually('its column', async () => (await ribbonRow(page, leader).getAttribute('data-last')) === String(revision));
   const track = ribbonRow(page, leader).locator('.ov-track');
@@ -191,11 +195,10 @@ test('OV-5 a column names its index and its event, and leads to it', async () =>
   await close();
 });
 
-test('OV-7 the last eight events and four figures stand at the side', async () => {
+test('OV-7 the last eight events and the node\'s figures stand at the side', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
-  const revisions = [];
-  for (let n = 0; n < 10; n += 1) revisions.push((await write(`seen-${n}`, leader)).revision);
+  for (let n = 0; n < 10; n += 1) await write(`seen-${n}`, leader);
   await eventually('the newest eight', async () => {
     const said = await page.locator('[data-testid="recent-row"] .ov-event-what').allTextContents();
     const wanted = Array.from({ length: 8 }, (_, at) => `jobs/seen-${9 - at}`);
@@ -203,12 +206,12 @@ test('OV-7 the last eight events and four figures stand at the side', async () =
     return true;
   });
   const newest = page.getByTestId('recent-row').first();
-  assert.match(await newest.textContent(), new RegExp(`^${revisions.at(-1).toLocaleString('en')}put`));
+  assert.match(await newest.textContent(), /^put/);
   assert.equal(await newest.locator('a').getAttribute('href'), '/ui/keys?key=jobs%2Fseen-9');
   await page.getByTestId('nav-keys').click();
   await page.getByTestId('nav-overview').click();
   await page.getByTestId('recent-row').nth(7).waitFor();
-  assert.equal(await page.getByTestId('spark').count(), 4);
+  assert.equal(await page.locator('[data-testid="spark"]:visible').count(), 2, 'a follower has no figures of a leader');
   for (const series of ['applied_per_s', 'watchers']) {
     const figure = page.locator(`[data-testid="spark"][data-series="${series}"]`);
     await eventually(`a line of ${series}`, async () => /^M/.test(await figure.locator('path').getAttribute('d')));
@@ -360,7 +363,7 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   });
   await hasRole(page, 'member-00', 'candidate');
   await says(page, 'reign', /^Electing, \d\.\d s$/);
-  await says(page, 'term', /^9$/);
+  await says(page, 'term', /^Term 9$/);
   await says(page, 'headline', /^No leader: 6 of 7 voters are electing one\. Writes wait\.$/);
   await page.screenshot({ path: join(artefacts, 'overview-electing.png') });
   await context.close();
@@ -416,7 +419,7 @@ test('OV-6 an election is told with its term and its time, and its end moves the
     const next = await cluster.waitForLeader({ not: leader });
     await hasRole(page, next, 'leader');
     await says(page, 'reign', new RegExp(`^${next} leader for [<\\d]`));
-    await eventually('a later term', async () => Number(await text(page, 'term')) > term);
+    await eventually('a later term', async () => Number((await text(page, 'term')).slice('Term '.length)) > term);
     await hasRole(page, leader, 'unreachable');
     // A new leader can be shown as unconfirmed for one poll, after it was already shown as leader.
     await hasAttribute(page, 'seal', 'data-shown', 'true');
@@ -438,7 +441,7 @@ test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => 
   try {
     await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} is the leader, the cluster works\\.$`));
     await hasAttribute(page, 'headline', 'data-tone', 'warn');
-    await says(page, 'reign', /^No majority, \d+\.\d s$/);
+    await says(page, 'reign', /^Cut off/);
     assert.equal(await page.getByTestId('chord').count(), 0, 'no chord without a leader');
     await hasRole(page, leader, 'unreachable');
     assert.equal(await page.getByTestId('seal').getAttribute('data-shown'), 'false');
@@ -470,6 +473,8 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     await noSidewaysScroll(page);
     await page.screenshot({ path: join(artefacts, 'overview-first-run-360.png') });
     await page.getByTestId('first-key').click();
+    await hint.locator('li[data-done]').waitFor();
+    await page.getByTestId('first-close').click();
     await hint.waitFor({ state: 'detached' });
     const { keys } = await call(node, 'GET', '/api/status');
     assert.equal(keys, 1);
@@ -479,10 +484,10 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     allow(...FAULTS);
     node.freeze();
     await page.waitForSelector('.overview[data-age="old"]');
-    await says(page, 'as-of', /^Last contact \d+ s ago\./);
+    await page.getByTestId('bar-text').getByText(/The data shown is [\d.]+ s old/).waitFor();
     await page.screenshot({ path: join(artefacts, 'overview-silent-360.png') });
     node.thaw();
-    await page.getByTestId('as-of').waitFor({ state: 'hidden' });
+    await page.getByTestId('bar').waitFor({ state: 'detached' });
     await close();
   } finally {
     await node.stop();

@@ -64,7 +64,7 @@ test('G-2 what is shown is in the address: reload and Back bring it back', async
 test('G-3 a key with any name is reached by its name in the query', async () => {
   const { page, close } = await show('', { allow: FAULTS.concat(/404/) });
   for (const key of ['a/../b', '<i>&?#%2F', 'ключ']) {
-    await ask(page, `key:${key}`);
+    await ask(page, key);
     await page.keyboard.press('Enter');
     await page.waitForFunction((key) => new URLSearchParams(location.search).get('key') === key, key);
     assert.equal(new URL(page.url()).pathname, '/ui/keys');
@@ -81,7 +81,7 @@ test('G-4 the palette finds screens, nodes, keys and actions by a few letters', 
   await focused(page, '[data-testid=palette-input]');
   assert.ok((await page.getByTestId('command').count()) > 12);
   assert.match(await page.getByTestId('command').filter({ hasText: 'Go to Keys' }).textContent(), /gk$/, 'it shows the shortcut');
-  await palette(page).fill('evts');
+  await palette(page).fill('go ev');
   assert.match(await page.getByTestId('command').first().textContent(), /^Go to Events/);
   await page.keyboard.press('Enter');
   await at(page, 'events');
@@ -104,10 +104,7 @@ test('G-4 the palette finds screens, nodes, keys and actions by a few letters', 
   await page.keyboard.press('Enter');
   await page.waitForFunction(() => location.pathname === '/ui/nodes' && location.search === '?node=node0');
 
-  await ask(page, 'go to key…');
-  await page.keyboard.press('Enter');
-  assert.equal(await palette(page).inputValue(), 'key:');
-  await page.keyboard.type('motd');
+  await ask(page, 'OTD');
   await page.keyboard.press('Enter');
   await page.waitForFunction(() => location.pathname === '/ui/keys' && location.search === '?key=motd');
 
@@ -116,10 +113,10 @@ test('G-4 the palette finds screens, nodes, keys and actions by a few letters', 
   await page.getByTestId('toast').waitFor();
   assert.equal(await page.evaluate(() => navigator.clipboard.readText()), page.url());
 
-  await ask(page, 'write a test value');
-  await page.keyboard.press('Enter');
-  await at(page, 'lab');
-  await eventually('the probe is written', async () => (await fetch(`${node.url}/api/keys/${encodeURIComponent('lab/probe')}`)).ok);
+  await ask(page, 'users');
+  await page.getByTestId('command').getByText('Open the key users').waitFor();
+  assert.equal(await page.getByTestId('command').count(), 1, 'commands match by the beginnings of their words');
+  await page.keyboard.press('Escape');
   await ask(page, 'dark');
   await page.keyboard.press('Enter');
   await page.waitForSelector('html[data-theme=dark]');

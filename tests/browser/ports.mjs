@@ -24,6 +24,19 @@ export async function freePort() {
   throw new Error(`no free port between ${OWN} and ${OWN + PART}`);
 }
 
+/** Returns `count` ports in a row that are free now and that nobody else in this process gets. */
+export async function freePorts(count) {
+  for (let first = OWN; first + count <= OWN + PART; first += 1) {
+    const ports = Array.from({ length: count }, (_, at) => first + at);
+    if (ports.some((port) => given.has(port))) continue;
+    const free = await Promise.all(ports.flatMap((port) => HOSTS.map((host) => isFree(host, port))));
+    if (!free.every(Boolean)) continue;
+    for (const port of ports) given.add(port);
+    return ports;
+  }
+  throw new Error(`no ${count} free ports in a row between ${OWN} and ${OWN + PART}`);
+}
+
 /** A machine without IPv6 has nobody there. */
 function isFree(host, port) {
   return new Promise((resolve) => {

@@ -7,7 +7,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { artefacts, axe, eachLook, ELSEWHERE, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { artefacts, ELSEWHERE, FAULTS, inspect, launch, live, open } from './browser.mjs';
+import { fill } from './jobs.mjs';
 import { eventually, makeNode, startNode } from './node.mjs';
 import { freePort } from './ports.mjs';
 
@@ -80,14 +81,6 @@ async function save(page, key, value) {
   await eventually(`${key} is saved`, async () => (await api('GET', `/api/keys/${key}`)) === value);
 }
 
-async function inspect(page, name) {
-  await eachLook(page, [[360, 740], [1280, 800]], async (look) => {
-    await noSidewaysScroll(page);
-    await page.screenshot({ path: join(artefacts, `security-${name}-${look}.png`), animations: 'disabled' });
-  });
-  assert.deepEqual(await axe(page), []);
-}
-
 /** Context options with a token that is already stored for an origin. */
 const storing = (origin, value) => ({
   storageState: { cookies: [], origins: [{ origin, localStorage: [{ name: 'conclave.token', value }] }] },
@@ -146,7 +139,7 @@ test('the log-in screen says why a token is refused, and a revocation keeps an u
   await shows(page, 'login-reason', 'token leaked was revoked');
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
-  await inspect(page, 'login');
+  await inspect(page, 'security-login');
   await eventually('the token has expired', () => Date.now() > expiry);
   await paste(page, brief);
   await shows(page, 'login-reason', 'token brief expired');
@@ -165,7 +158,6 @@ test('a token for some prefixes asks only for these; logging out releases locks 
   await shows(page, 'key-list', 'needs read:other');
   await page.screenshot({ path: join(artefacts, 'security-prefix.png') });
   await go(page, 'locks');
-  await page.getByRole('link', { name: 'cron/' }).click();
   await page.getByTestId('lock-name').fill('cron/a');
   await page.getByTestId('lock-take').click();
   await page.getByTestId('lock-release').waitFor();
@@ -177,13 +169,56 @@ test('a token for some prefixes asks only for these; logging out releases locks 
   const other = await page.context().newPage();
   await other.goto(`${https(nodes[0])}/ui/keys?key=docs/readme`);
   await shows(other, 'key-list', 'readme');
-  await other.getByTestId('value-editor').fill('y');
-  await other.getByTestId('key-save').click();
-  await shows(other, 'value-pane', 'needs write:docs/readme');
+  await shows(other, 'why-off', 'needs a token with write:docs/readme');
+  assert.equal(await other.getByTestId('value-editor').isEditable(), false);
+  for (const control of ['key-save', 'key-delete']) assert.ok(await other.getByTestId(control).isDisabled(), control);
   await Promise.all([page.waitForEvent('load'), page.getByTestId('log-out').click()]);
   for (const tab of [page, other]) await tab.getByTestId('login').waitFor();
   assert.equal(await kept(page), null);
   await eventually('the lock is released', async () => !(await api('GET', '/api/locks')).includes('jobs/dashboard'), 5_000);
+});
+
+test('job 8: with a narrow token, no enabled control leads to 403', async (t) => {
+  const headers = { authorization: `Bearer ${admin}` };
+  await fill({ send: (method, path, body) => fetch(nodes[0].url + path, { method, body, headers }) });
+  for (const body of ['one', 'two']) await api('PUT', '/api/keys/users/1', body);
+  await api('PUT', '/api/multi/keys/users/cart', 'apples');
+  await api('POST', '/api/locks/users%2Flock', JSON.stringify({ owner: 'job', ttl_ms: 60_000 }));
+  const origin = https(nodes[0]);
+  const reader = token('reader', 'status', 'read:users/', 'read:config/');
+  const { page, complaints } = await visit(t, 'about:blank', storing(origin, reader));
+  const screens = {
+    'keys?key=users/1&past=open': 'history-restore',
+    'keys?space=multi&key=users/cart': 'multi-value',
+    'locks?lock=users/lock': 'lock-queue',
+    'events?prefix=users/': 'event-row',
+    'lab?key=users/1': 'lab-value',
+    'nodes?node=node1': 'node-detail',
+    '': 'recent-row',
+  };
+  for (const [path, awaited] of Object.entries(screens)) {
+    await page.goto(`${origin}/ui/${path}`);
+    await live(page);
+    await page.getByTestId(awaited).first().waitFor();
+    if (awaited === 'event-row') await page.getByTestId(awaited).last().locator('.ev-words').click();
+    // Presses every enabled button. None may ask to confirm a change.
+    const asked = await page.evaluate(async () => {
+      const questions = [];
+      for (const button of [...document.querySelectorAll('main button:enabled')].toReversed()) {
+        if (!button.checkVisibility() || /export|download/.test(button.dataset.testid)) continue;
+        button.click();
+        await new Promise((resolve) => setTimeout(resolve, 20));
+        if (document.querySelector('dialog[open] :is(.primary, .danger-button)')) questions.push(button.textContent);
+      }
+      return questions;
+    });
+    assert.deepEqual(asked, [], path);
+    assert.doesNotMatch(await page.getByTestId('announcer').textContent(), /\w/);
+  }
+  await page.keyboard.press('Control+k');
+  await page.getByTestId('palette-input').fill('payments');
+  await shows(page, 'command', 'config/prod/payments/database');
+  assert.deepEqual(complaints, []);
 });
 
 for (const [permission, refused] of [['status', ['keys', 'locks', 'lab']], ['lock:', ['keys', 'lab']]]) {
@@ -192,7 +227,7 @@ for (const [permission, refused] of [['status', ['keys', 'locks', 'lab']], ['loc
     await logIn(page, token('narrow', permission));
     for (const screen of ['keys', 'locks', 'lab', 'events', 'metrics']) {
       await go(page, screen);
-      await page.locator('main h1', { hasText: screen }).waitFor();
+      await page.locator('main h1', { hasText: screen === 'lab' ? 'Read levels' : screen }).waitFor();
       assert.equal(await page.getByTestId('not-allowed').count(), Number(refused.includes(screen)), screen);
     }
     await live(page);
@@ -216,7 +251,7 @@ test('an open node that others can reach shows the red bar, and gets no token', 
   const { page, requests, complaints } = await visit(t, `${node.url}/ui/`, { bypassCSP: true, ...storing(node.url, admin) });
   await live(page);
   await shows(page, 'exposed', /^Anyone who reaches n0\.test:\d+ can read, change and delete everything\. Start with -secure/);
-  await inspect(page, 'exposed');
+  await inspect(page, 'security-exposed');
   assert.equal(await page.getByTestId('log-out').count(), 0);
   assert.ok(!requests.some((request) => request.headers().authorization));
   assert.deepEqual(complaints, []);

@@ -50,8 +50,8 @@ test('G-1 the status line is on every screen and says who answers, what it is an
     assert.equal(await line.getByTestId('node-role').textContent(), 'leader');
     assert.equal(await line.getByTestId('leader').textContent(), 'node0');
     assert.equal(await line.getByTestId('connection').textContent(), 'Live');
-    const { term } = await call(node, 'GET', '/api/status');
-    assert.equal(await line.getByTestId('term').textContent(), String(term));
+    await line.getByTestId('verdict').getByText('Single node').waitFor();
+    assert.equal(await line.getByTestId('env').textContent(), (await call(node, 'GET', '/api/status')).env);
     assert.equal(await page.getByTestId('bar').count(), 0);
   }
   assert.deepEqual(complaints, []);
@@ -62,10 +62,7 @@ test('G-1 a write shows on an open page within a heartbeat', async () => {
   await live(page, 'node0');
   const { revision } = await call(node, 'PUT', '/api/keys/shell', 'value');
   await page.waitForFunction((revision) => Number(document.body.dataset.revision) >= revision, revision);
-  await eventually('the commit index follows', async () => {
-    const shown = await page.getByTestId('status-line').getByTestId('commit').textContent();
-    return Number(shown.replaceAll(',', '')) >= revision;
-  });
+  await page.getByTestId('recent-row').getByText('shell').waitFor();
   assert.deepEqual(complaints, []);
 });
 
@@ -83,8 +80,7 @@ test('G-1 a page whose stream is slow to open is in no trouble', async () => {
   await live(page, 'node0');
   // Recovery would be told with the second word of the node.
   const { revision } = await call(node, 'PUT', '/api/keys/slow', 'value');
-  const commit = page.getByTestId('status-line').getByTestId('commit');
-  await eventually('heartbeats', async () => Number((await commit.textContent()).replaceAll(',', '')) >= revision);
+  await page.waitForFunction((revision) => Number(document.body.dataset.revision) >= revision, revision);
   assert.equal(await page.getByTestId('caught-up').textContent(), '');
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   assert.deepEqual(complaints, []);
@@ -104,11 +100,11 @@ test('G-6 a mistake in the program leaves a message and a way to begin anew', as
   const stopped = page.getByTestId('stopped');
   await stopped.waitFor();
   assert.equal(await stopped.locator('h1').textContent(), 'The dashboard crashed');
-  assert.match(await stopped.locator('pre').textContent(), /a valid tag: .*no such element.*\.rs:\d+/s);
+  assert.match(await stopped.locator('pre').textContent(), /no such element/);
   await page.screenshot({ path: join(artefacts, 'shell-stopped.png') });
   await stopped.getByRole('button', { name: 'Reload the dashboard' }).click();
   await live(page, 'node0');
-  assert.equal(await page.locator('main h1').textContent(), 'Keys');
+  assert.equal(await page.locator('main h1').count(), 1);
 });
 
 test('G-8 eight tabs at once all load, and the one that is looked at listens', async () => {
@@ -148,6 +144,18 @@ test('G-8 eight tabs at once all load, and the one that is looked at listens', a
     });
     await live(page, 'node0');
   }
+});
+
+test('a request that times out beside a live stream advises closing a window', async () => {
+  const { page } = await openPage(`${node.url}/ui/lab`);
+  await live(page, 'node0');
+  // These streams take the connections that five more windows would take.
+  await page.evaluate(async () => {
+    globalThis.streams = await Promise.all([1, 2, 3, 4, 5].map((n) => fetch(`../api/events?prefix=window${n}`)));
+  });
+  await page.getByTestId('nav-keys').click();
+  await page.getByTestId('starved').getByText('close another window').waitFor();
+  assert.equal(await page.getByTestId('connection').textContent(), 'Live');
 });
 
 test('G-9 another dashboard than this one is offered quietly', async () => {
@@ -198,11 +206,11 @@ test('G-11 numbers are grouped', async () => {
   const { page, complaints } = await openPage('about:blank');
   await page.route('**/api/status', async (route) => {
     const answer = await route.fetch();
-    return route.fulfill({ response: answer, json: { ...(await answer.json()), commit_index: 48_211 } });
+    return route.fulfill({ response: answer, json: { ...(await answer.json()), keys: 48_211 } });
   });
   await page.route('**/api/events?*', () => {});
   await page.goto(`${node.url}/ui/`);
-  await page.getByTestId('status-line').getByText('48,211', { exact: true }).waitFor();
+  await page.getByTestId('totals').getByText('48,211', { exact: true }).waitFor();
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   assert.deepEqual(complaints, []);
 });

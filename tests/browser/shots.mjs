@@ -1,26 +1,27 @@
 // Takes pictures of the dashboard: every screen in every state of a cluster, in both themes.
 //
 //   node shots.mjs FOLDER [--only=WORD]...    those whose file names contain a WORD, or all
-//   node shots.mjs FOLDER --readme            the two of the README
+//   node shots.mjs FOLDER --readme            those of the README and the manual
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { FAULTS, launch, live, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
-import { call, eventually, startNode } from './node.mjs';
+import { eventually, startNode } from './node.mjs';
 
 const SCREENS = {
   overview: '',
   nodes: 'nodes',
-  keys: 'keys',
+  keys: 'keys?key=config/prod/payments/database',
   locks: 'locks',
   events: 'events',
-  lab: 'lab',
+  lab: 'lab?key=features/new-checkout',
   metrics: 'metrics',
 };
+const IN_MANUAL = { keys: 'keys.png', events: 'events.png', lab: 'read-levels.png' };
 const STATES = ['empty', 'healthy', 'cut-off', 'electing'];
 const THEMES = ['light', 'dark'];
-const DESK = { width: 1280, height: 800 };
+const DESK = { width: 1440, height: 900 };
 const TELEPHONE = { width: 360, height: 740 };
 const LOCK_TTL_MS = 3_600_000;
 /** For a page to hear of its cluster: a heartbeat comes every two seconds. */
@@ -38,11 +39,12 @@ const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 /** The pictures of one screen in one state: file names by theme and size. */
 function namesOf(screen, state) {
   if (isForReadme) {
-    if (screen !== 'overview' || state !== 'healthy') return [];
-    return THEMES.map((theme) => ({ theme, size: DESK, name: `overview-${theme}.png` }));
+    if (state !== (screen === 'lab' ? 'cut-off' : 'healthy')) return [];
+    if (screen === 'overview') return THEMES.map((theme) => ({ theme, size: DESK, name: `overview-${theme}.png` }));
+    return IN_MANUAL[screen] ? [{ theme: 'light', size: DESK, name: IN_MANUAL[screen] }] : [];
   }
   const all = THEMES.map((theme) => ({ theme, size: DESK, name: `${screen}-${state}-${theme}.png` }));
-  if (state === 'healthy') all.push({ theme: 'light', size: TELEPHONE, name: `${screen}-healthy-light-360.png` });
+  for (const theme of THEMES) all.push({ theme, size: TELEPHONE, name: `${screen}-${state}-${theme}-360.png` });
   return all.filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
 }
 
@@ -63,7 +65,7 @@ async function fill(cluster) {
   await put('features/dark-mode', 'off', 1);
   await put('motd', 'Welcome back. The nightly import runs at 02:00.', 2);
   await put('sessions/4711', 'ada', 0, '?ttl=1h');
-  for (let n = 0; n < 300; n += 1) await put(`jobs/${String(n % 60).padStart(4, '0')}`, `attempt ${n}`, n);
+  for (let n = 0; n < 60; n += 1) await put(`jobs/import/${4100 + n}`, 'done', n);
 
   const claim = (owner, via) =>
     fetch(`${cluster.node(via).url}/api/locks/nightly-import`, {
@@ -73,25 +75,36 @@ async function fill(cluster) {
   const [held, ...queued] = [await claim('worker-1', 'node0'), await claim('worker-2', 'node1'), await claim('worker-3', 'node2')];
   assert.deepEqual([held.status, ...queued.map(({ status }) => status)], [200, 423, 423], 'a held lock with two waiters');
   await cluster.api('POST', '/api/locks/deploy', { owner: 'ada', ttl_ms: LOCK_TTL_MS });
+  await change(cluster.nodes[0]);
 }
 
-/** Some changes while a page looks on, so that it has something to show of its own time. */
-async function stir(node) {
-  for (let n = 0; n < 8; n += 1) {
-    await call(node, 'PUT', `/api/keys/jobs/${String(n * 7).padStart(4, '0')}`, `attempt ${300 + n}`);
-    await pause(100);
+/** Makes the newest changes, by clients with names. */
+async function change(node) {
+  const database = (pool) => JSON.stringify({ host: 'db-1.internal', port: 5432, database: 'payments', pool, tls: true }, null, 2);
+  const changes = [
+    ['deploy', 'PUT', '/config/prod/payments/database', database(20)],
+    ['deploy', 'PUT', '/config/prod/payments/timeout', '30s'],
+    ['cleanup', 'DELETE', '/jobs/import/?recursive=true'],
+    ['registry', 'PUT', '/services/mail/eu-west', JSON.stringify({ host: 'mail-2.eu-west.example', port: 8081 })],
+    ['ada', 'PUT', '/features/dark-mode', 'on'],
+    ['ada', 'PUT', '/config/prod/payments/database', database(50)],
+  ];
+  for (const [client, method, path, body] of changes) {
+    const headers = { 'conclave-client': client, 'content-type': body?.startsWith('{') ? 'application/json' : 'text/plain' };
+    assert.ok((await fetch(`${node.url}/api/keys${path}`, { method, body, headers })).ok, path);
+    await pause(300);
   }
 }
 
 /** Takes the pictures of all screens of one node in one state. */
-async function takeState(browser, node, state, { isWritable }) {
+async function takeState(browser, node, state) {
   for (const [screen, path] of Object.entries(SCREENS)) {
     const names = namesOf(screen, state);
     if (names.length === 0) continue;
     const { page, close } = await open(browser, `${node.url}/ui/${path}`, { viewport: DESK, allow: FAULTS });
     await live(page);
     await page.evaluate(() => document.fonts.ready);
-    if (isWritable) await stir(node);
+    if (screen === 'events' && state === 'healthy') await page.getByTestId('event-row').filter({ hasText: 'payments' }).last().getByRole('button').click();
     await pause(HEARD_MS);
     for (const { theme, size, name } of names) {
       await page.emulateMedia({ colorScheme: theme });
@@ -107,7 +120,7 @@ async function takeState(browser, node, state, { isWritable }) {
 async function takeEmpty(browser) {
   const node = await startNode('node0');
   try {
-    await takeState(browser, node, 'empty', { isWritable: false });
+    await takeState(browser, node, 'empty');
   } finally {
     await node.stop();
   }
@@ -120,18 +133,19 @@ async function takeCluster(browser) {
     const leader = await cluster.waitForLeader();
     const shown = cluster.nodes.find(({ id }) => id !== leader);
     const hasLost = async () => (await cluster.status(shown.id)).leader === null;
-    if (wanted('healthy')) await takeState(browser, shown, 'healthy', { isWritable: true });
+    if (wanted('healthy')) await takeState(browser, shown, 'healthy');
     if (wanted('cut-off')) {
       cluster.cut(shown.id);
       await eventually('it has lost its leader', hasLost);
-      await takeState(browser, shown, 'cut-off', { isWritable: false });
+      await cluster.api('PUT', '/api/keys/features/new-checkout', 'off');
+      await takeState(browser, shown, 'cut-off');
       cluster.heal();
       await cluster.caughtUp(shown.id);
     }
     if (wanted('electing')) {
       for (const { id } of cluster.nodes.filter((node) => node !== shown)) await cluster.kill(id);
       await eventually('it has lost its leader', hasLost);
-      await takeState(browser, shown, 'electing', { isWritable: false });
+      await takeState(browser, shown, 'electing');
     }
   } finally {
     await cluster.stop();
@@ -140,7 +154,7 @@ async function takeCluster(browser) {
 
 mkdirSync(resolve(folder), { recursive: true });
 const begun = Date.now();
-const browser = await launch();
+const browser = await launch(['--font-render-hinting=none']);
 try {
   assert.ok(STATES.some(wanted), `no picture is named like ${words.join(' or ')}`);
   if (wanted('empty')) await takeEmpty(browser);

@@ -144,7 +144,8 @@ test('KV-6 without a leader the node shows its own copy, says so, and reads agai
   try {
     await page.reload();
     await pane(page, 'here');
-    await says(page, 'value-copy', /Unconfirmed local copy, up to .* old when read\./);
+    await says(page, 'value-copy', /^Unconfirmed local copy: no leader has answered\./);
+    await says(page, 'value-source', /^Served by node\d, .*(old|age)/);
     assert.equal(await editor.inputValue(), 'mine to see');
     await editor.fill('a draft');
     await eventually('writes are off', () => page.getByTestId('key-save').isDisabled());
@@ -164,6 +165,9 @@ test('KV-7 JSON is checked while it is typed, and formatted without being read',
   await page.getByTestId('value-format').click();
   const formatted = '{\n  "id": 9007199254740993,\n  "price": 1.10,\n  "b": 1,\n  "a": 2,\n  "a": 3\n}';
   assert.equal(await editor.inputValue(), formatted);
+  assert.ok(await page.getByTestId('key-save').isDisabled(), 'a view makes no draft');
+  await editor.fill(formatted.replace('  "b"', '"b"'));
+  await page.getByTestId('value-format').click();
   await page.getByTestId('key-save').click();
   await saved(page);
   assert.equal((await get('json')).text, formatted);
@@ -259,7 +263,7 @@ test('KV-9 a change underneath is told in the editor before any save, and by its
   await two.editor.fill('one\ntheirs\n');
   await two.page.getByTestId('key-save').click();
   await saved(two.page);
-  const text = await says(one.page, 'value-changed', /^node2 wrote revision [\d,]+ .* ago\./);
+  const text = await says(one.page, 'value-changed', /^dashboard wrote revision [\d,]+ .* ago\./);
   assert.equal(await one.editor.inputValue(), 'one\nmine\n');
   const ticks = async () => (await one.page.getByTestId('value-changed').textContent()) !== text;
   await eventually('its age ticks', ticks);
@@ -463,6 +467,7 @@ test('KV-14 the history lists versions, compares any two, and restores one', asy
   await rows.nth(3).getByTestId('history-restore').click();
   await eventually('it is as it was', async () => (await editor.inputValue()) === 'a\nport 8080\nc\n');
   await rows.nth(4).waitFor();
+  await says(page, 'value-refreshed', /^Restored as revision/);
   const now = await get('past');
   assert.deepEqual([now.text, now.version], ['a\nport 8080\nc\n', 2]);
   assert.ok(first.revision < last.revision);
@@ -485,8 +490,8 @@ test('KV-14 a history that was cut says where it starts', async () => {
       const { page, complaints, close } = await open(browser, `${node.url}/ui/keys?key=${key}&past=open`, { allow: [/status of 410/] });
       const said = await eventually('the history is read', async () => {
         const more = page.getByTestId('history-more');
-        if (await more.count()) await more.click();
-        return page.getByTestId('history-end').textContent({ timeout: 1_000 });
+        if (await more.isVisible()) await more.click();
+        return page.getByTestId('history-end').filter({ hasText: 'History starts' }).textContent({ timeout: 300 });
       });
       assert.equal(await page.getByRole('table', { name: 'Versions' }).count(), versions ? 1 : 0);
       const start = `History starts at revision ${grouped(oldest)}.`;

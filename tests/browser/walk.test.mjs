@@ -189,6 +189,8 @@ test('a page lives through a killed leader, a cut, a refused stream and a hidden
       return lines.map((line) => JSON.parse(line)).filter(({ key }) => key?.startsWith('walk/'));
     };
     const seen = await eventually('all writes', async () => {
+      // The screen was left in between, and loads its older rows at its top.
+      await page.getByTestId('events-log').evaluate((log) => log.scrollTo(0, 0));
       const events = await read();
       return events.length >= WRITES && events;
     });

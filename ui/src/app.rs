@@ -1,16 +1,19 @@
-//! Starts the state that all screens share, and sets the `body` attributes that tests and styles
-//! read.
+//! Starts the state that all screens share, and routes to the screens.
 
-use leptos::prelude::{Get, Owner, With, document};
-use web_sys::Element;
+use leptos::prelude::*;
+use leptos_router::{
+    components::{FlatRoutes, Route, Router},
+    path,
+};
+use wasm_bindgen::JsCast;
 
 use crate::{
-    api::{Claims, Feed, HistorySignal, Live, Login},
-    dom::{View, effect, el, spawn_apart},
-    pages,
-    parts::{Toasts, bar, exposed_bar, lost_claims, status_line},
-    route::Route,
-    shell, stopped,
+    api::{Claims, Health, HistorySignal, Live, Login},
+    browser::{base, spawn_apart},
+    model::address::Screen,
+    pages::page,
+    parts::{Toasts, UnsavedDrafts},
+    shell::{Shell, show_crashes},
 };
 
 /// Replaces the static "opening" text of the page by the dashboard.
@@ -18,55 +21,60 @@ pub fn mount() {
     let Some(host) = document().get_element_by_id("app") else {
         return;
     };
-    stopped::watch();
-    // Fails only if an executor is already set.
-    drop(any_spawner::Executor::init_wasm_bindgen());
+    show_crashes();
+    let is_restored = RwSignal::new(false);
+    let opening = host.first_element_child();
+    let app = move || move || is_restored.get().then(App);
+    mount_to(host.unchecked_into(), app).forget();
     spawn_apart(async move {
         Login::restore().await;
-        host.set_inner_html("");
-        let owner = Owner::new();
-        owner.with(|| dashboard().mount(&host));
-        pages::fetch_ahead();
-        // Leak the root scope: dropping it would stop all effects of the page.
-        Box::leak(Box::new(owner));
+        opening.inspect(|text| text.remove());
+        is_restored.set(true);
     });
 }
 
-fn dashboard() -> View {
-    Route::start();
+#[component]
+fn App() -> impl IntoView {
     Login::of_tab().follow_other_tabs();
     let live = Live::start();
-    Feed::start(live);
     Claims::start(live);
     HistorySignal::start(live);
-    let toasts = Toasts::start();
-    effect(move || mark_body(live));
-    let bars = el("div")
-        .class("bars")
-        .child(exposed_bar(live))
-        .child(bar())
-        .child(lost_claims());
-    View::from(vec![shell::frame(status_line(), bars.into()), toasts])
+    Health::start(live);
+    Toasts::start();
+    UnsavedDrafts::start();
+    crate::pages::start();
+    Effect::new(move || mark_body(live));
+    view! {
+        <Router base=base().trim_end_matches('/').to_owned()>
+            <Shell>
+                <FlatRoutes fallback=|| page(Screen::Overview)>
+                    <Route path=path!("nodes") view=|| page(Screen::Nodes) />
+                    <Route path=path!("keys") view=|| page(Screen::Keys) />
+                    <Route path=path!("locks") view=|| page(Screen::Locks) />
+                    <Route path=path!("events") view=|| page(Screen::Events) />
+                    <Route path=path!("lab") view=|| page(Screen::Lab) />
+                    <Route path=path!("metrics") view=|| page(Screen::Metrics) />
+                    <Route path=path!("") view=|| page(Screen::Overview) />
+                </FlatRoutes>
+            </Shell>
+        </Router>
+    }
 }
 
+/// Sets the `body` attributes that tests and styles read.
 fn mark_body(live: Live) {
     let Some(body) = document().body() else {
         return;
     };
-    let (revision, leader) = live.status.with(|status| {
-        status.as_ref().map_or_else(Default::default, |status| {
-            (
-                status.revision.to_string(),
-                status.leader.clone().unwrap_or_default(),
-            )
-        })
-    });
-    set(&body, "data-stream", live.connection.get().as_str());
-    set(&body, "data-revision", &revision);
-    set(&body, "data-leader", &leader);
-}
-
-fn set(element: &Element, name: &str, value: &str) {
-    // Fails only for an invalid name.
-    drop(element.set_attribute(name, value));
+    let status = live.status.get();
+    let revision = status.as_ref().map(|status| status.revision.to_string());
+    let leader = status.and_then(|status| status.leader.clone());
+    for (name, value) in [
+        ("data-stream", live.connection.get().as_str()),
+        ("data-revision", &revision.unwrap_or_default()),
+        ("data-leader", &leader.unwrap_or_default()),
+    ] {
+        // Fails only for an invalid name.
+        drop(body.set_attribute(name, value));
+    }
 }

@@ -229,7 +229,10 @@ mod tests {
         let edge = edge(Duration::from_secs(60));
         let response = WaitPolicy::Long.answer(edge, open).await.unwrap();
         assert_eq!(response.status(), 200);
-        assert_eq!(response.headers()["content-type"], EVENT_STREAM);
+        assert_eq!(
+            response.headers()["content-type"],
+            format!("{EVENT_STREAM}; charset=utf-8")
+        );
         let mut body = response.into_body();
         for _ in 0..4 {
             let comment = piece(&mut body).await;

@@ -61,19 +61,19 @@ fn a_working_cluster_names_its_failure_tolerance() {
             2,
             3,
             "node2 is down. One more failure stops all writes.",
-            "Start node2.",
+            "Start node2, or check the network.",
         ),
         (
             4,
             5,
             "node4 is down. 4 of 5 voters up, 1 more may fail.",
-            "Start node4.",
+            "Start node4, or check the network.",
         ),
         (
             3,
             5,
             "node3 and node4 are down. One more failure stops all writes.",
-            "Start node3 and node4.",
+            "Start node3 and node4, or check the network.",
         ),
     ] {
         let found = verdict(&first(up, voters), &[]);

@@ -15,18 +15,18 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 use crate::{
-    process::{path_with, run, which},
-    program,
+    process::{path_with, run},
     tools::{self, Tools},
     workspace::Workspace,
 };
 
-/// Size limit of the main wasm module and of each lazily loaded one, in brotli-compressed bytes.
-const WASM_BUDGET: u64 = 300_000;
-/// Limit on the total bytes transferred for the first page load.
-const TOTAL_BUDGET: u64 = 380_000;
+pub(crate) const PACKAGE: &str = "conclave-ui";
+/// The cargo profile of the wasm build, as `ui/index.html` names it.
+pub(crate) const PROFILE: &str = "wasm-release";
+/// Limits of a page load: its brotli-compressed bytes, and its files.
+const BUDGET_BYTES: u64 = 800_000;
+const BUDGET_FILES: u64 = 8;
 
-const INDEX: &str = "ui/index.html";
 /// The folders of the latest build and of the committed build.
 pub(crate) const BUILT: &str = "ui/dist";
 const KEPT: &str = "server/dashboard";
@@ -36,13 +36,12 @@ pub(crate) const EMBEDDED: &str = "CONCLAVE_UI_DIST";
 /// The file that holds the digests of `API` and `OWN_SOURCES` for the committed dashboard.
 const STAMP: &str = "STAMP";
 const API: &str = "shared/src";
-const OWN_SOURCES: [&str; 6] = [
+const OWN_SOURCES: [&str; 5] = [
     "ui",
     "assets",
     "Trunk.toml",
     "tests/xtask/compress.mjs",
     "tests/xtask/src/dashboard.rs",
-    "tests/xtask/src/program.rs",
 ];
 /// Also committed uncompressed, because the server's build reads this file as text.
 const PAGE: &str = "index.html";
@@ -73,14 +72,9 @@ pub(crate) fn build(workspace: &Workspace) -> Result<()> {
     println!("==> building the dashboard");
     let begin = Instant::now();
     trunk(workspace, &tools)?;
-    program::add(workspace, &tools, &dist)?;
-    if which("node").is_some() {
-        let mut node = workspace.command("node");
-        node.arg("tests/xtask/compress.mjs").arg(&dist);
-        run(node)?;
-    } else {
-        println!("    without node the dashboard is served uncompressed");
-    }
+    let mut node = workspace.command("node");
+    node.arg("tests/xtask/compress.mjs").arg(&dist);
+    run(node)?;
     // Write the stamp last, so that an interrupted build is redone.
     fs::write(dist.join(".stamp"), stamp).context("ui/dist/.stamp")?;
     println!("    built in {:.1} s", begin.elapsed().as_secs_f64());
@@ -158,8 +152,7 @@ fn digest(workspace: &Workspace, sources: &[&str]) -> Result<String> {
     Ok(format!("{digest:016x}\n"))
 }
 
-/// Prints each dashboard file's size and checks the budget. Wasm modules that
-/// the page does not reference are excluded from the first load.
+/// Prints each dashboard file's size and checks the budget.
 ///
 /// # Errors
 ///
@@ -167,8 +160,7 @@ fn digest(workspace: &Workspace, sources: &[&str]) -> Result<String> {
 pub(crate) fn check_size(workspace: &Workspace) -> Result<()> {
     let dist = workspace.root().join(BUILT);
     let files = files_below(&dist, Path::new(""))?;
-    let page = fs::read_to_string(dist.join("index.html")).context("ui/dist/index.html")?;
-    let (mut wasm, mut total, mut later) = (0, 0, Vec::new());
+    let (mut bytes, mut count) = (0, 0);
     for (name, path) in &files {
         // Licences are not part of a page load. Compressed copies are counted with their originals.
         if matches!(extension(path), "br" | "gz" | "txt") {
@@ -180,56 +172,26 @@ pub(crate) fn check_size(workspace: &Workspace) -> Result<()> {
                 .map(|copy| copy.len())
                 .with_context(|| name.clone())
         })?;
-        let is_program = extension(path) == "wasm";
-        let is_later = is_program && !page.contains(name.as_str());
-        let when = if is_later { " (later)" } else { "" };
-        println!("    {raw:>8} {sent:>8} br  {name}{when}");
-        if is_later {
-            later.push(sent);
-            continue;
-        }
-        total += sent;
-        if is_program {
-            wasm += sent;
-        }
+        println!("    {raw:>8} {sent:>8} br  {name}");
+        bytes += sent;
+        count += 1;
     }
-    println!(
-        "    program {wasm} of {WASM_BUDGET}, first load {total} of {TOTAL_BUDGET}, later {} bytes",
-        later.iter().sum::<u64>()
-    );
-    let is_over = later.iter().chain([&wasm]).any(|sent| *sent > WASM_BUDGET);
-    if wasm == 0 || is_over || total > TOTAL_BUDGET {
+    println!("    {bytes} of {BUDGET_BYTES} bytes, in {count} of {BUDGET_FILES} files");
+    let has_program = files.values().any(|path| extension(path) == "wasm");
+    if !has_program || bytes > BUDGET_BYTES || count > BUDGET_FILES {
         bail!("the dashboard is missing or exceeds its size budget");
     }
     Ok(())
 }
 
-/// Builds the static assets without wasm. Trunk would build a crate next to `index.html`, so it is
-/// given a copy of the page in another directory.
 fn trunk(workspace: &Workspace, tools: &Tools) -> Result<()> {
-    let page = fs::read_to_string(workspace.root().join(INDEX)).context(INDEX)?;
-    let bare = workspace.root().join("assets/.index-without-program.html");
-    fs::write(&bare, without_program(&page)?).context("writing the temporary index page")?;
     let mut trunk = workspace.command("trunk");
     trunk
         .args(["build", "--release", "--locked=true"])
-        .arg(&bare)
         .env("PATH", path_with(&tools.path)?);
     // Some CI systems set NO_COLOR=1, which Trunk 0.21 takes for a malformed flag.
     trunk.env_remove("NO_COLOR");
-    let built = run(trunk);
-    fs::remove_file(&bare).context("removing the temporary index page")?;
-    built
-}
-
-/// Returns the page without the element that makes Trunk build the wasm.
-fn without_program(page: &str) -> Result<String> {
-    let cut = page.split_once("<link data-trunk rel=\"rust\"");
-    let (before, after) = cut.context("index.html has no Trunk link to the Rust crate")?;
-    let (_, after) = after
-        .split_once("/>")
-        .context("unclosed Trunk link in index.html")?;
-    Ok(format!("{before}{after}"))
+    run(trunk)
 }
 
 /// Hashes all inputs of the dashboard build. Used only to detect changes.

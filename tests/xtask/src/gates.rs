@@ -11,11 +11,11 @@ use anyhow::{Context, Result, bail};
 
 use crate::{
     ahead::BackgroundJobs,
-    browser, dashboard,
+    browser,
+    dashboard::{self, PACKAGE, PROFILE},
     lints::{compile, linting_cargo},
     needs, package,
     process::run as run_it,
-    program::{PACKAGE, PROFILE},
     report::{StepReport, Tally},
     scripts, suites,
     tools::{self, WASM},
@@ -149,10 +149,9 @@ fn clippy_ui(workspace: &Workspace) -> Result<Tally> {
     pass(lints_ui(workspace))
 }
 
-/// A native build contains only the dashboard's logic. Linting its pages needs the wasm target and
-/// the `split` feature.
+/// A native build contains only the dashboard's logic. Linting its pages needs the wasm target.
 fn lints_ui(workspace: &Workspace) -> Command {
-    let mut cargo = workspace.cargo(&["clippy", "--locked", "--features", "split"]);
+    let mut cargo = workspace.cargo(&["clippy", "--locked"]);
     cargo.args(PAGES).args(["--", "-Dwarnings"]);
     cargo
 }

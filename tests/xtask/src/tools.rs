@@ -22,8 +22,6 @@ const CARGO_DENY: &str = "0.19.0";
 const CARGO_FUZZ: &str = "0.13.2";
 const TRUNK: &str = "0.21.14";
 const BINARYEN: &str = "132.0.0";
-/// The splitter version. Supports `wasm_split_helpers` up to the same version.
-const WASM_SPLIT: &str = "0.2.4";
 /// The Rust target of the dashboard.
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
@@ -32,8 +30,6 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 pub(crate) struct Tools {
     /// Folders to prepend to PATH.
     pub(crate) path: Vec<PathBuf>,
-    /// Whether `wasm-opt` is available.
-    pub(crate) wasm_opt: bool,
     /// Tool names and versions, which affect the build output.
     pub(crate) versions: String,
 }
@@ -42,8 +38,7 @@ pub(crate) struct Tools {
 ///
 /// # Errors
 ///
-/// When the wasm target, Trunk, wasm-bindgen or wasm-split cannot be installed. A missing
-/// `wasm-opt` only warns.
+/// When the wasm target, Trunk, wasm-bindgen or wasm-opt cannot be installed.
 pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
     rust_target(workspace, WASM).context(
         "the dashboard cannot be built here; `cargo run` still works and uses the committed build",
@@ -52,7 +47,6 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
     let bindgen = workspace.locked_version("wasm-bindgen")?;
     let trunk_root = cache.join(format!("trunk-{TRUNK}"));
     let bindgen_root = cache.join(format!("wasm-bindgen-{bindgen}"));
-    let split_root = cache.join(format!("wasm-split-{WASM_SPLIT}"));
     let binaryen_root = cache.join(format!("binaryen-{BINARYEN}"));
 
     // The tools share many dependencies, so they share a target directory outside the repository.
@@ -77,35 +71,20 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
             flags: &[],
         };
         install_crate(workspace, &package, (&bindgen_root, &scratch))
-    })
-    .and_then(|()| {
-        let package = Crate {
-            name: "wasm_split_cli_support",
-            binary: "wasm-split-cli",
-            version: WASM_SPLIT,
-            flags: &["--locked", "--features", "build-binary"],
-        };
-        install_crate(workspace, &package, (&split_root, &scratch))
     });
     if scratch.exists() {
         fs::remove_dir_all(&scratch).context("removing the tools' build directory")?;
     }
     installed?;
     // From npm, because the versions in Linux distributions cannot read rustc's output.
-    let wasm_opt = ensure_npm(workspace, "binaryen", BINARYEN, "wasm-opt")
-        .inspect_err(|error| println!("    without wasm-opt the dashboard is larger: {error:#}"))
-        .is_ok();
+    ensure_npm(workspace, "binaryen", BINARYEN, "wasm-opt")?;
     Ok(Tools {
         path: vec![
             trunk_root.join("bin"),
             bindgen_root.join("bin"),
-            split_root.join("bin"),
             binaryen_root.join("node_modules/.bin"),
         ],
-        wasm_opt,
-        versions: format!(
-            "trunk {TRUNK} bindgen {bindgen} split {WASM_SPLIT} binaryen {BINARYEN} {wasm_opt}"
-        ),
+        versions: format!("trunk {TRUNK} bindgen {bindgen} binaryen {BINARYEN}"),
     })
 }
 

@@ -5,18 +5,15 @@ use std::{cell::RefCell, rc::Rc};
 
 use conclave_shared::{AcquireLock, ErrorCode, LockGrant};
 use gloo_net::http::Method;
-use leptos::prelude::{
-    GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, StoredValue, Update, With,
-    WithUntracked, document, provide_context, use_context, window,
-};
+use leptos::prelude::*;
 
 use super::{
     Live,
     http::FetchRequest,
-    write::{ApiWrite, new_id},
+    write::{ApiWrite, client_label, new_id},
 };
 use crate::{
-    dom::{every, listen, monotonic_ms, now_ms, spawn_apart},
+    browser::{every, listen, monotonic_ms, now_ms, spawn_apart},
     model::{
         address::escape,
         failure::ApiError,
@@ -29,7 +26,7 @@ use crate::{
 };
 
 /// The timer interval, in milliseconds.
-const TICK_MS: u32 = 200;
+const TICK_MS: u64 = 200;
 /// Number of claims at which the ended ones are removed from the list.
 const MOST: usize = 32;
 
@@ -247,7 +244,7 @@ async fn send_call(ask: &ClaimCall) -> ClaimReply {
     )
     .header("accept", "application/json")
     .header("content-type", "application/json")
-    .header("conclave-client", "dashboard")
+    .header("conclave-client", client_label())
     .timeout(ask.timeout_ms)
     .text(&body);
     if let Some(id) = &ask.id {

@@ -3,14 +3,15 @@
 
 use std::pin::Pin;
 
-use conclave_shared::Problem;
+use conclave_shared::{Problem, etag};
 use gloo_net::http::{Headers, Method, RequestBuilder, Response};
-use leptos::prelude::{GetUntracked, window};
+use leptos::prelude::*;
 use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{AbortController, AbortSignal};
 
 use super::Login;
+use crate::browser::node_url;
 use crate::model::{
     access::{BrowserToken, is_private},
     failure::ApiError,
@@ -38,13 +39,21 @@ pub(crate) fn member_origin(address: &str) -> String {
     format!("{scheme}://{address}")
 }
 
+/// True from a timeout of a request to the serving node until its next response.
+pub(crate) fn unanswered() -> ArcRwSignal<bool> {
+    thread_local! {
+        static UNANSWERED: ArcRwSignal<bool> = ArcRwSignal::new(false);
+    }
+    UNANSWERED.with(Clone::clone)
+}
+
 /// A pending response. Boxed to keep the callers' futures small.
 pub(crate) type PendingReply = Pin<Box<dyn Future<Output = Result<HttpReply, ApiError>>>>;
 
 /// An HTTP request builder.
 pub(crate) struct FetchRequest {
     method: Method,
-    url: String,
+    target: String,
     /// The origin of another member; `None` for the serving node.
     member: Option<String>,
     token: Option<String>,
@@ -61,7 +70,7 @@ impl FetchRequest {
     pub(crate) fn new(method: Method, target: impl Into<String>) -> Self {
         Self {
             method,
-            url: target.into(),
+            target: target.into(),
             member: None,
             token: Login::of_tab()
                 .token
@@ -82,10 +91,15 @@ impl FetchRequest {
 
     /// Targets the member at this HTTP address. Other members accept only reads from this page.
     pub(crate) fn at(mut self, address: &str) -> Self {
-        let origin = member_origin(address);
-        self.url.insert_str(0, &origin);
-        self.member = Some(origin);
+        self.member = Some(member_origin(address));
         self
+    }
+
+    fn url(&self) -> String {
+        match &self.member {
+            Some(origin) => format!("{origin}{}", self.target),
+            None => node_url(&self.target),
+        }
     }
 
     /// Sends this token instead of the tab's, even while the log-in screen is shown.
@@ -116,7 +130,7 @@ impl FetchRequest {
             // Fails for a frozen object only.
             drop(js_sys::Reflect::set(&init, &name.into(), &value));
         }
-        drop(window().fetch_with_str_and_init(&self.url, init.unchecked_ref()));
+        drop(window().fetch_with_str_and_init(&self.url(), init.unchecked_ref()));
     }
 
     pub(crate) fn header(mut self, name: &'static str, value: impl Into<String>) -> Self {
@@ -180,14 +194,22 @@ impl FetchRequest {
             Some(abort) => AbortSignal::any(&js_sys::Array::of2(abort, &clock)),
             None => clock.clone(),
         };
+        let is_own = self.member.is_none();
+        let note_silence = |is_silent| {
+            if is_own && unanswered().get_untracked() != is_silent {
+                unanswered().set(is_silent);
+            }
+        };
         let failed = |error: gloo_net::Error| {
             if clock.aborted() {
+                note_silence(true);
                 ApiError::TimedOut(timeout_ms)
             } else {
                 ApiError::Unreachable(error.to_string())
             }
         };
         let response = self.start(&signal).await.map_err(failed)?;
+        note_silence(false);
         let (status, headers) = (response.status(), response.headers());
         let body = response.binary().await.map_err(failed)?;
         Ok(HttpReply {
@@ -212,7 +234,7 @@ impl FetchRequest {
         if let Some(value) = self.authorization() {
             self.headers.push(("authorization", value));
         }
-        let mut builder = RequestBuilder::new(&self.url)
+        let mut builder = RequestBuilder::new(&self.url())
             .method(self.method)
             .abort_signal(Some(signal));
         for (name, value) in &self.headers {
@@ -256,6 +278,20 @@ impl HttpReply {
     /// Returns a header that is a number, such as `Conclave-Revision`.
     pub(crate) fn number(&self, name: &str) -> Option<u64> {
         self.header(name)?.parse().ok()
+    }
+
+    /// Returns the key's revision from the `ETag`.
+    ///
+    /// # Errors
+    ///
+    /// If the header is missing or has no revision.
+    pub(crate) fn revision(&self) -> Result<u64, ApiError> {
+        let tag = self.header("etag").unwrap_or_default();
+        etag::revision(&tag).ok_or_else(|| {
+            ApiError::Malformed(format!(
+                "the ETag `{tag}` has no revision. Check the proxy."
+            ))
+        })
     }
 
     /// Reads the body as JSON.

@@ -5,6 +5,7 @@ use crate::model::{
     access::ListedNames, address::escape, failure::ApiError, keys::tree::PageRequest,
 };
 use conclave_shared::KeyPage;
+use leptos::prelude::GetUntracked;
 
 /// Size of a folder's first page: fills any viewport and loads quickly.
 const FIRST_ENTRIES: usize = 500;
@@ -59,4 +60,35 @@ pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, ApiError>
     ))
     .json()
     .await
+}
+
+/// Maximum number of requests of one search. Each compares 100,000 names.
+const SEARCH_REQUESTS: usize = 50;
+const SEARCH_MS: u32 = 3_000;
+
+/// Returns the first `most` keys whose name contains `text` in any case, within the token's prefixes.
+pub(crate) async fn search(text: &str, most: usize) -> Result<Vec<String>, ApiError> {
+    let token = Login::of_tab().token.get_untracked();
+    let prefixes = token.map_or_else(|| vec![String::new()], |it| it.prefixes(ListedNames::Keys));
+    let mut found = Vec::new();
+    for prefix in prefixes {
+        let mut start = Some(String::new());
+        for _ in 0..SEARCH_REQUESTS {
+            let Some(from) = start.filter(|_| found.len() < most) else {
+                break;
+            };
+            let (prefix, from, text) = (escape(&prefix), escape(&from), escape(text));
+            let target = format!(
+                "/api/keys?stale&keys=true&contains={text}&prefix={prefix}&start={from}&limit={}",
+                most - found.len()
+            );
+            let page: KeyPage = FetchRequest::get(target).timeout(SEARCH_MS).json().await?;
+            if page.scanned.is_none() {
+                return Err(ApiError::Malformed("its version has no search.".to_owned()));
+            }
+            found.extend(page.keys.into_iter().map(|line| line.key));
+            start = page.next_start;
+        }
+    }
+    Ok(found)
 }

@@ -6,16 +6,12 @@ use conclave_shared::{
     ClusterStatus, NodeStatus,
     api::{access::SecurityMode, events::LeaderChange},
 };
-use leptos::prelude::{
-    GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, StoredValue, Track, With,
-    WithUntracked, document, on_cleanup, provide_context, request_animation_frame, untrack,
-    use_context, window,
-};
+use leptos::prelude::*;
 use web_sys::{AbortController, Event};
 
 use super::{Login, http::FetchRequest, stream};
 use crate::{
-    dom::{PageScope, effect, every, listen, monotonic_ms, pause, spawn_apart},
+    browser::{TaskScope, every, listen, monotonic_ms, pause, spawn_apart},
     model::{
         connection::StreamStatus,
         live::{
@@ -28,7 +24,7 @@ use crate::{
 };
 
 /// Timer interval, in milliseconds.
-const TICK_MS: u32 = 250;
+const TICK_MS: u64 = 250;
 /// Time without contact after which the page shows that time, in milliseconds. A heartbeat is due
 /// every second.
 const SILENT_FROM_MS: f64 = 2_000.0;
@@ -57,8 +53,8 @@ pub(crate) struct Live {
     pub(crate) refused: RwSignal<Option<u16>>,
     /// The reason why writes are disabled; `None` while they are enabled.
     pub(crate) writes_off: Memo<Option<String>>,
-    /// The active event filter, and the revision after which it applies.
-    pub(crate) subscription: RwSignal<(Interest, u64)>,
+    /// The revision after which the latest event filter applies. Set whenever a filter is chosen.
+    pub(super) subscription: RwSignal<u64>,
     inner: StoredValue<Rc<RefCell<LiveInner>>, LocalStorage>,
 }
 
@@ -76,8 +72,8 @@ struct LiveInner {
 }
 
 impl LiveInner {
-    /// Subscribes to as much of the current filter as the token allows. Returns the whole filter.
-    fn subscribe(&mut self) -> Interest {
+    /// Subscribes to as much of the current filter as the token allows.
+    fn subscribe(&mut self) {
         let interest = self
             .interests
             .values()
@@ -85,8 +81,7 @@ impl LiveInner {
             .cloned()
             .unwrap_or_default();
         self.resume
-            .want(monotonic_ms(), Login::of_tab().narrow(interest.clone()));
-        interest
+            .want(monotonic_ms(), Login::of_tab().narrow(interest));
     }
 }
 
@@ -112,7 +107,7 @@ impl Live {
             silence: RwSignal::new(0),
             refused: RwSignal::new(None),
             writes_off: Memo::new(move |_| {
-                let connection = leptos::prelude::Get::get(&connection);
+                let connection = connection.get();
                 status.with(|status| writes_off(status.as_deref(), connection))
             }),
             subscription: RwSignal::default(),
@@ -120,7 +115,7 @@ impl Live {
         };
         provide_context(live);
         live.follow_the_browser();
-        effect(move || live.connect_with_token());
+        Effect::new(move || live.connect_with_token());
         every(TICK_MS, move || live.tick());
         live
     }
@@ -137,8 +132,8 @@ impl Live {
     /// Calls `listener` with each batch of events, under the current owner and until that is
     /// cleaned up.
     pub(crate) fn on_news(self, listener: impl Fn(&[LiveEvent]) + 'static) {
-        let part = PageScope::from_context();
-        let acting = move |news: &[LiveEvent]| part.act(|| listener(news));
+        let scope = TaskScope::current();
+        let acting = move |news: &[LiveEvent]| scope.run(&mut || listener(news));
         let number = self.with_inner(|inner| {
             inner.next += 1;
             inner.listeners.insert(inner.next, Rc::new(acting));
@@ -296,8 +291,8 @@ impl Live {
         spawn_apart(async move {
             pause(0).await;
             let updated = self.with_inner(|inner| {
-                let interest = inner.subscribe();
-                (interest, inner.resume.cursor().unwrap_or(0))
+                inner.subscribe();
+                inner.resume.cursor().unwrap_or(0)
             });
             self.subscription.set(updated);
             self.act();

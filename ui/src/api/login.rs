@@ -1,11 +1,11 @@
 //! The tab's token. It is used only after the node has asked for one, so an open node never gets it.
 
 use conclave_shared::{ErrorCode, api::access::Permission};
-use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked, window};
+use leptos::prelude::*;
 
 use super::http::{FetchRequest, is_https, page_origin};
 use crate::{
-    dom::{forget, listen, spawn_apart, store, stored},
+    browser::{forget, listen, spawn_apart, store, stored},
     model::{
         access::{BrowserToken, ListedNames, is_private},
         failure::ApiError,
@@ -135,6 +135,18 @@ impl Login {
     pub(crate) fn allows(self, needed: Permission<&str>) -> bool {
         self.read(|token| token.claims.allows(needed))
             .unwrap_or(true)
+    }
+
+    /// Returns why the token does not allow something, with reactive tracking; `None` if it does.
+    pub(crate) fn lacks(self, needed: Permission<&str>) -> Option<String> {
+        (!self.allows(needed)).then(|| format!("Not allowed: this needs a token with {needed}."))
+    }
+
+    /// As [`Self::lacks`], for any permission of a kind, such as `write:PREFIX`.
+    pub(crate) fn lacks_any(self, is_kind: fn(&Permission) -> bool, kind: &str) -> Option<String> {
+        let has = |it: &Permission| *it == Permission::Admin || is_kind(it);
+        let is_denied = self.read(|token| !token.claims.allow.iter().any(has))?;
+        is_denied.then(|| format!("Not allowed: this needs a token with {kind}."))
     }
 
     /// Checks a listing before it is requested, without reactive tracking.

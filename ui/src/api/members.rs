@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use conclave_shared::{
     MetricsSeries, NodeStatus,
-    api::cluster::{MemberPlan, NewMember, TransferRequest, TransferResult},
+    api::cluster::{MemberPlan, TransferRequest, TransferResult},
 };
 use gloo_net::http::Method;
 use serde::Serialize;
 
 use super::http::FetchRequest;
 use crate::{
-    dom::{monotonic_ms, now_ms},
+    browser::{monotonic_ms, now_ms},
     model::{
         address::escape,
         failure::ApiError,
@@ -29,13 +29,17 @@ use crate::{
 const CHANGE_MS: u32 = 25_000;
 
 /// Fetches a member's own status. Without `address`, queries the serving node.
-pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() -> u64) -> Probe {
+pub(super) async fn probe(address: Option<&str>, page_ms: impl Fn() -> u64) -> Probe {
     let (begun, begun_wall) = (monotonic_ms(), now_ms());
     let answer = to(FetchRequest::get("/api/status"), address)
         .timeout(LIMIT_MS)
         .send()
         .await;
     let took_ms = monotonic_ms() - begun;
+    let was_reached = !matches!(
+        answer,
+        Err(ApiError::Unreachable(_) | ApiError::TimedOut(_))
+    );
     let mut raw = Arc::from("");
     let read = answer.and_then(|answer| {
         raw = String::from_utf8_lossy(&answer.body).into();
@@ -43,15 +47,15 @@ pub(crate) async fn probe(name: &str, address: Option<&str>, page_ms: impl Fn() 
     });
     let mut offset_ms = 0;
     let word = match read {
-        Ok(status) if status.node == name => {
+        Ok(status) => {
             offset_ms = offset(status.now_ms, begun_wall + took_ms / 2.0);
             ProbeResult::Answered(Arc::new(status))
         }
-        Ok(status) => ProbeResult::Silent(format!("Address used by {}", status.node)),
         Err(failure) => ProbeResult::Silent(silence(&failure)),
     };
     Probe {
         misses: u32::from(matches!(word, ProbeResult::Silent(_))),
+        was_reached,
         word,
         at_ms: page_ms(),
         took_us: micros(took_ms),
@@ -116,21 +120,6 @@ pub(crate) async fn hand_over(to: Option<&str>) -> Result<String, ApiError> {
     let request = FetchRequest::new(Method::POST, "/api/cluster/transfer").timeout(CHANGE_MS);
     let answer = request.text(&body).send().await?;
     Ok(answer.json::<TransferResult>()?.leader)
-}
-
-/// Adds a node that was started with `-join` and is still waiting to join.
-///
-/// # Errors
-///
-/// If the node is not waiting to join, or its name is in use.
-pub(crate) async fn add(name: &str, http: &str, raft: &str) -> Result<(), ApiError> {
-    let body = to_json(&NewMember {
-        name: name.to_owned(),
-        http: http.to_owned(),
-        raft: raft.to_owned(),
-    });
-    let request = FetchRequest::new(Method::POST, "/api/cluster/members").timeout(CHANGE_MS);
-    request.text(&body).send().await.map(drop)
 }
 
 fn change_request(action: MemberCommand, node: &str, query: &str) -> FetchRequest {

@@ -1,15 +1,12 @@
 //! The member history that this page has observed since it was opened, across all screens.
 
 use conclave_shared::{ClusterStatus, NodeStatus};
-use leptos::prelude::{GetUntracked, RwSignal, Update, With, provide_context, use_context};
+use leptos::prelude::*;
 
 use super::Live;
-use crate::{
-    dom::effect,
-    model::{
-        news::LiveEvent,
-        nodes::{ClusterHistory, Probe},
-    },
+use crate::model::{
+    news::LiveEvent,
+    nodes::{ClusterHistory, Probe},
 };
 
 /// The member history as a signal.
@@ -21,7 +18,7 @@ impl HistorySignal {
     pub(crate) fn start(live: Live) {
         let observed = Self(RwSignal::new(ClusterHistory::default()));
         provide_context(observed);
-        effect(move || {
+        Effect::new(move || {
             live.cluster.with(|cluster| {
                 live.status.with(|status| {
                     if let Some(status) = status {
@@ -57,7 +54,7 @@ impl HistorySignal {
 
     /// Returns whether the content security policy allows requests to this address. Untracked.
     pub(crate) fn may_ask(self, http: &str) -> bool {
-        leptos::prelude::WithUntracked::with_untracked(&self.0, |story| story.may_ask(http))
+        self.0.with_untracked(|story| story.may_ask(http))
     }
 
     /// Records the result of a probe.

@@ -6,7 +6,7 @@ use web_sys::AbortController;
 
 use super::http::{FetchRequest, HttpReply};
 use crate::{
-    dom::monotonic_ms,
+    browser::monotonic_ms,
     model::{
         address::escape,
         failure::ApiError,
@@ -64,7 +64,7 @@ impl Replica {
 fn value_of(answer: &HttpReply) -> Result<(Option<String>, u64), ApiError> {
     match answer.status {
         200..=299 => {
-            let revision = etag(answer).unwrap_or_default();
+            let revision = answer.revision()?;
             Ok((
                 Some(String::from_utf8_lossy(&answer.body).into_owned()),
                 revision,
@@ -111,7 +111,7 @@ fn read(answer: &HttpReply, took_us: u64) -> LabRead {
         value: is_there.then(|| short(&answer.body)),
         letters,
         hue,
-        revision: etag(answer).filter(|_| is_there),
+        revision: answer.revision().ok().filter(|_| is_there),
         version: answer.number("conclave-version").filter(|_| is_there),
         state: answer.number("conclave-revision").unwrap_or_default(),
         served_by: answer.header("conclave-served-by").unwrap_or_default(),
@@ -121,8 +121,4 @@ fn read(answer: &HttpReply, took_us: u64) -> LabRead {
         last_contact_ms: answer.number("conclave-last-contact"),
         took_us,
     }
-}
-
-fn etag(answer: &HttpReply) -> Option<u64> {
-    answer.header("etag")?.trim_matches('"').parse().ok()
 }

@@ -16,7 +16,7 @@ use crate::model::live::{
 };
 
 /// HTTP status returned for a resume point that is too old.
-pub(super) const GONE: u16 = 410;
+const GONE: u16 = 410;
 const FORBIDDEN: u16 = 403;
 
 /// Opens the stream at `target` and reads until the stream ends or is aborted.
@@ -27,11 +27,7 @@ pub(crate) async fn listen(live: Live, number: u64, target: String, signal: Abor
     let request = FetchRequest::get(target).header("accept", "text/event-stream");
     let end = match request.start(&signal).await {
         Ok(response) if is_stream(&response) => {
-            let take = |messages| {
-                live.received(number, messages);
-                true
-            };
-            read(&response, &take).await;
+            read(&response, |messages| live.received(number, messages)).await;
             Hangup::Broken
         }
         Ok(response) if response.status() == GONE => {
@@ -50,13 +46,13 @@ pub(crate) async fn listen(live: Live, number: u64, target: String, signal: Abor
     live.ended(number, end);
 }
 
-pub(super) fn is_stream(response: &Response) -> bool {
+fn is_stream(response: &Response) -> bool {
     let kind = response.headers().get("content-type").unwrap_or_default();
     response.status() == 200 && kind.starts_with("text/event-stream")
 }
 
-/// Passes messages to `take` until it returns false or the stream ends, breaks or is malformed.
-pub(super) async fn read(response: &Response, take: &dyn Fn(Vec<SseMessage>) -> bool) {
+/// Passes messages to `take` until the stream ends, breaks or is malformed.
+async fn read(response: &Response, take: impl Fn(Vec<SseMessage>)) {
     let Some(body) = response.body() else { return };
     let reader: ReadableStreamDefaultReader = body.get_reader().unchecked_into();
     let mut parser = SseParser::default();
@@ -65,11 +61,7 @@ pub(super) async fn read(response: &Response, take: &dyn Fn(Vec<SseMessage>) -> 
             return;
         };
         match parser.push(&bytes) {
-            Ok(messages) => {
-                if !take(messages) {
-                    return;
-                }
-            }
+            Ok(messages) => take(messages),
             Err(_) => return,
         }
     }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{ErrorCode, KeyHistory, LockInfo, limits};
+use conclave_shared::{ErrorCode, KeyHistory, LockInfo, ReadLevel, limits};
 
 use super::http::{FetchRequest, HttpReply};
 use crate::{
-    dom::monotonic_ms,
+    browser::monotonic_ms,
     model::{
         address::escape,
         failure::ApiError,
@@ -17,48 +17,90 @@ use crate::{
 /// A record, or the revision at which the key did not exist.
 pub(crate) type ValueRead = Result<Arc<KeyRecord>, u64>;
 
+/// How a read was served.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReadSource {
+    pub(crate) level: String,
+    pub(crate) node: String,
+    /// Upper bound on the age of the node's state, milliseconds.
+    pub(crate) age_ms: Option<u64>,
+}
+
 /// Reads the current value, falling back to the serving node's local copy if there is no leader.
 ///
 /// # Errors
 ///
 /// If the value cannot be read, even locally.
 pub(crate) async fn value(key: &str) -> Result<ValueRead, ApiError> {
-    let target = format!("/api/keys?key={}", escape(key));
-    match found(FetchRequest::get(target.clone()).send().await) {
-        Err(why) if is_leaderless(&why) => {
-            found(FetchRequest::get(target + "&level=stale").send().await)
-        }
+    Ok(value_at(key, None).await?.0)
+}
+
+/// Reads the current value at a level; without one, as [`value`].
+///
+/// # Errors
+///
+/// If the node refuses the read, or does not respond.
+pub(crate) async fn value_at(
+    key: &str,
+    level: Option<ReadLevel>,
+) -> Result<(ValueRead, ReadSource), ApiError> {
+    let read = |level: Option<ReadLevel>| async move {
+        let level = level
+            .map(|level| format!("&level={level}"))
+            .unwrap_or_default();
+        let target = format!("/api/keys?key={}{level}", escape(key));
+        found(FetchRequest::get(target).exchange().await?)
+    };
+    match read(level).await {
+        Err(why) if level.is_none() && is_leaderless(&why) => read(Some(ReadLevel::Stale)).await,
         other => other,
     }
+}
+
+/// Reads a key's value as it was at a revision.
+///
+/// # Errors
+///
+/// If the node no longer keeps that revision.
+pub(crate) async fn earlier(key: &str, revision: u64) -> Result<Arc<KeyRecord>, ApiError> {
+    let target = format!(
+        "/api/keys?key={}&revision={revision}&level=stale",
+        escape(key)
+    );
+    record(FetchRequest::get(target).send().await?)
 }
 
 fn is_leaderless(why: &ApiError) -> bool {
     matches!(why, ApiError::TimedOut(_)) || matches!(why.status(), 429 | 503 | 504)
 }
 
-fn found(answer: Result<HttpReply, ApiError>) -> Result<ValueRead, ApiError> {
-    match answer {
-        Ok(answer) => Ok(Ok(Arc::new(record(answer)))),
-        Err(ApiError::Refused {
+fn found(answer: HttpReply) -> Result<(ValueRead, ReadSource), ApiError> {
+    let source = ReadSource {
+        level: answer.header("conclave-consistency").unwrap_or_default(),
+        node: answer.header("conclave-served-by").unwrap_or_default(),
+        age_ms: answer.number("conclave-last-contact"),
+    };
+    if answer.status == 200 {
+        return Ok((Ok(record(answer)?), source));
+    }
+    match answer.refusal() {
+        ApiError::Refused {
             problem: Some(problem),
             ..
-        }) if problem.code == ErrorCode::KeyNotFound => Ok(Err(problem.revision.unwrap_or(0))),
-        Err(why) => Err(why),
+        } if problem.code == ErrorCode::KeyNotFound => {
+            Ok((Err(problem.revision.unwrap_or(0)), source))
+        }
+        why => Err(why),
     }
 }
 
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "a clock that starts at 0 with the page"
-)]
-fn record(answer: HttpReply) -> KeyRecord {
+fn record(answer: HttpReply) -> Result<Arc<KeyRecord>, ApiError> {
     let number = |name| answer.number(name);
     let is_copy = answer
         .header("conclave-consistency")
         .is_some_and(|level| level == "stale");
     let stamps = RecordStamps {
-        revision: etag(&answer).unwrap_or(0),
+        revision: answer.revision()?,
         create_revision: number("conclave-create-revision").unwrap_or(0),
         version: number("conclave-version").unwrap_or(0),
         ttl_ms: number("conclave-ttl-ms"),
@@ -66,13 +108,12 @@ fn record(answer: HttpReply) -> KeyRecord {
         copy_age: is_copy
             .then(|| number("conclave-last-contact").map_or(CopyAge::Unknown, CopyAge::Ms)),
     };
-    let content_type = answer.header("content-type").unwrap_or_default();
-    KeyRecord::new(answer.body, content_type, stamps)
-}
-
-/// Parses the revision from a response's `ETag` header.
-pub(crate) fn etag(answer: &HttpReply) -> Option<u64> {
-    answer.header("etag")?.trim_matches('"').parse().ok()
+    // The node adds a charset to the `Content-Type` of some texts.
+    let stored = answer.header("conclave-content-type");
+    let content_type = stored
+        .or_else(|| answer.header("content-type"))
+        .unwrap_or_default();
+    Ok(Arc::new(KeyRecord::new(answer.body, content_type, stamps)))
 }
 
 /// Reads a key's changes, newest first, optionally only those before a given revision.

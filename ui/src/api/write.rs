@@ -4,13 +4,19 @@ use conclave_shared::{FirstOutcome, RequestOutcome};
 use gloo_net::http::{Headers, Method};
 use wasm_bindgen::JsValue;
 
-use super::http::{FetchRequest, HttpReply};
+use leptos::prelude::WithUntracked;
+
+use super::{
+    Login,
+    http::{FetchRequest, HttpReply},
+};
 use crate::{
-    dom::{monotonic_ms, pause},
+    browser::{monotonic_ms, pause, stored},
     model::{
         address::escape,
         failure::ApiError,
         live::tracker::{WriteStep, WriteTracker},
+        value::record::beginning,
     },
 };
 
@@ -20,6 +26,24 @@ pub(crate) use crate::model::live::tracker::WritePhase;
 const ATTEMPT_MS: u32 = 8_000;
 /// Timeout for looking up a request's outcome.
 const LOOK_UP_MS: u32 = 2_000;
+
+/// Local storage key of the name that the user gave. It is empty if the user declined.
+pub(crate) const USER_NAME: &str = "conclave-claimant";
+/// Longest part of that name in a client label, bytes.
+const NAME_BYTES: usize = 48;
+
+/// The `Conclave-Client` header. A secured node puts the token's name before it.
+pub(super) fn client_label() -> String {
+    let name = stored(USER_NAME).filter(|_| Login::of_tab().token.with_untracked(Option::is_none));
+    let name = name.unwrap_or_default().replace(char::is_control, "");
+    let name = beginning(name.trim(), NAME_BYTES);
+    let separator = if name.is_empty() { "" } else { "/" };
+    // A browser sends each character of a header as one byte.
+    format!("{name}{separator}dashboard")
+        .bytes()
+        .map(char::from)
+        .collect()
+}
 
 /// A write request builder.
 pub(crate) struct ApiWrite {
@@ -36,7 +60,7 @@ impl ApiWrite {
         Self {
             method,
             target: target.into(),
-            headers: vec![("conclave-client", "dashboard".to_owned())],
+            headers: vec![("conclave-client", client_label())],
             body: None,
             id: new_id(),
         }
@@ -50,6 +74,14 @@ impl ApiWrite {
     /// Deletes a key.
     pub(crate) fn delete(key: &str) -> Self {
         Self::of(Method::DELETE, format!("/api/keys?key={}", escape(key)))
+    }
+
+    /// Gives a key the value that it had at `revision`.
+    pub(crate) fn restore(key: &str, revision: u64) -> Self {
+        Self::of(
+            Method::POST,
+            format!("/api/keys?key={}&restore={revision}", escape(key)),
+        )
     }
 
     /// Adds a query parameter.

@@ -4,9 +4,6 @@
 //! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path
 //! segments even when they are escaped.
 
-/// The dashboard's base path.
-const BASE: &str = "/ui/";
-
 /// The screens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Screen {
@@ -54,7 +51,7 @@ impl Screen {
             Self::Keys => "Keys",
             Self::Locks => "Locks",
             Self::Events => "Events",
-            Self::Lab => "Lab",
+            Self::Lab => "Read levels",
             Self::Metrics => "Metrics",
         }
     }
@@ -85,8 +82,7 @@ impl Address {
     /// Parses a path and a query, with or without its `?`. Unknown paths map to the Overview.
     #[must_use]
     pub fn parse(path: &str, query: &str) -> Self {
-        let name = path.strip_prefix(BASE).unwrap_or_default();
-        let name = name.split('/').next().unwrap_or_default();
+        let name = path.rsplit('/').next().unwrap_or_default();
         let named = Screen::ALL.into_iter().find(|s| s.as_str() == name);
         let pairs = query.strip_prefix('?').unwrap_or(query).split('&');
         let pair = |text: &str| {
@@ -119,10 +115,10 @@ impl Address {
         self
     }
 
-    /// Formats the path and query.
+    /// Formats the path and query below `base`, the path of the dashboard with its last `/`.
     #[must_use]
-    pub fn href(&self) -> String {
-        let mut href = format!("{BASE}{}", self.screen.path());
+    pub fn href(&self, base: &str) -> String {
+        let mut href = format!("{base}{}", self.screen.path());
         for (position, (name, value)) in self.query.iter().enumerate() {
             href.push(if position == 0 { '?' } else { '&' });
             href.push_str(&escape(name));
@@ -187,7 +183,7 @@ mod tests {
             "%2F",
         ] {
             let address = Address::of(Screen::Keys).with("key", Some(key));
-            let href = address.href();
+            let href = address.href("/ui/");
             let (path, query) = href.split_once('?').unwrap();
             let read = Address::parse(path, query);
             assert_eq!(read.get("key"), Some(key), "{href}");
@@ -207,8 +203,8 @@ mod tests {
     fn a_value_keeps_its_place_and_goes_when_there_is_none() {
         let address = Address::parse("/ui/keys", "?a=1&b=2");
         let changed = address.with("a", Some("3"));
-        assert_eq!(changed.href(), "/ui/keys?a=3&b=2");
-        assert_eq!(changed.with("a", None).href(), "/ui/keys?b=2");
+        assert_eq!(changed.href("/ui/"), "/ui/keys?a=3&b=2");
+        assert_eq!(changed.with("a", None).href("/ui/"), "/ui/keys?b=2");
     }
 
     #[test]

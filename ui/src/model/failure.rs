@@ -23,8 +23,6 @@ pub enum ApiError {
     Withdrawn,
     /// The outcome of the write with this request id is unknown.
     Unknown(String),
-    /// A part of the dashboard itself could not be loaded from the node.
-    NotLoaded,
     /// The request was not sent, because the tab has no token that allows it. Holds the message.
     NotAllowed(String),
 }
@@ -61,7 +59,7 @@ impl ApiError {
             Self::Unreachable(_) | Self::TimedOut(_) | Self::Malformed(_) | Self::Unknown(_) => {
                 true
             }
-            Self::Withdrawn | Self::NotLoaded | Self::NotAllowed(_) => false,
+            Self::Withdrawn | Self::NotAllowed(_) => false,
         }
     }
 
@@ -112,14 +110,17 @@ impl ApiError {
                 "Outcome unknown: the response was lost, and the write may or may not have \
                  been applied. Request ID: {id}."
             ),
-            Self::NotLoaded => {
-                "This screen could not be loaded from the node. If the node has just been updated, \
-                 reload the page."
-                    .to_owned()
-            }
         }
     }
 }
+
+impl std::fmt::Display for ApiError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.sentence())
+    }
+}
+
+impl std::error::Error for ApiError {}
 
 /// Formats an error response: its meaning for the user, the node's reason, and what to do.
 fn refusal(problem: &Problem) -> String {

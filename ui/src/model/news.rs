@@ -1,6 +1,9 @@
 //! Stream events in the form that the screens consume.
 
-use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
+use conclave_shared::api::{
+    events::{KeyChange, LeaderChange, LockChange, MemberChange},
+    history::RecordedEvent,
+};
 
 /// Type of a key event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -39,7 +42,53 @@ pub enum LiveEvent {
     },
 }
 
+impl From<RecordedEvent> for LiveEvent {
+    fn from(event: RecordedEvent) -> Self {
+        match event {
+            RecordedEvent::Put(change) => Self::Key(KeyEvent::Put, change),
+            RecordedEvent::Delete(change) => Self::Key(KeyEvent::Delete, change),
+            RecordedEvent::Expire(change) => Self::Key(KeyEvent::Expire, change),
+            RecordedEvent::Lock(change) => Self::Lock(change),
+            RecordedEvent::Member(change) => Self::Member(change),
+        }
+    }
+}
+
 impl LiveEvent {
+    /// Returns the event type as named in the API's `types`, or `gap`.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Key(event, _) => event.as_str(),
+            Self::Lock(_) => "lock",
+            Self::Member(_) => "member",
+            Self::Leader(_) => "leader",
+            Self::Gap { .. } => "gap",
+        }
+    }
+
+    /// Returns the key or lock that changed.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        match self {
+            Self::Key(_, change) => Some(&change.key),
+            Self::Lock(change) => Some(&change.lock),
+            Self::Member(_) | Self::Leader(_) | Self::Gap { .. } => None,
+        }
+    }
+
+    /// Returns the time of a change on the leader's clock, milliseconds since 1970.
+    #[must_use]
+    pub fn time_ms(&self) -> Option<u64> {
+        let time = match self {
+            Self::Key(_, change) => Some(change.wall_time_ms),
+            Self::Lock(change) => change.wall_time_ms,
+            Self::Member(change) => Some(change.wall_time_ms),
+            Self::Leader(_) | Self::Gap { .. } => None,
+        };
+        time.filter(|time| *time > 0)
+    }
+
     /// Returns the revision of a change.
     #[must_use]
     pub const fn revision(&self) -> Option<u64> {

@@ -1,14 +1,6 @@
-//! The members as one node sees them: a row per member, in the order of the names.
-//!
-//! A node's status is authoritative for its own role and for which leader it follows. Anything that
-//! it does not cover stays [`NodeRole::Unknown`].
+//! The states in which a member is shown.
 
-use conclave_shared::api::cluster::{MemberAddress, NodeStatus, Role};
-
-use crate::model::order::sort;
-
-/// Time without contact after which a peer counts as unreachable.
-pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
+use conclave_shared::{NodeStatus, Role, verdict::is_confirmed_leader};
 
 /// A member's state from the serving node's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,24 +58,11 @@ impl NodeRole {
     }
 }
 
-/// One row of the members table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberRow {
-    pub address: MemberAddress,
-    pub seat: NodeRole,
-    /// True for the node that serves this page.
-    pub serving: bool,
-    /// Last log index known to be on the member's disk.
-    pub match_index: Option<u64>,
-    /// Time since the last contact.
-    pub last_contact_ms: Option<u64>,
-}
-
 /// Returns the state of the node that reported this status.
 #[must_use]
 pub fn own_seat(status: &NodeStatus) -> NodeRole {
     match status.role {
-        Role::Leader if leads_unconfirmed(status) => NodeRole::Unconfirmed,
+        Role::Leader if !is_confirmed_leader(status) => NodeRole::Unconfirmed,
         Role::Leader => NodeRole::Leader,
         Role::Follower => NodeRole::Follower,
         Role::Candidate => NodeRole::Candidate,
@@ -92,62 +71,9 @@ pub fn own_seat(status: &NodeStatus) -> NodeRole {
     }
 }
 
-/// Returns the rows of the members table.
-#[must_use]
-pub fn rows(status: &NodeStatus) -> Vec<MemberRow> {
-    let mut rows: Vec<MemberRow> = status
-        .members
-        .iter()
-        .map(|member| row(status, member))
-        .collect();
-    sort(&mut rows, |a, b| a.address.node.cmp(&b.address.node));
-    rows
-}
-
-fn leads_unconfirmed(status: &NodeStatus) -> bool {
-    let alone = status.members.iter().filter(|member| member.voter).count() <= 1;
-    !alone && !status.has_quorum()
-}
-
-fn row(status: &NodeStatus, member: &MemberAddress) -> MemberRow {
-    let serving = member.node == status.node;
-    let leader = status.leader.as_deref() == Some(member.node.as_str());
-    let progress = status
-        .followers
-        .iter()
-        .find(|follower| follower.node == member.node);
-    let (seat, match_index, last_contact_ms) = if serving {
-        (own_seat(status), Some(status.last_log_index), None)
-    } else if status.role == Role::Leader {
-        let last_ack = progress.and_then(|follower| follower.last_ack_ms);
-        let is_reachable = last_ack.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);
-        let seat = match (is_reachable, member.voter) {
-            (false, _) => NodeRole::Unreachable,
-            (true, true) => NodeRole::Follower,
-            (true, false) => NodeRole::Learner,
-        };
-        (
-            seat,
-            progress.map(|follower| follower.match_index),
-            last_ack,
-        )
-    } else if leader {
-        (NodeRole::Leader, None, status.leader_contact_age_ms)
-    } else {
-        (NodeRole::Unknown, None, None)
-    };
-    MemberRow {
-        address: member.clone(),
-        seat,
-        serving,
-        match_index,
-        last_contact_ms,
-    }
-}
-
 #[cfg(test)]
 pub(crate) mod tests {
-    use conclave_shared::api::cluster::{FollowerProgress, StateHash};
+    use conclave_shared::api::cluster::{FollowerProgress, MemberAddress, StateHash};
 
     use super::*;
 
@@ -220,20 +146,6 @@ pub(crate) mod tests {
         }
     }
 
-    fn seats(status: &NodeStatus) -> Vec<NodeRole> {
-        rows(status).into_iter().map(|row| row.seat).collect()
-    }
-
-    #[test]
-    fn a_leader_calls_a_silent_follower_unreachable() {
-        let mut status = status(Role::Leader, 3);
-        status.followers[1].last_ack_ms = Some(UNREACHABLE_AFTER_MS + 1);
-        assert_eq!(
-            seats(&status),
-            [NodeRole::Leader, NodeRole::Follower, NodeRole::Unreachable]
-        );
-    }
-
     #[test]
     fn a_leader_without_a_recent_quorum_is_unconfirmed() {
         let mut status = status(Role::Leader, 3);
@@ -246,17 +158,5 @@ pub(crate) mod tests {
         let mut status = status(Role::Leader, 1);
         status.quorum_ack_age_ms = None;
         assert_eq!(own_seat(&status), NodeRole::Leader);
-    }
-
-    #[test]
-    fn a_follower_knows_its_leader_and_nothing_of_the_others() {
-        let mut status = status(Role::Follower, 3);
-        status.leader = Some("node1".to_owned());
-        status.leader_contact_age_ms = Some(50);
-        assert_eq!(
-            seats(&status),
-            [NodeRole::Follower, NodeRole::Leader, NodeRole::Unknown]
-        );
-        assert_eq!(rows(&status)[1].last_contact_ms, Some(50));
     }
 }

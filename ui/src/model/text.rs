@@ -14,6 +14,16 @@ pub fn grouped(number: u64) -> String {
     out
 }
 
+/// Writes a number with its noun: `1 key`, `1,000 keys`.
+#[must_use]
+pub fn count(number: u64, one: &str, many: &str) -> String {
+    format!(
+        "{} {}",
+        grouped(number),
+        if number == 1 { one } else { many }
+    )
+}
+
 /// Writes a duration with its two largest units: `0.4 s`, `14 s`, `2 h 14 m`.
 #[must_use]
 pub fn age(millis: u64) -> String {

@@ -2,42 +2,33 @@
 
 use conclave_shared::api::access::Permission;
 
+use leptos::prelude::*;
+
 use crate::{
     api::Login,
-    dom::{View, el, icon, switch},
     model::{
         access::{BrowserToken, ListedNames},
-        address::{Address, Screen},
+        address::Screen,
     },
-    parts::title,
-    route::link,
+    parts::{Icon, Title, link_to},
 };
 
-/// Shows `page` if the token allows any of it. The first log-in rebuilds the page; later ones keep
-/// it, with its open forms.
-pub(super) fn guard(screen: Screen, page: fn(Screen) -> View) -> View {
-    let login = Login::of_tab();
-    switch(
-        move || login.read(|token| refusal(screen, token)),
-        move |refusal| match refusal.flatten() {
-            None => vec![note(screen), page(screen)].into(),
-            Some(text) => el("div")
-                .class("screen")
-                .child(el("div").class("screen-head").child(title(screen.word())))
-                .child(
-                    el("div")
-                        .class("empty")
-                        .testid("not-allowed")
-                        .child(icon("locks"))
-                        .child(el("h2").text("Not allowed with this token"))
-                        .child(el("p").text(&text)),
-                )
-                .into(),
-        },
-    )
+#[component]
+pub(super) fn NotAllowed(screen: Screen, text: String) -> impl IntoView {
+    view! {
+        <div class="screen">
+            <Title text=screen.word() />
+            <div class="empty" data-testid="not-allowed">
+                <Icon name="locks" />
+                <h2>"Not allowed with this token"</h2>
+                <p>{text}</p>
+            </div>
+        </div>
+    }
 }
 
-fn refusal(screen: Screen, token: &BrowserToken) -> Option<String> {
+/// Returns why the token allows nothing of a screen.
+pub(super) fn refusal(screen: Screen, token: &BrowserToken) -> Option<String> {
     let (names, needed) = match screen {
         Screen::Keys | Screen::Lab => (ListedNames::Keys, "read:PREFIX or write:PREFIX"),
         Screen::Locks => (ListedNames::Locks, "lock:PREFIX or read:PREFIX"),
@@ -80,23 +71,14 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
     Some((format!("{} {text}", token.summary()), Vec::new()))
 }
 
-fn note(screen: Screen) -> View {
-    switch(
-        move || Login::of_tab().read(|token| limit(screen, token)).flatten(),
-        move |limit| {
-            let Some((text, prefixes)) = limit else {
-                return View::none();
-            };
-            let links = prefixes.iter().map(|prefix| {
-                let address = Address::of(screen).with("prefix", Some(prefix));
-                link(move || address.clone()).class("mono").text(prefix)
-            });
-            el("p")
-                .class("token-limit")
-                .testid("token-limit")
-                .text(&text)
-                .children(links)
-                .into()
-        },
-    )
+#[component]
+pub(super) fn TokenLimit(screen: Screen) -> impl IntoView {
+    move || {
+        let (text, prefixes) = Login::of_tab().read(|token| limit(screen, token))??;
+        let link = |prefix: String| {
+            view! { <a class="mono" href=link_to(screen, "prefix", &prefix)>{prefix.clone()}</a> }
+        };
+        let links = prefixes.into_iter().map(link).collect_view();
+        Some(view! { <p class="token-limit" data-testid="token-limit">{text} {links}</p> })
+    }
 }

@@ -1,23 +1,40 @@
-//! The screens. Overview is in the main wasm file; the others are loaded lazily.
+//! The screens.
 
 mod access;
 mod events;
 mod keys;
 mod lab;
-mod later;
 mod locks;
 mod metrics;
 mod nodes;
 mod overview;
 
-use crate::{dom::View, model::address::Screen};
+use leptos::prelude::*;
 
-pub(crate) use later::fetch_ahead;
+use crate::{api::Login, model::address::Screen, parts::ViewState};
 
-/// Shows a screen.
-pub(crate) fn show(screen: Screen) -> View {
-    access::guard(screen, |screen| match screen {
-        Screen::Overview => overview::page(),
-        other => later::show(other),
-    })
+/// Starts the state that outlives its screen; called once, by the app.
+pub(crate) fn start() {
+    keys::start();
+}
+
+/// Shows a screen if the token allows any of it. The first log-in rebuilds the screen; later ones
+/// keep it, with its open forms.
+pub(crate) fn page(screen: Screen) -> AnyView {
+    ViewState::provide(Some(screen));
+    let refusal = Memo::new(move |_| Login::of_tab().read(|token| access::refusal(screen, token)));
+    let content = move || match screen {
+        Screen::Overview => overview::OverviewPage().into_any(),
+        Screen::Nodes => nodes::NodesPage().into_any(),
+        Screen::Keys => keys::KeysPage().into_any(),
+        Screen::Locks => locks::LocksPage().into_any(),
+        Screen::Events => events::EventsPage().into_any(),
+        Screen::Lab => lab::LabPage().into_any(),
+        Screen::Metrics => metrics::MetricsPage().into_any(),
+    };
+    let guarded = move || match refusal.get().flatten() {
+        None => view! { <access::TokenLimit screen /> {content()} }.into_any(),
+        Some(text) => view! { <access::NotAllowed screen text /> }.into_any(),
+    };
+    guarded.into_any()
 }

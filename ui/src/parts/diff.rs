@@ -1,8 +1,11 @@
-//! Renders a line diff of two texts.
+//! A line diff of two texts.
 
-use crate::{
-    dom::{El, View, el},
-    model::value::diff::{DiffOp, DiffRow, Token, rows},
+use leptos::{either::Either, prelude::*};
+
+use super::Line;
+use crate::model::{
+    text::count,
+    value::diff::{DiffOp, DiffRow, Token, rows},
 };
 
 /// Equal lines around a change.
@@ -11,72 +14,62 @@ const CONTEXT: usize = 3;
 const MOST: usize = 2_000;
 
 /// Shows a line diff, with a sign before each added or removed line.
-pub(crate) fn diff(old: &str, new: &str) -> View {
-    let rows = rows(old, new, CONTEXT);
+#[component]
+pub(crate) fn Diff(#[prop(into)] old: String, #[prop(into)] new: String) -> impl IntoView {
+    let rows = rows(&old, &new, CONTEXT);
     if rows
         .iter()
         .all(|row| matches!(row.kind, DiffOp::Same | DiffOp::Skipped(_)))
     {
-        return el("p").class("quiet").text("No differences.").into();
+        return view! { <Line class="quiet" text="No differences." /> }.into_any();
     }
-    let left_out = rows.len().saturating_sub(MOST);
-    let left_out = (left_out > 0).then(|| {
-        el("p")
-            .class("quiet")
-            .text(&format!("{left_out} more lines are not shown."))
-    });
-    View::from(vec![
-        el("div")
-            .class("diff mono")
-            .testid("diff")
-            .attr("tabindex", "0")
-            .attr("role", "group")
-            .attr("aria-label", "Difference")
-            .children(rows.iter().take(MOST).map(line))
-            .into(),
-        View::from(left_out),
-    ])
+    let left_out = match rows.len().saturating_sub(MOST) as u64 {
+        0 => String::new(),
+        lines => format!("Not shown: {}.", count(lines, "more line", "more lines")),
+    };
+    view! {
+        <div class="diff mono" data-testid="diff" tabindex="0" role="group" aria-label="Difference">
+            {rows.into_iter().take(MOST).map(line).collect_view()}
+        </div>
+        <Line class="quiet" text=left_out />
+    }
+    .into_any()
 }
 
-fn line(row: &DiffRow) -> El {
-    let (name, sign) = match row.kind {
+fn line(row: DiffRow) -> AnyView {
+    let (kind, sign) = match row.kind {
         DiffOp::Same => ("same", " "),
         DiffOp::Old => ("old", "-"),
         DiffOp::New => ("new", "+"),
-        DiffOp::Skipped(count) => {
-            let lines = if count == 1 { "line" } else { "lines" };
-            return el("div")
-                .class("diff-line")
-                .attr("data-kind", "skipped")
-                .text(&format!("{count} unchanged {lines}"));
+        DiffOp::Skipped(lines) => {
+            let text = count(lines as u64, "unchanged line", "unchanged lines");
+            return view! { <div class="diff-line" data-kind="skipped">{text}</div> }.into_any();
         }
     };
     let number = |number: Option<usize>| {
-        let text = number.map_or_else(String::new, |number| number.to_string());
-        el("span")
-            .class("diff-number")
-            .attr("aria-hidden", "true")
-            .text(&text)
+        let text = number.map(|number| number.to_string()).unwrap_or_default();
+        view! { <span class="diff-number" aria-hidden="true">{text}</span> }
     };
-    el("div")
-        .class("diff-line")
-        .attr("data-kind", name)
-        .child(number(row.old))
-        .child(number(row.new))
-        .child(el("span").class("diff-sign").text(sign))
-        .child(pieces(&row.pieces))
+    view! {
+        <div class="diff-line" data-kind=kind>
+            {number(row.old)}
+            {number(row.new)}
+            <span class="diff-sign">{sign}</span>
+            <Pieces pieces=row.pieces />
+        </div>
+    }
+    .into_any()
 }
 
-/// Renders a line without its line ending and highlights the changed words.
-pub(crate) fn pieces(pieces: &[Token]) -> El {
-    el("span")
-        .class("diff-text")
-        .children(pieces.iter().map(|piece| {
-            let text = piece.text.trim_end_matches('\n');
-            if piece.is_changed {
-                View::from(el("mark").text(text))
-            } else {
-                View::from(text)
-            }
-        }))
+/// A line without its line ending, with the changed words marked.
+#[component]
+pub(crate) fn Pieces(pieces: Vec<Token>) -> impl IntoView {
+    let piece = |piece: Token| {
+        let text = piece.text.trim_end_matches('\n').to_owned();
+        match piece.is_changed {
+            true => Either::Left(view! { <mark>{text}</mark> }),
+            false => Either::Right(text),
+        }
+    };
+    view! { <span class="diff-text">{pieces.into_iter().map(piece).collect_view()}</span> }
 }

@@ -1,44 +1,40 @@
-//! Shared widgets, which depend on no particular screen.
+//! Shared components, which depend on no particular screen.
 
-mod age;
-mod bar;
-mod claims;
-mod copy;
+mod button;
 mod dialog;
 mod diff;
-mod mark;
-mod problem;
+mod field;
+mod rows;
+mod search;
 mod security;
-mod spark;
-mod status_line;
+mod text;
 mod toast;
+mod view_state;
 
-pub(crate) use age::{age_of, time_of};
-pub(crate) use bar::{OutageInfo, bar};
-pub(crate) use claims::lost_claims;
-pub(crate) use copy::copy_button;
-pub(crate) use dialog::dialog;
-pub(crate) use diff::{diff, pieces};
-pub(crate) use mark::mark;
-pub(crate) use problem::problem;
-pub(crate) use security::{certificate_hint, exposed_bar};
-pub(crate) use spark::spark;
-pub(crate) use status_line::status_line;
-pub(crate) use toast::{Toasts, toast, toast_with_link};
+pub(crate) use button::{Button, Command, CopyButton, WhyOff};
+pub(crate) use dialog::Dialog;
+pub(crate) use diff::{Diff, Pieces};
+pub(crate) use field::{Check, Field};
+pub(crate) use rows::Rows;
+pub(crate) use search::KeySearch;
+pub(crate) use security::CertificateHint;
+pub(crate) use text::{Age, Fact, Icon, Line, Mark, ProblemBox, Span, Title};
+pub(crate) use toast::{ToastList, Toasts, toast};
+pub(crate) use view_state::{ViewState, href, link_to, member_href};
 
-use crate::dom::{El, el};
+use leptos::prelude::*;
 
-/// A screen's main heading. It takes the focus when the screen is opened.
-pub(crate) fn title(text: &str) -> El {
-    el("h1").attr("tabindex", "-1").text(text)
+/// Returns the value of an ARIA attribute that is true or false.
+pub(crate) const fn aria(is_true: bool) -> &'static str {
+    if is_true { "true" } else { "false" }
 }
 
-/// A write button. While writes are off, it is disabled and the reason is its description.
-pub(crate) fn writing_button(text: &str) -> El {
-    let live = crate::api::Live::from_context();
-    crate::dom::button(text)
-        .flag_of("disabled", move || {
-            leptos::prelude::With::with(&live.writes_off, Option::is_some)
-        })
-        .attr_of("title", move || leptos::prelude::Get::get(&live.writes_off))
+/// True while any editor has changes that are not saved.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UnsavedDrafts(pub(crate) RwSignal<bool>);
+
+impl UnsavedDrafts {
+    pub(crate) fn start() {
+        provide_context(Self(RwSignal::new(false)));
+    }
 }

@@ -1,12 +1,9 @@
 //! Toasts: short-lived messages with the result of an action.
 
-use leptos::prelude::{Get, GetUntracked, RwSignal, Update, provide_context, use_context};
+use leptos::prelude::*;
 
-use crate::{
-    dom::{View, button, each, el, pause, spawn_apart},
-    model::address::Address,
-    route::link,
-};
+use super::{Button, Rows, Span};
+use crate::browser::{pause, spawn_apart};
 
 /// How long a toast is shown, milliseconds.
 const SHOWN_MS: u32 = 6_000;
@@ -18,7 +15,7 @@ struct Toast {
     number: u64,
     text: String,
     /// The label and target of a link after the text.
-    link: Option<(&'static str, Address)>,
+    link: Option<(&'static str, String)>,
 }
 
 /// The last toast number used, and the visible toasts.
@@ -26,30 +23,26 @@ struct Toast {
 pub(crate) struct Toasts(RwSignal<(u64, Vec<Toast>)>);
 
 impl Toasts {
-    /// Creates the toast container; called once, by the shell.
-    pub(crate) fn start() -> View {
-        let toasts = Self(RwSignal::new((0, Vec::new())));
-        provide_context(toasts);
-        let row = move |toast: RwSignal<Toast>| {
-            let close = move || toasts.remove(toast.get().number);
-            el("div")
-                .class("toast")
-                .testid("toast")
-                .child(el("span").text_of(move || toast.get().text))
-                .children(
-                    toast
-                        .get_untracked()
-                        .link
-                        .map(|(label, to)| link(move || to.clone()).text(label)),
-                )
-                .child(button("Close").class("quiet-button").on_click(close))
-        };
-        let items = move || toasts.0.get().1;
-        el("div")
-            .class("toasts")
-            .attr("role", "status")
-            .child(each(items, |toast| toast.number.to_string(), row))
-            .into()
+    pub(crate) fn start() {
+        provide_context(Self(RwSignal::default()));
+    }
+
+    pub(crate) fn from_context() -> Self {
+        expect_context()
+    }
+
+    /// Shows a toast, optionally with the label and target of a link.
+    pub(crate) fn show(self, text: String, link: Option<(&'static str, String)>) {
+        let number = self.0.read_untracked().0 + 1;
+        self.0.update(|(last, all)| {
+            *last = number;
+            all.push(Toast { number, text, link });
+            all.drain(..all.len().saturating_sub(MOST));
+        });
+        spawn_apart(async move {
+            pause(SHOWN_MS).await;
+            self.remove(number);
+        });
     }
 
     fn remove(self, number: u64) {
@@ -60,33 +53,25 @@ impl Toasts {
 
 /// Shows the result of an action as a toast.
 pub(crate) fn toast(text: impl Into<String>) {
-    show(text.into(), None);
+    Toasts::from_context().show(text.into(), None);
 }
 
-/// Shows a toast with a link to the result.
-pub(crate) fn toast_with_link(text: String, label: &'static str, to: Address) {
-    show(text, Some((label, to)));
-}
-
-fn show(text: String, link: Option<(&'static str, Address)>) {
-    let Some(toasts) = use_context::<Toasts>() else {
-        return;
+#[component]
+pub(crate) fn ToastList() -> impl IntoView {
+    let toasts = Toasts::from_context();
+    let row = move |toast: Memo<Toast>| {
+        let Toast { number, text, link } = toast.get();
+        view! {
+            <div class="toast" data-testid="toast">
+                <Span text />
+                {link.map(|(label, href)| view! { <a href=href>{label}</a> })}
+                <Button class="quiet-button" label="Close" on_click=move || toasts.remove(number) />
+            </div>
+        }
     };
-    let mut given = 0;
-    toasts.0.update(|(next, all)| {
-        *next += 1;
-        given = *next;
-        all.push(Toast {
-            number: given,
-            text,
-            link,
-        });
-        let surplus = all.len().saturating_sub(MOST);
-        all.drain(..surplus);
-    });
-    // Detached, because the caller's scope may end before the toast does.
-    spawn_apart(async move {
-        pause(SHOWN_MS).await;
-        toasts.remove(given);
-    });
+    view! {
+        <div class="toasts" role="status">
+            <Rows each=move || toasts.0.get().1 key=|toast| toast.number.to_string() children=row />
+        </div>
+    }
 }

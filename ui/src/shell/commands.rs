@@ -1,211 +1,176 @@
-//! The palette's commands: navigation to screens, nodes and keys, and global and per-screen
-//! actions.
+//! The palette's lines: keys, screens, nodes, and global and per-screen actions.
 
-use leptos::prelude::{With, document, window};
+use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlElement;
 
-use super::{keyboard::letter, layers::Overlays, theme::Theme};
+use super::{
+    keyboard::letter,
+    overlays::{Overlay, Overlays, THEMES},
+};
 use crate::{
     api::Live,
-    dom::{copy, pause, spawn},
+    browser::copy,
     model::{
         address::{Address, Screen},
-        shell::fuzzy::rank,
+        search::begins_words,
     },
-    parts::toast,
-    route::Route,
+    parts::{ViewState, toast},
 };
 
-/// Prefix that makes the palette treat its input as a key name.
-pub(super) const KEY: &str = "key:";
 /// Selector for the screen's buttons that also appear in the palette.
 const ACTIONS: &str = "main :is([data-palette], button.primary):not(:disabled)";
-/// Selector for the Lab screen's "Write a test value" button, and the default key to write.
-const PROBE: &str = "[data-testid=lab-write]:not(:disabled)";
-const PROBE_KEY: &str = "lab/probe";
-/// Attempts to find that button enabled, `LOOK_MS` apart. The Lab screen may still be loading.
-const LOOKS: u32 = 30;
-const LOOK_MS: u32 = 100;
 
 /// One line of the palette.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PaletteItem {
     pub(super) word: String,
     pub(super) icon: &'static str,
+    /// The shortcut that does the same.
     pub(super) keys: String,
-    act: PaletteAction,
+    action: PaletteAction,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 enum PaletteAction {
     Go(Address),
-    /// Lets the user type the name of a key.
-    AskKey,
     Theme(&'static str),
     CopyLink,
-    Probe,
-    Press(HtmlElement),
+    /// Presses the button of the screen that has the line's text.
+    Press,
     Shortcuts,
-    TurnKeys,
+    TurnKeys(bool),
 }
 
 impl PaletteItem {
-    fn new(word: impl Into<String>, icon: &'static str, act: PaletteAction) -> Self {
+    fn new(word: impl Into<String>, icon: &'static str, action: PaletteAction) -> Self {
+        let (word, keys) = (word.into(), String::new());
         Self {
-            word: word.into(),
+            word,
             icon,
-            keys: String::new(),
-            act,
+            keys,
+            action,
         }
     }
 
-    fn keys(mut self, keys: &str) -> Self {
-        keys.clone_into(&mut self.keys);
-        self
-    }
-
-    /// Returns the palette's input after this item is chosen; `None` if the palette closes.
-    pub(super) fn next(&self) -> Option<String> {
-        matches!(self.act, PaletteAction::AskKey).then(|| KEY.to_owned())
+    fn key(word: String, key: &str) -> Self {
+        Self::new(
+            word,
+            "keys",
+            PaletteAction::Go(Address::of(Screen::Keys).with("key", Some(key))),
+        )
     }
 
     /// Runs the command. Call it after the palette has closed, so that the page can take the focus.
     pub(super) fn run(self, layers: Overlays) {
-        match self.act {
-            PaletteAction::Go(address) => Route::from_context().go(address),
-            PaletteAction::AskKey => (),
-            PaletteAction::Theme(word) => Theme::from_context().choose(word),
-            PaletteAction::CopyLink => {
-                let link = window().location().href().unwrap_or_default();
-                toast(if copy(&link) {
-                    "Link copied."
-                } else {
-                    "Link not copied: the browser denied clipboard access."
-                });
+        match self.action {
+            PaletteAction::Go(address) => ViewState::from_context().go(&address, false),
+            PaletteAction::Theme(theme) => layers.choose_theme(theme),
+            PaletteAction::CopyLink => toast(
+                match copy(&window().location().href().unwrap_or_default()) {
+                    true => "Link copied.",
+                    false => "Link not copied: the browser denied clipboard access.",
+                },
+            ),
+            PaletteAction::Press => {
+                if let Some((_, button)) = screen_buttons().into_iter().find(|it| it.0 == self.word)
+                {
+                    button.click();
+                }
             }
-            PaletteAction::Probe => spawn(write_probe(Route::from_context())),
-            PaletteAction::Press(button) => button.click(),
-            PaletteAction::Shortcuts => layers.open_shortcuts(),
-            PaletteAction::TurnKeys => layers.turn_keys(),
+            PaletteAction::Shortcuts => layers.open(Some(Overlay::Shortcuts)),
+            PaletteAction::TurnKeys(is_on) => layers.turn_keys(is_on),
         }
     }
 }
 
-/// Opens the lab with the current or default key and clicks the write button.
-async fn write_probe(route: Route) {
-    let now = route.current();
-    if now.screen != Screen::Lab || now.get("key").is_none() {
-        route.go(Address::of(Screen::Lab).with("key", Some(PROBE_KEY)));
+/// Returns the lines for a query: the `keys` that a search found, the commands that match, and a
+/// line that opens a key of exactly this name.
+pub(super) fn find(query: &str, keys: &[String], layers: Overlays) -> Vec<PaletteItem> {
+    let mut found: Vec<_> = keys
+        .iter()
+        .map(|key| PaletteItem::key(key.clone(), key))
+        .collect();
+    found.extend(
+        commands(layers)
+            .into_iter()
+            .filter(|it| begins_words(query, &it.word)),
+    );
+    if !query.is_empty() && !keys.iter().any(|key| key == query) {
+        found.push(PaletteItem::key(format!("Open the key {query}"), query));
     }
-    for _ in 0..LOOKS {
-        pause(LOOK_MS).await;
-        let found = document().query_selector(PROBE).ok().flatten();
-        if let Some(button) = found.and_then(|found| found.dyn_into::<HtmlElement>().ok()) {
-            return button.click();
-        }
-    }
-}
-
-/// Returns the items that match a query, best first.
-pub(super) fn find(query: &str, live: Live, layers: Overlays) -> Vec<PaletteItem> {
-    if let Some(key) = query.strip_prefix(KEY) {
-        return open_key(key.trim()).into_iter().collect();
-    }
-    let all = all(live, layers);
-    let words: Vec<String> = all.iter().map(|command| command.word.clone()).collect();
-    let ranked = rank(query, &words).into_iter();
-    let mut found: Vec<PaletteItem> = ranked.map(|index| all[index].clone()).collect();
-    found.extend(open_key(query.trim()));
     found
 }
 
-fn open_key(name: &str) -> Option<PaletteItem> {
-    let address = Address::of(Screen::Keys).with("key", Some(name));
-    let command = PaletteItem::new(
-        format!("Open the key {name}"),
-        "keys",
-        PaletteAction::Go(address),
-    );
-    (!name.is_empty()).then_some(command)
-}
-
-fn all(live: Live, layers: Overlays) -> Vec<PaletteItem> {
-    let mut all = actions();
-    all.extend(Screen::ALL.map(|screen| {
-        let word = format!("Go to {}", screen.word());
-        PaletteItem::new(
-            word,
-            screen.as_str(),
-            PaletteAction::Go(Address::of(screen)),
-        )
-        .keys(&format!("g {}", letter(screen)))
-    }));
-    all.push(PaletteItem::new(
-        "Go to key…",
-        "keys",
-        PaletteAction::AskKey,
-    ));
-    let members = live.cluster.with(|cluster| {
-        let members = cluster.iter().flat_map(|cluster| &cluster.members);
-        let names = members.map(|member| member.address.node.clone());
-        names.collect::<Vec<_>>()
-    });
-    all.extend(members.into_iter().map(|name| {
-        let address = Address::of(Screen::Nodes).with("node", Some(&name));
-        PaletteItem::new(
-            format!("Show node {name}"),
+fn commands(layers: Overlays) -> Vec<PaletteItem> {
+    let pressing = |(word, _)| PaletteItem::new(word, "chevron-right", PaletteAction::Press);
+    let mut all: Vec<_> = screen_buttons().into_iter().map(pressing).collect();
+    for screen in Screen::ALL {
+        let go = PaletteAction::Go(Address::of(screen));
+        let item = PaletteItem::new(format!("Go to {}", screen.word()), screen.as_str(), go);
+        all.push(PaletteItem {
+            keys: format!("g {}", letter(screen)),
+            ..item
+        });
+    }
+    let status = Live::from_context().status.get_untracked();
+    for member in status.iter().flat_map(|status| &status.members) {
+        let go = PaletteAction::Go(Address::of(Screen::Nodes).with("node", Some(&member.node)));
+        all.push(PaletteItem::new(
+            format!("Show node {}", member.node),
             "nodes",
-            PaletteAction::Go(address),
-        )
-    }));
-    all.push(PaletteItem::new(
-        "Write a test value",
-        "lab",
-        PaletteAction::Probe,
-    ));
+            go,
+        ));
+    }
     all.push(PaletteItem::new(
         "Copy a link to this view",
         "link",
         PaletteAction::CopyLink,
     ));
-    all.extend(["system", "light", "dark"].map(|theme| {
-        let (word, icon) = match theme {
-            "light" => ("Use the light theme", "theme-light"),
-            "dark" => ("Use the dark theme", "theme-dark"),
-            _ => ("Use the system theme", "theme-system"),
-        };
-        PaletteItem::new(word, icon, PaletteAction::Theme(theme))
-    }));
-    all.push(
-        PaletteItem::new(
-            "List keyboard shortcuts",
-            "keyboard",
-            PaletteAction::Shortcuts,
-        )
-        .keys("?"),
+    for (theme, icon) in THEMES
+        .into_iter()
+        .zip(["theme-system", "theme-light", "theme-dark"])
+    {
+        all.push(PaletteItem::new(
+            format!("Use the {theme} theme"),
+            icon,
+            PaletteAction::Theme(theme),
+        ));
+    }
+    let list = PaletteItem::new(
+        "List keyboard shortcuts",
+        "keyboard",
+        PaletteAction::Shortcuts,
     );
-    let turn = if layers.are_keys_on() {
-        "Turn single-key shortcuts off"
-    } else {
-        "Turn single-key shortcuts on"
-    };
-    all.push(PaletteItem::new(turn, "keyboard", PaletteAction::TurnKeys));
+    all.push(PaletteItem {
+        keys: "?".to_owned(),
+        ..list
+    });
+    let is_on = layers.are_keys_on.get_untracked();
+    let turn = format!(
+        "Turn single-key shortcuts {}",
+        if is_on { "off" } else { "on" }
+    );
+    all.push(PaletteItem::new(
+        turn,
+        "keyboard",
+        PaletteAction::TurnKeys(!is_on),
+    ));
     all
 }
 
-/// Returns a command for each visible, enabled button that is primary or has `data-palette`.
-fn actions() -> Vec<PaletteItem> {
+/// Returns each visible, enabled button that is primary or has `data-palette`, with its name.
+fn screen_buttons() -> Vec<(String, HtmlElement)> {
     let Ok(buttons) = document().query_selector_all(ACTIONS) else {
         return Vec::new();
     };
-    let action = |at| {
+    let named = |at| {
         let button: HtmlElement = buttons.item(at)?.dyn_into().ok()?;
-        let named = button.get_attribute("data-palette");
-        let word = named.filter(|word| !word.is_empty());
+        let word = button
+            .get_attribute("data-palette")
+            .filter(|word| !word.is_empty());
         let word = word.or_else(|| button.text_content())?;
-        let is_visible = button.offset_width() > 0 && !word.is_empty();
-        is_visible.then(|| PaletteItem::new(word, "chevron-right", PaletteAction::Press(button)))
+        (button.offset_width() > 0 && !word.is_empty()).then_some((word, button))
     };
-    (0..buttons.length()).filter_map(action).collect()
+    (0..buttons.length()).filter_map(named).collect()
 }

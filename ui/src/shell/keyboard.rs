@@ -3,15 +3,15 @@
 
 use std::cell::Cell;
 
-use leptos::prelude::{GetUntracked, document, untrack};
+use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, KeyboardEvent};
 
-use super::layers::Overlays;
+use super::overlays::{Overlay, Overlays};
 use crate::{
-    dom::{focus, listen, monotonic_ms},
+    browser::{focus, listen, monotonic_ms},
     model::address::{Address, Screen},
-    route::Route,
+    parts::ViewState,
 };
 
 /// Longest time between `g` and the letter of a screen, milliseconds.
@@ -34,7 +34,7 @@ pub(super) const fn letter(screen: Screen) -> &'static str {
 
 /// Installs the global shortcut listener.
 pub(super) fn listen_to_keys(layers: Overlays) {
-    let route = Route::from_context();
+    let route = ViewState::from_context();
     let pending = Cell::new(f64::NEG_INFINITY);
     let press = move |event: web_sys::Event| {
         let Some(event) = event.dyn_ref::<KeyboardEvent>() else {
@@ -42,13 +42,11 @@ pub(super) fn listen_to_keys(layers: Overlays) {
         };
         if is_palette(event) {
             event.prevent_default();
-            if layers.palette.get_untracked().is_none() {
-                layers.open_palette();
-            }
+            layers.open(Some(Overlay::Palette));
             return;
         }
         let is_single = !(event.ctrl_key() || event.meta_key() || event.alt_key());
-        let is_on = untrack(move || layers.are_keys_on());
+        let is_on = layers.are_keys_on.get_untracked();
         if !is_single || !is_on || event.default_prevented() || is_busy(event) {
             return;
         }
@@ -61,7 +59,7 @@ pub(super) fn listen_to_keys(layers: Overlays) {
                 true
             }
             "?" => {
-                layers.open_shortcuts();
+                layers.open(Some(Overlay::Shortcuts));
                 true
             }
             "/" => focus(SEARCH),
@@ -93,12 +91,12 @@ fn is_busy(event: &KeyboardEvent) -> bool {
     is_typing || found("dialog[open]").is_some()
 }
 
-fn go(route: Route, key: &str) -> bool {
+fn go(route: ViewState, key: &str) -> bool {
     let screen = Screen::ALL
         .into_iter()
         .find(|screen| letter(*screen) == key);
     if let Some(screen) = screen {
-        route.go(Address::of(screen));
+        route.go(&Address::of(screen), false);
     }
     screen.is_some()
 }

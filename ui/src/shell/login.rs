@@ -1,151 +1,106 @@
 //! The log-in screen. It covers the page instead of replacing it, so unsaved edits survive.
 
-use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, window};
-use wasm_bindgen::JsCast;
-use web_sys::HtmlDialogElement;
+use leptos::{html, prelude::*};
 
+use super::BrandMark;
 use crate::{
     api::{Login, http::page_origin},
-    dom::{El, View, after, button, el, spawn, svg, target_value, when},
     model::access::is_private,
-    parts::copy_button,
-    route::Route,
+    parts::{Button, Command, Field, Line},
 };
 
-const COMMAND: &str = "conclave token create NAME admin -secret DIR/secret";
-
-/// Shows the screen while the node needs a token.
-pub(super) fn screen() -> View {
-    let login = Login::of_tab();
-    when(
-        move || login.prompt.with(Option::is_some),
-        move || cover(login).into(),
-    )
-}
-
-fn cover(login: Login) -> El {
-    let frame = el("dialog")
-        .class("login")
-        .testid("login")
-        .attr("aria-labelledby", "login-title");
-    let element: HtmlDialogElement = frame.element().unchecked_into();
-    let show = move || drop(element.show_modal());
-    // Deferred: a dialog can be shown only after it is mounted.
-    after(0, show.clone());
+#[component]
+pub(super) fn LoginScreen() -> impl IntoView {
+    let frame = NodeRef::<html::Dialog>::new();
+    let show = move || drop(frame.try_get().flatten().map(|dialog| dialog.show_modal()));
+    Effect::new(show);
     let host = window().location().host().unwrap_or_default();
-    let body = el("div")
-        .class("dialog-body")
-        .child(
-            svg("svg")
-                .class("brand-mark")
-                .attr("aria-hidden", "true")
-                .child(svg("use").attr("href", "#brand")),
-        )
-        .child(
-            el("h1")
-                .attr("id", "login-title")
-                .text("Log in to Conclave"),
-        )
-        .child(el("p").text(&format!("The node at {host} is secured and needs a token.")));
-    let body = if is_private(&page_origin()) {
-        body.child(form(login)).child(help())
-    } else {
-        let href = format!("https://{host}{}", Route::from_context().current().href());
-        body.child(el("p").text("This page uses plain HTTP, so others could read the token."))
-            .child(
-                el("a")
-                    .class("button primary")
-                    .attr("href", &href)
-                    .text("Continue with HTTPS"),
-            )
+    let over_https = window()
+        .location()
+        .href()
+        .unwrap_or_default()
+        .replacen("http:", "https:", 1);
+    let body = match is_private(&page_origin()) {
+        true => view! { <LoginForm /> }.into_any(),
+        false => view! {
+            <p>"This page uses plain HTTP, so others could read the token."</p>
+            <a class="button primary" href=over_https>"Continue with HTTPS"</a>
+        }
+        .into_any(),
     };
-    frame
-        .on("cancel", |event| event.prevent_default())
-        // A second Esc closes a dialog even if `cancel` is prevented.
-        .on("close", move |_| show())
-        // Keeps the shortcuts of the covered page off.
-        .on("keydown", |event| event.stop_propagation())
-        .child(body)
+    // A second Esc closes a dialog even if `cancel` is prevented. Key presses must not reach the
+    // shortcuts of the covered page.
+    view! {
+        <dialog
+            node_ref=frame
+            class="login"
+            data-testid="login"
+            aria-labelledby="login-title"
+            on:cancel=|event: web_sys::Event| event.prevent_default()
+            on:close=move |_| show()
+            on:keydown=|event| event.stop_propagation()
+        >
+            <div class="dialog-body">
+                <BrandMark />
+                <h1 id="login-title">"Log in to Conclave"</h1>
+                <Line text=format!("The node at {host} is secured and needs a token.") />
+                {body}
+            </div>
+        </dialog>
+    }
 }
 
-fn form(login: Login) -> El {
-    let (pasted, is_busy) = (RwSignal::new(String::new()), RwSignal::new(false));
-    let reason = move || login.prompt.get().unwrap_or_default();
-    let field = el("input")
-        .class("mono")
-        .testid("login-token")
-        .attr("type", "password")
-        .attr("autocomplete", "off")
-        .attr("autofocus", "")
-        .attr("placeholder", "conclave_…")
-        .attr("aria-describedby", "login-reason")
-        .on("input", move |event| pasted.set(target_value(&event)));
-    el("form")
-        .on("submit", move |event| {
-            event.prevent_default();
-            if is_busy.get_untracked() {
-                return;
+#[component]
+fn LoginForm() -> impl IntoView {
+    let (login, pasted) = (Login::of_tab(), RwSignal::new(String::new()));
+    let log_in = Action::new_local(move |(): &()| {
+        let pasted = pasted.get_untracked();
+        async move {
+            if let Err(why) = login.log_in(&pasted).await {
+                login.prompt.set(Some(why));
             }
-            is_busy.set(true);
-            spawn(async move {
-                if let Err(why) = login.log_in(&pasted.get_untracked()).await {
-                    login.prompt.set(Some(why));
-                }
-                is_busy.set(false);
-            });
-        })
-        .child(
-            el("p")
-                .class("problem")
-                .testid("login-reason")
-                .attr("id", "login-reason")
-                .attr("role", "alert")
-                .shown_if(move || !reason().is_empty())
-                .text_of(reason),
-        )
-        .child(
-            el("p")
-                .shown_if(move || login.name().is_some())
-                .text("Unsaved edits are kept while this tab stays open."),
-        )
-        .child(
-            el("label")
-                .class("field")
-                .child(el("span").class("label").text("Token"))
-                .child(field),
-        )
-        .child(
-            button("")
-                .class("primary")
-                .attr("type", "submit")
-                .text_of(move || {
-                    if is_busy.get() {
-                        "Logging in…"
-                    } else {
-                        "Log in"
-                    }
-                    .to_owned()
-                }),
-        )
-        .child(
-            el("p")
-                .class("hint")
-                .text("This browser keeps the token until you log out."),
-        )
-}
-
-fn help() -> El {
-    el("div")
-        .class("login-help")
-        .child(el("h2").text("Create a token"))
-        .child(
-            el("div")
-                .class("login-command")
-                .child(el("code").text(COMMAND))
-                .child(copy_button(|| COMMAND.to_owned())),
-        )
-        .child(el("p").class("hint").text(
-            "NAME is your name in lower case, and DIR is a node's data directory. For less access, \
-             replace admin with status, read:PREFIX, write:PREFIX or lock:PREFIX.",
-        ))
+        }
+    });
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if !log_in.pending().get_untracked() {
+            log_in.dispatch_local(());
+        }
+    };
+    let kept = move || {
+        login
+            .name()
+            .map_or("", |_| "Unsaved edits are kept while this tab stays open.")
+    };
+    view! {
+        <form on:submit=submit>
+            <Line
+                class="problem"
+                testid="login-reason"
+                id="login-reason"
+                role="alert"
+                text=move || login.prompt.get().unwrap_or_default()
+            />
+            <Line text=kept />
+            <Field
+                label="Token"
+                testid="login-token"
+                kind="password"
+                placeholder="conclave_…"
+                described_by="login-reason"
+                autofocus=true
+                value=pasted
+            />
+            <Button class="primary" label=move || if log_in.pending().get() { "Logging in…" } else { "Log in" } />
+            <p class="hint">"This browser keeps the token until you log out."</p>
+        </form>
+        <div class="login-help">
+            <h2>"Create a token"</h2>
+            <Command text="conclave token create NAME admin -secret DIR/secret" />
+            <p class="hint">
+                "NAME is your name in lower case, and DIR is a node's data directory. For less access, "
+                "replace admin with status, read:PREFIX, write:PREFIX or lock:PREFIX."
+            </p>
+        </div>
+    }
 }

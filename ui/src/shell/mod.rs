@@ -1,82 +1,94 @@
-//! The frame around every screen: brand, navigation, palette, shortcuts, theme and focus handling.
+//! The frame around every screen: top line, bars, navigation, palette, shortcuts and log-in.
 
 mod commands;
+mod crash;
 mod keyboard;
-mod layers;
 mod login;
+mod notices;
+mod overlays;
 mod palette;
 mod rail;
 mod shortcuts;
-mod theme;
+mod status_line;
+mod trouble;
 
-use std::cell::Cell;
+use conclave_shared::verdict::Tone;
+use leptos::prelude::*;
 
-use leptos::prelude::{Get, document};
+pub(crate) use crash::show_crashes;
 
 use crate::{
-    api::Claims,
-    dom::{View, after, effect, el, focus, switch},
+    api::{Claims, Health, Login},
+    browser::{TaskScope, after, base, focus},
     model::address::Screen,
-    pages,
-    route::Route,
+    parts::{ToastList, UnsavedDrafts, ViewState},
 };
+use overlays::{Overlay, Overlays};
 
-use layers::Overlays;
-use theme::Theme;
-
-/// Shows the frame with the current screen. `status` is the status line's content, `bar` holds the
-/// page-wide warnings.
-pub(crate) fn frame(status: View, bar: View) -> View {
-    let route = Route::from_context();
-    Theme::start();
-    let layers = Overlays::new();
+/// The frame, with the current screen as its child.
+#[component]
+pub(crate) fn Shell(children: Children) -> impl IntoView {
+    let route = ViewState::provide(None);
+    let (layers, scope) = (Overlays::new(), TaskScope::current());
     keyboard::listen_to_keys(layers);
-    follow_screen(route);
-    let main = el("main")
-        .attr("id", "main")
-        .attr("tabindex", "-1")
-        .child(switch(move || route.screen(), pages::show));
-    let head = el("header").class("top").child(rail::brand()).child(
-        el("div")
-            .class("status-line")
-            .testid("status-line")
-            .child(status),
-    );
-    let column = el("div").class("column").child(bar).child(main);
-    View::from(vec![
-        View::from(
-            el("a")
-                .class("skip")
-                .attr("href", "#main")
-                .text("Skip to content"),
-        ),
-        head.into(),
-        el("div")
-            .class("frame")
-            .child(rail::rail(layers))
-            .child(column)
-            .into(),
-        palette::palette(layers),
-        shortcuts::list(layers),
-        login::screen(),
-    ])
+    follow_screen(Memo::new(move |_| route.address.read().screen));
+    view! {
+        <a class="skip" href="#main" rel="external">"Skip to content"</a>
+        <header class="top">
+            <a class="brand" href=base() aria-label="Conclave, overview">
+                <BrandMark />
+                <span class="brand-word">"Conclave"</span>
+            </a>
+            <status_line::StatusLine />
+        </header>
+        <div class="frame">
+            <rail::Rail layers />
+            <div class="column">
+                <div class="bars">
+                    <notices::Exposed />
+                    <trouble::TroublePanel />
+                    <notices::Notices />
+                </div>
+                <main id="main" tabindex="-1">{children()}</main>
+            </div>
+        </div>
+        <Show when=move || layers.shown.get() == Some(Overlay::Palette)>
+            <palette::Palette layers scope />
+        </Show>
+        <Show when=move || layers.shown.get() == Some(Overlay::Shortcuts)>
+            <shortcuts::Shortcuts layers />
+        </Show>
+        <Show when=|| Login::of_tab().prompt.read().is_some()>
+            <login::LoginScreen />
+        </Show>
+        <ToastList />
+    }
 }
 
-/// Sets the tab's title and focuses the heading whenever the screen changes.
-fn follow_screen(route: Route) {
-    let last = Cell::new(None::<Screen>);
-    let holds = Claims::from_context().holds();
-    effect(move || {
-        let screen = route.screen();
-        let key = if holds.get() { "\u{26bf} " } else { "" };
-        document().set_title(&match screen {
-            Screen::Overview => format!("{key}Conclave"),
-            other => format!("{key}{} · Conclave", other.word()),
-        });
-        if last
-            .replace(Some(screen))
-            .is_some_and(|last| last != screen)
-        {
+#[component]
+fn BrandMark() -> impl IntoView {
+    view! { <svg class="brand-mark" aria-hidden="true"><use href="#brand" /></svg> }
+}
+
+/// Sets the tab's title, and focuses the heading whenever the screen changes.
+fn follow_screen(screen: Memo<Screen>) {
+    let (holds, health) = (Claims::from_context().holds(), Health::from_context());
+    let UnsavedDrafts(has_drafts) = expect_context();
+    Effect::new(move || {
+        let mut title = String::new();
+        title += if has_drafts.get() { "● " } else { "" };
+        title += if holds.get() { "\u{26bf} " } else { "" };
+        if let Some(verdict) = health.verdict.get().filter(|it| it.tone != Tone::Calm) {
+            title += &format!("{} · ", verdict.label);
+        }
+        if screen.get() != Screen::Overview {
+            title += &format!("{} · ", screen.get().word());
+        }
+        document().set_title(&(title + "Conclave"));
+    });
+    Effect::new(move |earlier: Option<()>| {
+        screen.with(|_| ());
+        if earlier.is_some() {
             after(0, || {
                 focus("main h1");
             });

@@ -1,192 +1,131 @@
-//! The command palette: fuzzy search over screens and actions.
+//! The palette: one search for keys, screens and actions.
 
-use std::rc::Rc;
-
-use leptos::prelude::{Get, GetUntracked, Owner, RwSignal, Set, document};
+use leptos::prelude::*;
+use web_sys::KeyboardEvent;
 
 use super::{
     commands::{PaletteItem, find},
-    layers::Overlays,
-    shortcuts::hint,
+    overlays::Overlays,
+    shortcuts::KeyCaps,
 };
 use crate::{
-    api::Live,
-    dom::{El, View, after, button, el, icon, key_of, switch, target_value},
-    parts::dialog,
+    browser::{TaskScope, pause},
+    parts::{Button, Dialog, Icon, KeySearch, Span, aria},
 };
 
-/// Shows the palette while it is open.
-pub(super) fn palette(layers: Overlays) -> View {
-    let owner = Owner::current().unwrap_or_default();
-    dialog("Commands", layers.palette, move |text| {
-        Palette {
-            layers,
-            live: Live::from_context(),
-            query: RwSignal::new(text),
-            chosen: RwSignal::new(0),
-            owner: owner.clone(),
-        }
-        .show()
-    })
-}
+/// Maximum number of keys listed.
+const KEYS: usize = 8;
+const PROMPT: &str = "Find a key, a node or a command";
 
-/// The open palette.
-#[derive(Clone)]
-struct Palette {
-    layers: Overlays,
-    live: Live,
-    query: RwSignal<String>,
-    /// Index of the selected line.
-    chosen: RwSignal<u64>,
-    /// The reactive owner for commands, which outlive the palette.
-    owner: Owner,
-}
-
-impl Palette {
-    fn show(self) -> View {
-        let this = Rc::new(self);
-        let (lines, keys) = (Rc::clone(&this), Rc::clone(&this));
-        let (query, chosen) = (this.query, this.chosen);
-        let input = el("input")
-            .class("palette-input")
-            .testid("palette-input")
-            .attr("type", "text")
-            .attr("autofocus", "")
-            .attr("autocomplete", "off")
-            .attr("autocapitalize", "off")
-            .attr("spellcheck", "false")
-            .attr("placeholder", "Find a command, a node or a key")
-            .attr("aria-label", "Find a command, a node or a key")
-            .attr("role", "combobox")
-            .attr("aria-expanded", "true")
-            .attr("aria-controls", "palette-list")
-            .attr("aria-autocomplete", "list")
-            .attr_of("aria-activedescendant", move || {
-                Some(format!("palette-{}", chosen.get()))
-            })
-            .value_of(move || query.get())
-            .on("input", move |event| {
-                chosen.set(0);
-                query.set(target_value(&event));
-            })
-            .on("keydown", move |event| keys.press(&event));
-        let layers = this.layers;
-        let close = button("Close")
-            .class("quiet-button")
-            .attr("title", "Esc")
-            .on_click(move || layers.palette.set(None));
-        let list = switch(move || query.get(), move |query| lines.list(&query));
-        el("div")
-            .class("palette")
-            .testid("palette")
-            .child(
-                el("div")
-                    .class("palette-head")
-                    .child(icon("search"))
-                    .child(input)
-                    .child(close),
-            )
-            .child(list)
-            .into()
-    }
-
-    fn list(self: &Rc<Self>, query: &str) -> View {
-        let found = find(query, self.live, self.layers);
-        if found.is_empty() {
-            let empty = el("p").class("palette-empty quiet");
-            let hint = if query.is_empty() {
-                "Type the name of a key."
-            } else {
-                "No match. Type the name of a key or a command."
-            };
-            return empty.text(hint).into();
-        }
-        let lines = found.into_iter().enumerate();
-        el("ul")
-            .class("palette-list")
-            .attr("id", "palette-list")
-            .attr("role", "listbox")
-            .attr("aria-label", "Commands")
-            .children(lines.map(|(index, command)| self.line(index as u64, command)))
-            .into()
-    }
-
-    fn line(self: &Rc<Self>, index: u64, command: PaletteItem) -> El {
-        let (chosen, this) = (self.chosen, Rc::clone(self));
-        let line = el("li")
-            .class("palette-line")
-            .testid("command")
-            .attr("id", &format!("palette-{index}"))
-            .attr("role", "option")
-            .attr_of("aria-selected", move || {
-                Some((chosen.get() == index).to_string())
-            })
-            .child(icon(command.icon))
-            .child(el("span").class("cut").text(&command.word));
-        let line = if command.keys.is_empty() {
-            line
-        } else {
-            line.child(hint(&command.keys))
-        };
-        line.on("click", move |_| this.run(command.clone()))
-    }
-
-    fn press(&self, event: &web_sys::Event) {
-        let query = self.query.get_untracked();
-        let found = leptos::prelude::untrack(|| find(&query, self.live, self.layers));
-        let count = found.len() as u64;
-        let now = self.chosen.get_untracked();
-        let next = match key_of(event).as_str() {
-            "ArrowDown" if count > 0 => (now + 1) % count,
-            "ArrowUp" if count > 0 => (now + count - 1) % count,
-            "PageDown" if count > 0 => (now + 8).min(count - 1),
-            "PageUp" => now.saturating_sub(8),
-            "Enter" => {
-                event.prevent_default();
-                let index = usize::try_from(now).unwrap_or(usize::MAX);
-                if let Some(command) = found.into_iter().nth(index) {
-                    self.run(command);
-                }
-                return;
-            }
-            _ => return,
-        };
-        event.prevent_default();
-        self.chosen.set(next);
-        bring_into_view(next);
-    }
-
-    /// Closes the palette and runs the command, unless the command needs more input.
-    fn run(&self, command: PaletteItem) {
-        if let Some(next) = command.next() {
-            self.chosen.set(0);
-            self.query.set(next);
-            crate::dom::focus("[data-testid=palette-input]");
+/// The open palette. Commands run in `scope`, because they outlive the palette.
+#[component]
+pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
+    let (typed, chosen) = (RwSignal::new(String::new()), RwSignal::new(0_usize));
+    let query = Memo::new(move |_| typed.read().trim().to_owned());
+    let search = KeySearch::start(query, KEYS);
+    let items = Memo::new(move |_| find(&query.read(), &search.keys(), layers));
+    let run = move |index: usize| {
+        let Some(item) = items.get_untracked().into_iter().nth(index) else {
             return;
-        }
-        let layers = self.layers;
-        layers.palette.set(None);
-        // Defer the command until the dialog has closed and restored the focus.
-        self.owner.with(|| {
-            let owner = self.owner.clone();
-            after(0, move || owner.with(|| command.run(layers)));
+        };
+        layers.open(None);
+        scope.spawn(async move {
+            // Wait until the dialog has closed and restored the focus.
+            pause(0).await;
+            item.run(layers);
         });
+    };
+    // Enter on the first line waits for the search, whose keys come first.
+    let is_entered = RwSignal::new(false);
+    Effect::new(move || {
+        if is_entered.get() && (chosen.get() > 0 || search.is_done()) {
+            run(chosen.get());
+        }
+    });
+    let press = move |event: KeyboardEvent| {
+        let (count, now) = (items.read_untracked().len().max(1), chosen.get_untracked());
+        match event.key().as_str() {
+            "ArrowDown" => chosen.set((now + 1) % count),
+            "ArrowUp" => chosen.set((now + count - 1) % count),
+            "PageDown" => chosen.set((now + 8).min(count - 1)),
+            "PageUp" => chosen.set(now.saturating_sub(8)),
+            "Enter" => is_entered.set(true),
+            _ => return,
+        }
+        event.prevent_default();
+        bring_into_view(chosen.get_untracked());
+    };
+    view! {
+        <Dialog label="Commands" on_close=move || layers.open(None)>
+            <div class="palette" data-testid="palette">
+                <div class="palette-head">
+                    <Icon name="search" />
+                    <input
+                        class="palette-input"
+                        data-testid="palette-input"
+                        type="text"
+                        autofocus
+                        autocomplete="off"
+                        autocapitalize="off"
+                        spellcheck="false"
+                        readonly=move || is_entered.get()
+                        placeholder=PROMPT
+                        aria-label=PROMPT
+                        role="combobox"
+                        aria-expanded="true"
+                        aria-controls="palette-list"
+                        aria-autocomplete="list"
+                        aria-activedescendant=move || format!("palette-{}", chosen.get())
+                        on:input=move |event| {
+                            chosen.set(0);
+                            typed.set(event_target_value(&event));
+                        }
+                        on:keydown=press
+                    />
+                    <Button class="quiet-button" label="Close" on_click=move || layers.open(None) />
+                </div>
+                <PaletteLines items chosen run />
+            </div>
+        </Dialog>
+    }
+}
+
+#[component]
+fn PaletteLines(
+    items: Memo<Vec<PaletteItem>>,
+    chosen: RwSignal<usize>,
+    #[prop(into)] run: Callback<usize>,
+) -> impl IntoView {
+    let line = move |(index, item): (usize, PaletteItem)| {
+        view! {
+            <li
+                class="palette-line"
+                data-testid="command"
+                id=format!("palette-{index}")
+                role="option"
+                aria-selected=move || aria(chosen.get() == index)
+                on:click=move |_| run.run(index)
+            >
+                <Icon name=item.icon />
+                <Span class="cut" text=item.word />
+                <KeyCaps keys=item.keys />
+            </li>
+        }
+    };
+    view! {
+        <ul class="palette-list" id="palette-list" role="listbox" aria-label="Keys and commands">
+            {move || items.get().into_iter().enumerate().map(line).collect_view()}
+        </ul>
     }
 }
 
 /// Scrolls the list as little as it takes to show a line.
-fn bring_into_view(index: u64) {
-    let line = document().get_element_by_id(&format!("palette-{index}"));
-    let list = document().get_element_by_id("palette-list");
-    if let (Some(line), Some(list)) = (line, list) {
-        let (line_box, list_box) = (
-            line.get_bounding_client_rect(),
-            list.get_bounding_client_rect(),
-        );
-        if line_box.top() < list_box.top() {
-            line.scroll_into_view_with_bool(true);
-        } else if line_box.bottom() > list_box.bottom() {
-            line.scroll_into_view_with_bool(false);
-        }
+fn bring_into_view(index: usize) -> Option<()> {
+    let line = document().get_element_by_id(&format!("palette-{index}"))?;
+    let list = line.parent_element()?.get_bounding_client_rect();
+    let edges = line.get_bounding_client_rect();
+    if edges.top() < list.top() || edges.bottom() > list.bottom() {
+        line.scroll_into_view_with_bool(edges.top() < list.top());
     }
+    Some(())
 }

@@ -1,168 +1,128 @@
 //! Navigation: a rail on the left, icons only on narrow screens, and a bottom bar with an overflow
 //! sheet on phones.
 
-use leptos::prelude::{Get, RwSignal, Set, Update};
+use leptos::prelude::*;
+use web_sys::{KeyboardEvent, MouseEvent};
 
 use super::{
-    layers::Overlays,
-    shortcuts::{hint, palette_keys},
-    theme::Theme,
+    overlays::{Overlay, Overlays, THEMES},
+    shortcuts::{KeyCaps, palette_keys},
 };
 use crate::{
     api::Login,
-    dom::{El, View, el, focus, icon, key_of, svg, switch},
+    browser::focus,
     model::{
         access::BrowserToken,
         address::{Address, Screen},
     },
-    route::{Route, link},
+    parts::{Icon, Span, ViewState, aria, href},
 };
 
 /// Screens in the phone's bottom bar; the rest are under "More".
 const IN_BAR: usize = 4;
 
-/// Shows the rail.
-pub(super) fn rail(layers: Overlays) -> View {
-    let route = Route::from_context();
-    let open = RwSignal::new(false);
+#[component]
+pub(super) fn Rail(layers: Overlays) -> impl IntoView {
+    let route = ViewState::from_context();
+    let is_open = RwSignal::new(false);
     let (bar, rest) = Screen::ALL.split_at(IN_BAR);
-    let sheet = el("div")
-        .class("rail-sheet")
-        .attr("id", "rail-sheet")
-        .on("click", move |_| open.set(false))
-        .children(rest.iter().map(|screen| entry(route, *screen)))
-        .child(tools(layers));
-    el("nav")
-        .class("rail")
-        .attr("aria-label", "Screens")
-        .flag_of("data-open", move || open.get())
-        .on("keydown", move |event| {
-            if key_of(&event) == "Escape" {
-                open.set(false);
-                focus("[data-testid=nav-more]");
-            }
-        })
-        .children(bar.iter().map(|screen| entry(route, *screen)))
-        .child(more(route, open))
-        .child(
-            el("div")
-                .class("backdrop")
-                .on("click", move |_| open.set(false)),
-        )
-        .child(sheet)
-        .into()
-}
-
-/// The logo in the page header, which links to the Overview.
-pub(super) fn brand() -> View {
-    let mark = svg("svg")
-        .class("brand-mark")
-        .attr("aria-hidden", "true")
-        .child(svg("use").attr("href", "#brand"));
-    link(|| Address::of(Screen::Overview))
-        .class("brand")
-        .attr("aria-label", "Conclave, overview")
-        .child(mark)
-        .child(el("span").class("brand-word").text("Conclave"))
-        .into()
-}
-
-fn entry(route: Route, screen: Screen) -> El {
-    let entry = link(move || Address::of(screen)).attr_of("aria-current", move || {
-        (route.screen() == screen).then(|| "page".to_owned())
-    });
-    item(entry, screen.as_str())
-        .testid(&format!("nav-{}", screen.as_str()))
-        .child(word(screen.word()))
-}
-
-fn more(route: Route, open: RwSignal<bool>) -> El {
-    let is_there = move || !Screen::ALL[..IN_BAR].contains(&route.screen());
-    item(el("button").attr("type", "button"), "more")
-        .class("rail-item rail-more")
-        .testid("nav-more")
-        .attr("aria-controls", "rail-sheet")
-        .attr_of("aria-expanded", move || Some(open.get().to_string()))
-        .attr_of("aria-current", move || {
-            is_there().then(|| "true".to_owned())
-        })
-        .on_click(move || open.update(|open| *open = !*open))
-        .child(word("More"))
-}
-
-fn tools(layers: Overlays) -> El {
-    let theme = Theme::from_context();
-    let choice = item(el("button").attr("type", "button"), "")
-        .testid("theme")
-        .attr_of("data-theme-choice", move || Some(theme.word()))
-        .child(picture(move || format!("theme-{}", theme.word())))
-        .child(
-            el("span")
-                .class("rail-word")
-                .text_of(move || format!("Theme: {}", theme.word())),
-        )
-        // Keep the sheet open, so that the next choice is one click away.
-        .on("click", move |event| {
-            event.stop_propagation();
-            theme.turn();
-        });
-    let tool = |picture: &str, text: &str, keys: &str| {
-        item(el("button").attr("type", "button"), picture)
-            .child(word(text))
-            .child(hint(keys))
+    let entry = move |screen: &Screen| {
+        let screen = *screen;
+        view! {
+            <a
+                class="rail-item"
+                href=href(&Address::of(screen))
+                data-testid=format!("nav-{}", screen.as_str())
+                aria-current=move || (route.address.read().screen == screen).then_some("page")
+            >
+                <Icon name=screen.as_str() />
+                <span class="rail-word">{screen.word()}</span>
+            </a>
+        }
     };
-    el("div")
-        .class("rail-tools")
-        .child(
-            tool("search", "Find…", palette_keys())
-                .testid("open-palette")
-                .on_click(move || layers.open_palette()),
-        )
-        .child(
-            tool("keyboard", "Shortcuts", "?")
-                .testid("open-shortcuts")
-                .on_click(move || layers.open_shortcuts()),
-        )
-        .child(choice)
-        .child(log_out())
-}
-
-/// The "Log out" button with the token's name, on a secured node.
-fn log_out() -> View {
-    let login = Login::of_tab();
-    switch(
-        move || login.name(),
-        move |name| {
-            let Some(name) = name else {
-                return View::none();
-            };
-            item(el("button").attr("type", "button"), "person")
-                .testid("log-out")
-                .attr_of("title", move || login.read(BrowserToken::summary))
-                .child(word(&format!("Log out ({name})")).class("rail-word token-name"))
-                .on_click(move || login.log_out())
-                .into()
-        },
-    )
-}
-
-/// A navigation item; `picture` names its icon, if any.
-fn item(element: El, picture: &str) -> El {
-    let element = element.class("rail-item");
-    if picture.is_empty() {
-        element
-    } else {
-        element.child(icon(picture))
+    let close = move |event: KeyboardEvent| {
+        if event.key() == "Escape" {
+            is_open.set(false);
+            focus("[data-testid=nav-more]");
+        }
+    };
+    view! {
+        <nav class="rail" aria-label="Screens" data-open=move || is_open.get() on:keydown=close>
+            {bar.iter().map(entry).collect_view()}
+            <button
+                type="button"
+                class="rail-item rail-more"
+                data-testid="nav-more"
+                aria-controls="rail-sheet"
+                aria-expanded=move || aria(is_open.get())
+                aria-current=move || rest.contains(&route.address.read().screen).then_some("true")
+                on:click=move |_| is_open.set(!is_open.get_untracked())
+            >
+                <Icon name="more" />
+                <span class="rail-word">"More"</span>
+            </button>
+            <div class="backdrop" on:click=move |_| is_open.set(false)></div>
+            <div class="rail-sheet" id="rail-sheet" on:click=move |_| is_open.set(false)>
+                {rest.iter().map(entry).collect_view()}
+                <Tools layers />
+            </div>
+        </nav>
     }
 }
 
-fn word(text: &str) -> El {
-    el("span").class("rail-word").text(text)
-}
-
-fn picture(name: impl Fn() -> String + 'static) -> El {
-    svg("svg")
-        .class("icon")
-        .attr("aria-hidden", "true")
-        .child(svg("use").attr_of("href", move || Some(format!("#icon-{}", name()))))
+#[component]
+fn Tools(layers: Overlays) -> impl IntoView {
+    let login = Login::of_tab();
+    let opener = move |overlay,
+                       icon: &'static str,
+                       word: &'static str,
+                       keys,
+                       testid: &'static str| {
+        view! {
+            <button type="button" class="rail-item" data-testid=testid on:click=move |_| layers.open(Some(overlay))>
+                <Icon name=icon />
+                <span class="rail-word">{word}</span>
+                <KeyCaps keys />
+            </button>
+        }
+    };
+    let next_theme = move |event: MouseEvent| {
+        // Keep the sheet open, so that the next choice is one click away.
+        event.stop_propagation();
+        let at = THEMES
+            .iter()
+            .position(|it| *it == layers.theme.get_untracked());
+        layers.choose_theme(THEMES[(at.unwrap_or(0) + 1) % THEMES.len()]);
+    };
+    view! {
+        <div class="rail-tools">
+            {opener(Overlay::Palette, "search", "Find…", palette_keys().to_owned(), "open-palette")}
+            {opener(Overlay::Shortcuts, "keyboard", "Shortcuts", "?".to_owned(), "open-shortcuts")}
+            <button
+                type="button"
+                class="rail-item"
+                data-testid="theme"
+                data-theme-choice=move || layers.theme.get()
+                on:click=next_theme
+            >
+                <Icon name=move || format!("theme-{}", layers.theme.get()) />
+                <Span class="rail-word" text=move || format!("Theme: {}", layers.theme.get()) />
+            </button>
+            <Show when=move || login.name().is_some()>
+                <button
+                    type="button"
+                    class="rail-item"
+                    data-testid="log-out"
+                    title=move || login.read(BrowserToken::summary)
+                    on:click=move |_| login.log_out()
+                >
+                    <Icon name="person" />
+                    <Span
+                        class="rail-word token-name"
+                        text=move || format!("Log out ({})", login.name().unwrap_or_default())
+                    />
+                </button>
+            </Show>
+        </div>
+    }
 }

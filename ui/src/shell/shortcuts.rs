@@ -1,80 +1,65 @@
 //! The list of shortcuts, and the switch that turns single keys off.
 
-use super::{keyboard::letter, layers::Overlays};
+use leptos::prelude::*;
+
+use super::{keyboard::letter, overlays::Overlays};
 use crate::{
-    dom::{El, View, button, el},
     model::address::Screen,
-    parts::dialog,
+    parts::{Button, Check, Dialog},
 };
 
-/// Shows the list while it is open.
-pub(super) fn list(layers: Overlays) -> View {
-    dialog("Keyboard shortcuts", layers.shortcuts, move |_| {
-        body(layers)
-    })
-}
-
-fn body(layers: Overlays) -> View {
-    let screens = Screen::ALL.map(|screen| {
-        (
-            format!("g {}", letter(screen)),
-            format!("Go to {}", screen.word()),
-        )
-    });
+#[component]
+pub(super) fn Shortcuts(layers: Overlays) -> impl IntoView {
+    let screens =
+        Screen::ALL.map(|it| (format!("g {}", letter(it)), format!("Go to {}", it.word())));
     let others = [
-        (palette_keys(), "Find a command or a key"),
+        (palette_keys(), "Find a key or a command"),
         ("/", "Search this screen"),
         ("j", "Next row of a list"),
         ("k", "Previous row of a list"),
         ("?", "This list"),
         ("Esc", "Close a dialog or menu"),
     ];
-    let row = |keys: &str, word: &str| {
-        el("div")
-            .class("shortcut")
-            .child(el("dt").child(hint(keys)))
-            .child(el("dd").text(word))
+    let others = others.map(|(keys, word)| (keys.to_owned(), word.to_owned()));
+    let column = |rows: Vec<(String, String)>| {
+        let row = |(keys, word): (String, String)| {
+            view! { <div class="shortcut"><dt><KeyCaps keys /></dt><dd>{word}</dd></div> }
+        };
+        view! { <dl>{rows.into_iter().map(row).collect_view()}</dl> }
     };
-    let switch = el("label")
-        .class("check")
-        .child(
-            el("input")
-                .attr("type", "checkbox")
-                .testid("shortcuts-on")
-                .flag_of("checked", move || layers.are_keys_on())
-                .on("change", move |_| layers.turn_keys()),
-        )
-        .child(el("span").text("Enable single-key shortcuts"));
-    let column = |rows: Vec<El>| el("dl").children(rows);
-    let list = el("div")
-        .class("shortcuts")
-        .child(column(others.map(|(keys, word)| row(keys, word)).to_vec()))
-        .child(column(
-            screens.map(|(keys, word)| row(&keys, &word)).to_vec(),
-        ));
-    let close = move || leptos::prelude::Set::set(&layers.shortcuts, None);
-    View::from(vec![
-        el("h2").text("Keyboard shortcuts"),
-        list,
-        el("p").class("hint").text(
-            "No shortcut changes or deletes anything, and single keys do nothing while you type.",
-        ),
-        el("div")
-            .class("shortcuts-foot")
-            .child(switch)
-            .child(button("Close the list").on_click(close)),
-    ])
+    let close = move || layers.open(None);
+    view! {
+        <Dialog label="Keyboard shortcuts" on_close=close>
+            <h2>"Keyboard shortcuts"</h2>
+            <div class="shortcuts">{column(others.into())} {column(screens.into())}</div>
+            <p class="hint">
+                "No shortcut changes or deletes anything, and single keys do nothing while you type."
+            </p>
+            <div class="shortcuts-foot">
+                <Check
+                    label="Enable single-key shortcuts"
+                    testid="shortcuts-on"
+                    checked=layers.are_keys_on
+                    on_change=move |is_on: bool| layers.turn_keys(is_on)
+                />
+                <Button label="Close the list" on_click=close />
+            </div>
+        </Dialog>
+    }
 }
 
 /// Renders each word of `keys` as a keycap.
-pub(super) fn hint(keys: &str) -> El {
-    let caps = keys.split_whitespace().map(|key| el("kbd").text(key));
-    el("span").class("keys-hint").children(caps)
+#[component]
+pub(super) fn KeyCaps(keys: String) -> impl IntoView {
+    let caps = keys
+        .split_whitespace()
+        .map(|key| view! { <kbd>{key.to_owned()}</kbd> });
+    view! { <span class="keys-hint">{caps.collect_view()}</span> }
 }
 
 /// Returns the palette shortcut's label for this platform.
 pub(super) fn palette_keys() -> &'static str {
-    let agent = leptos::prelude::window().navigator().user_agent();
+    let agent = window().navigator().user_agent();
     if agent.is_ok_and(|agent| agent.contains("Mac")) {
         "Cmd K"
     } else {

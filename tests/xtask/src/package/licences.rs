@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+use crate::dashboard::PACKAGE;
 use crate::process::output_of;
-use crate::program::PACKAGE;
 use crate::tools::WASM;
 use crate::workspace::Workspace;
 

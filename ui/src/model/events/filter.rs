@@ -1,35 +1,32 @@
-//! The event filter. The node applies it to new events; this module applies it to buffered rows.
+//! The event filter. The node applies it to the history, and most of it to the stream.
 
-use super::row::EventRow;
 use crate::model::news::{Interest, LiveEvent};
 
 /// Kinds that a user may choose from.
 pub const KINDS: [&str; 6] = ["put", "delete", "expire", "lock", "member", "leader"];
 
-/// Conditions on a row. An empty field matches everything.
+/// Conditions on an event. An empty field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RowFilter {
     /// Prefix of key and lock names.
     pub prefix: String,
     pub kinds: Vec<String>,
-    /// Substring of the originating node's name or the client's label. Applied in the browser only.
+    /// Part of the client's label or the lock's owner.
     pub by: String,
+    /// First and last time, milliseconds since 1970.
+    pub from_ms: Option<u64>,
+    pub to_ms: Option<u64>,
 }
 
 impl RowFilter {
-    /// Parses the filter from URL parameters; unknown kinds are ignored.
+    /// Parses a comma-separated list of kinds; unknown kinds are ignored.
     #[must_use]
-    pub fn parse(prefix: Option<String>, types: Option<&str>, by: Option<String>) -> Self {
-        let words = types.unwrap_or_default().split(',');
-        let kinds = words.filter(|word| KINDS.contains(word));
-        Self {
-            prefix: prefix.unwrap_or_default(),
-            kinds: kinds.map(str::to_owned).collect(),
-            by: by.unwrap_or_default(),
-        }
+    pub fn kinds(types: &str) -> Vec<String> {
+        let kinds = types.split(',').filter(|word| KINDS.contains(word));
+        kinds.map(str::to_owned).collect()
     }
 
-    /// Returns the part of the filter that the node applies.
+    /// Returns the part of the filter that the node applies to a stream.
     #[must_use]
     pub fn interest(&self) -> Interest {
         let prefix = Some(self.prefix.clone()).filter(|prefix| !prefix.is_empty());
@@ -39,69 +36,54 @@ impl RowFilter {
         }
     }
 
-    /// Returns whether no condition is set.
+    /// Returns whether an event passes the filter at time `now_ms`. Gaps always pass.
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.prefix.is_empty() && self.kinds.is_empty() && self.by.is_empty()
-    }
-
-    /// Returns whether a row passes the filter. Gaps always pass.
-    #[must_use]
-    pub fn matches(&self, row: &EventRow) -> bool {
-        if matches!(row.news, LiveEvent::Gap { .. }) {
-            return true;
-        }
-        let is_selected = self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == row.kind());
+    pub fn matches(&self, event: &LiveEvent, now_ms: u64) -> bool {
+        let client = match event {
+            LiveEvent::Gap { .. } => return true,
+            LiveEvent::Key(_, change) => change.client.as_deref().unwrap_or_default(),
+            LiveEvent::Lock(change) => &change.owner,
+            LiveEvent::Member(_) | LiveEvent::Leader(_) => "",
+        };
+        let times = self.from_ms.unwrap_or(0)..=self.to_ms.unwrap_or(u64::MAX);
         // Events without a name, such as membership changes, match any prefix.
-        let begins = row.name().is_none_or(|name| name.starts_with(&self.prefix));
-        is_selected && begins && (self.by.is_empty() || self.is_by(row))
-    }
-
-    fn is_by(&self, row: &EventRow) -> bool {
-        row.by().is_some_and(|(node, client)| {
-            node.contains(&self.by) || client.is_some_and(|label| label.contains(&self.by))
-        })
+        (self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == event.kind()))
+            && event
+                .name()
+                .is_none_or(|name| name.starts_with(&self.prefix))
+            && client.contains(&self.by)
+            && times.contains(&event.time_ms().unwrap_or(now_ms))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::api::events::LeaderChange;
-
-    use super::{super::row::tests::put, *};
-
-    #[test]
-    fn a_filter_asks_for_all_of_its_parts() {
-        let filter = RowFilter::parse(Some("app/".into()), Some("put,nonsense"), Some("n1".into()));
-        assert_eq!(filter.kinds, ["put"]);
-        assert!(filter.matches(&put(1, "app/x", "n1")));
-        assert!(!filter.matches(&put(1, "app/x", "n2")));
-        assert!(!filter.matches(&put(1, "other", "n1")));
-    }
+    use super::*;
+    use crate::model::events::row::tests::put;
 
     #[test]
-    fn a_gap_passes_every_filter_and_a_leader_every_prefix() {
-        let filter = RowFilter::parse(Some("app/".into()), None, None);
-        let mut row = put(1, "x", "n1");
-        row.news = LiveEvent::Leader(LeaderChange {
-            leader: None,
-            term: 2,
-        });
-        assert!(filter.matches(&row));
-        row.news = LiveEvent::Gap {
-            after: 1,
-            oldest: 2,
+    fn every_condition_must_hold_but_not_for_a_gap() {
+        let filter = RowFilter {
+            prefix: "app/".to_owned(),
+            kinds: RowFilter::kinds("put,nonsense"),
+            by: "depl".to_owned(),
+            from_ms: Some(2_000),
+            to_ms: Some(3_000),
         };
-        let strict = RowFilter::parse(None, Some("lock"), Some("nobody".into()));
-        assert!(strict.matches(&row));
-    }
-
-    #[test]
-    fn the_node_gets_prefix_and_kinds() {
-        let interest =
-            RowFilter::parse(Some("a".into()), Some("put,lock"), Some("me".into())).interest();
-        assert_eq!(interest.prefixes, ["a"]);
-        assert_eq!(interest.types, ["put", "lock"]);
-        assert_eq!(RowFilter::default().interest(), Interest::default());
+        assert_eq!(filter.interest().types, ["put"]);
+        assert!(filter.matches(&put(2, "app/x"), 0));
+        for other in [put(1, "app/x"), put(4, "app/x"), put(2, "other")] {
+            assert!(!filter.matches(&other, 0), "{other:?}");
+        }
+        let by = "nobody".to_owned();
+        let strict = RowFilter { by, ..filter };
+        assert!(!strict.matches(&put(2, "app/x"), 0));
+        assert!(strict.matches(
+            &LiveEvent::Gap {
+                after: 1,
+                oldest: 9
+            },
+            0
+        ));
     }
 }

@@ -1,7 +1,8 @@
-//! The tab's event log: rows, ring buffer, filter and virtual scrolling.
+//! The log of changes: rows, filter, undo and virtual scrolling.
 
+pub mod export;
 pub mod filter;
-pub mod ring;
+pub mod log;
 pub mod row;
-pub mod span;
+pub mod undo;
 pub mod window;

@@ -1,110 +1,155 @@
-//! One row of the event log and its text.
+//! One row of the log of changes, and its text.
+
+use std::sync::Arc;
 
 use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
 
 use crate::model::{
+    address::{Address, Screen},
     news::{KeyEvent, LiveEvent},
     text::{grouped, size},
 };
 
-/// One row. Rows are numbered in order of receipt.
-#[derive(Debug, Clone, PartialEq)]
+/// The changes of one revision, or an event without a revision.
+#[derive(Debug, Clone)]
 pub struct EventRow {
     pub id: u64,
-    pub news: LiveEvent,
-    /// Time of the event, or else of its receipt: the cluster's wall clock, milliseconds since
-    /// 1970.
+    /// Never empty.
+    pub events: Vec<LiveEvent>,
+    /// Time of the change, or else of its receipt, milliseconds since 1970.
     pub time_ms: u64,
-    /// Time of receipt on the tab's monotonic clock, milliseconds.
-    pub received_ms: f64,
+}
+
+// Rows never change, and one may have thousands of events.
+impl PartialEq for EventRow {
+    fn eq(&self, other: &Self) -> bool {
+        (self.id, self.revision()) == (other.id, other.revision())
+    }
 }
 
 impl EventRow {
-    /// Returns the event type as named in the API's `types`, or `gap`.
+    pub(super) fn new(id: u64, events: Vec<LiveEvent>, now_ms: u64) -> Arc<Self> {
+        let time_ms = events[0].time_ms().unwrap_or(now_ms);
+        Arc::new(Self {
+            id,
+            events,
+            time_ms,
+        })
+    }
+
     #[must_use]
-    pub const fn kind(&self) -> &'static str {
-        match &self.news {
-            LiveEvent::Key(event, _) => event.as_str(),
-            LiveEvent::Lock(_) => "lock",
-            LiveEvent::Member(_) => "member",
-            LiveEvent::Leader(_) => "leader",
-            LiveEvent::Gap { .. } => "gap",
+    pub fn revision(&self) -> Option<u64> {
+        self.events[0].revision()
+    }
+
+    /// Tells the row from all others, also after the log was loaded anew.
+    #[must_use]
+    pub fn key(&self) -> String {
+        format!("{} {}", self.id, self.revision().unwrap_or_default())
+    }
+
+    /// Returns the type of the row's events, or `mixed`.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        let kind = self.events[0].kind();
+        let is_same = self.events.iter().all(|event| event.kind() == kind);
+        if is_same { kind } else { "mixed" }
+    }
+
+    /// Returns the name that all events have, or else their common folder or beginning.
+    fn common_prefix(&self) -> &str {
+        let mut names = self.events.iter().filter_map(LiveEvent::name);
+        let first = names.next().unwrap_or_default();
+        names.fold(first, |common, name| {
+            let same = common.bytes().zip(name.bytes()).take_while(|(a, b)| a == b);
+            let shared = &common[..common.floor_char_boundary(same.count())];
+            match shared.rfind('/') {
+                Some(last) if common != name => &shared[..=last],
+                _ => shared,
+            }
+        })
+    }
+
+    /// Returns the key or lock that changed; for several, their common prefix.
+    #[must_use]
+    pub fn name(&self) -> String {
+        let more = if self.events.len() > 1 && self.revision().is_some() {
+            "…"
+        } else {
+            ""
+        };
+        format!("{}{more}", self.common_prefix())
+    }
+
+    /// Returns the screen that shows what has changed.
+    #[must_use]
+    pub fn target(&self) -> Address {
+        let (screen, one) = match self.events[0] {
+            LiveEvent::Key(..) => (Screen::Keys, "key"),
+            LiveEvent::Lock(_) => (Screen::Locks, "lock"),
+            LiveEvent::Member(_) | LiveEvent::Leader(_) => return Address::of(Screen::Nodes),
+            LiveEvent::Gap { .. } => return Address::of(Screen::Events),
+        };
+        let is_one = self
+            .events
+            .iter()
+            .all(|it| it.name() == self.events[0].name());
+        Address::of(screen).with(
+            if is_one { one } else { "prefix" },
+            Some(self.common_prefix()),
+        )
+    }
+
+    /// Returns who made the change. A lock's event does not say who has broken the lock.
+    #[must_use]
+    pub fn by(&self) -> String {
+        match &self.events[0] {
+            LiveEvent::Key(KeyEvent::Expire, _) => "its TTL".to_owned(),
+            LiveEvent::Key(_, change) => author(change.client.as_deref(), &change.origin),
+            LiveEvent::Lock(change) if matches!(&*change.change, "broken" | "expired") => {
+                format!("Held by {}", change.owner)
+            }
+            LiveEvent::Lock(change) => change.owner.clone(),
+            LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => String::new(),
         }
     }
 
-    /// Returns the key or lock that changed.
-    #[must_use]
-    pub fn name(&self) -> Option<&str> {
-        match &self.news {
-            LiveEvent::Key(_, change) => Some(&change.key),
-            LiveEvent::Lock(change) => Some(&change.lock),
-            LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => None,
-        }
-    }
-
-    /// Returns the node that received the request, and the client's name or the lock's owner.
-    #[must_use]
-    pub fn by(&self) -> Option<(&str, Option<&str>)> {
-        match &self.news {
-            LiveEvent::Key(_, change) => Some((&change.origin, change.client.as_deref())),
-            LiveEvent::Lock(change) => Some((&change.node, Some(&change.owner))),
-            LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => None,
-        }
-    }
-
-    /// Returns the text of the "Change" column; for keys, the change in size.
+    /// Describes the change: for one key, the change in size.
     #[must_use]
     pub fn words(&self) -> String {
-        match &self.news {
-            LiveEvent::Key(event, change) => size_change(*event, change),
-            LiveEvent::Lock(change) => lock_words(change),
-            LiveEvent::Member(change) => member_words(change),
-            LiveEvent::Leader(change) => leader_words(change),
-            LiveEvent::Gap { after, oldest } => format!(
-                "Changes between revision {} and {} are no longer kept.",
-                grouped(*after),
-                grouped(*oldest)
-            ),
+        let count = grouped(self.events.len() as u64);
+        match (&self.events[..], self.kind()) {
+            ([event], _) => describe(event),
+            (_, "put") => format!("{count} keys written"),
+            (_, "delete") => format!("{count} keys deleted"),
+            (_, "expire") => format!("{count} keys expired"),
+            ([LiveEvent::Lock(first), LiveEvent::Lock(next)], _) if first.lock == next.lock => {
+                format!("{}; {} to {}", first.change, next.change, next.owner)
+            }
+            _ => format!("{count} changes"),
         }
     }
+}
 
-    /// Formats the row as one line of JSON, with the event stream's field names.
-    #[must_use]
-    pub fn json(&self) -> String {
-        let line = JsonLine::new(self.kind());
-        match &self.news {
-            LiveEvent::Key(_, change) => line
-                .number("revision", Some(change.revision))
-                .text("key", Some(&change.key))
-                .text("origin", Some(&change.origin))
-                .text("client", change.client.as_deref())
-                .number("wall_time_ms", Some(change.wall_time_ms))
-                .number("bytes", change.bytes)
-                .number("previous_bytes", change.previous_bytes)
-                .number("previous_revision", change.previous_revision),
-            LiveEvent::Lock(change) => line
-                .number("revision", Some(change.revision))
-                .text("lock", Some(&change.lock))
-                .text("change", Some(&change.change))
-                .text("session", Some(&change.session))
-                .text("owner", Some(&change.owner))
-                .text("node", Some(&change.node))
-                .number("token", change.token)
-                .number("waiters", Some(change.waiters))
-                .number("wall_time_ms", change.wall_time_ms),
-            LiveEvent::Member(change) => line
-                .number("revision", Some(change.revision))
-                .text("change", Some(&member_words(change)))
-                .number("wall_time_ms", Some(change.wall_time_ms)),
-            LiveEvent::Leader(change) => line
-                .text("leader", change.leader.as_deref())
-                .number("term", Some(change.term))
-                .number("heard_ms", Some(self.time_ms)),
-            LiveEvent::Gap { after, oldest } => line
-                .number("after", Some(*after))
-                .number("oldest", Some(*oldest)),
-        }
-        .end()
+/// Names a client by its label, or else by the node that received its write.
+#[must_use]
+pub fn author(client: Option<&str>, node: &str) -> String {
+    client.map_or_else(|| format!("a client of {node}"), str::to_owned)
+}
+
+/// Describes one event.
+#[must_use]
+pub fn describe(event: &LiveEvent) -> String {
+    match event {
+        LiveEvent::Key(event, change) => size_change(*event, change),
+        LiveEvent::Lock(change) => lock_words(change),
+        LiveEvent::Member(change) => member_words(change),
+        LiveEvent::Leader(change) => leader_words(change),
+        LiveEvent::Gap { after, oldest } => format!(
+            "Changes between revision {} and {} are no longer kept.",
+            grouped(*after),
+            grouped(*oldest)
+        ),
     }
 }
 
@@ -135,7 +180,7 @@ fn lock_words(change: &LockChange) -> String {
     words
 }
 
-fn member_words(change: &MemberChange) -> String {
+pub(super) fn member_words(change: &MemberChange) -> String {
     let each = change.changes.iter();
     let words: Vec<String> = each
         .map(|one| format!("{} {}", one.node, one.change))
@@ -153,112 +198,53 @@ fn leader_words(change: &LeaderChange) -> String {
     }
 }
 
-/// A JSON object builder that omits absent values.
-struct JsonLine(String);
-
-impl JsonLine {
-    fn new(kind: &str) -> Self {
-        Self(format!("{{\"type\":\"{kind}\""))
-    }
-
-    fn number(mut self, name: &str, value: Option<u64>) -> Self {
-        if let Some(value) = value {
-            self.0.push_str(&format!(",\"{name}\":{value}"));
-        }
-        self
-    }
-
-    fn text(mut self, name: &str, value: Option<&str>) -> Self {
-        let Some(value) = value else { return self };
-        self.0.push_str(&format!(",\"{name}\":\""));
-        for letter in value.chars() {
-            match letter {
-                '"' | '\\' => {
-                    self.0.push('\\');
-                    self.0.push(letter);
-                }
-                '\0'..='\u{1f}' => {
-                    self.0.push_str(&format!("\\u{:04x}", u32::from(letter)));
-                }
-                _ => self.0.push(letter),
-            }
-        }
-        self.0.push('"');
-        self
-    }
-
-    fn end(mut self) -> String {
-        self.0.push_str("}\n");
-        self.0
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
 
-    /// A row of one put.
-    pub(in crate::model::events) fn put(id: u64, key: &str, origin: &str) -> EventRow {
+    /// A put by `deploy`, `revision` seconds after 1970.
+    pub(in crate::model::events) fn put(revision: u64, key: &str) -> LiveEvent {
         let change = KeyChange {
             key: key.to_owned(),
-            revision: 100 + id,
-            origin: origin.to_owned(),
-            client: None,
-            wall_time_ms: 1_000 * id,
+            revision,
+            origin: "node0".to_owned(),
+            client: Some("deploy".to_owned()),
+            wall_time_ms: 1_000 * revision,
             bytes: Some(12),
             previous_bytes: None,
             previous_revision: None,
         };
-        EventRow {
-            id,
-            news: LiveEvent::Key(KeyEvent::Put, change),
-            time_ms: 1_000 * id,
-            received_ms: 0.0,
-        }
-    }
-
-    fn with(before: Option<u64>, now: Option<u64>, event: KeyEvent) -> String {
-        let mut row = put(0, "a", "n");
-        if let LiveEvent::Key(kind, change) = &mut row.news {
-            *kind = event;
-            change.bytes = now;
-            change.previous_bytes = before;
-        }
-        row.words()
+        LiveEvent::Key(KeyEvent::Put, change)
     }
 
     #[test]
     fn a_change_of_size_has_a_sign() {
+        let with = |previous_bytes, bytes, event| {
+            let LiveEvent::Key(_, change) = put(1, "a") else {
+                unreachable!()
+            };
+            size_change(
+                event,
+                &KeyChange {
+                    bytes,
+                    previous_bytes,
+                    ..change
+                },
+            )
+        };
         assert_eq!(with(None, Some(12), KeyEvent::Put), "+12 B");
         assert_eq!(with(Some(12), Some(12), KeyEvent::Put), "same size");
         assert_eq!(with(Some(12), Some(4), KeyEvent::Put), "\u{2212}8 B");
         assert_eq!(with(Some(4_096), None, KeyEvent::Delete), "\u{2212}4.0 KiB");
-        assert_eq!(with(Some(1), None, KeyEvent::Expire), "\u{2212}1 B");
     }
 
     #[test]
-    fn a_line_of_the_export_is_json_whatever_the_key_is_called() {
-        for key in ["a\"b\\c", "line\nbreak\u{1}", "ключ 🗝 \u{202e}"] {
-            let line = put(1, key, "n1").json();
-            assert!(line.ends_with("}\n") && line.matches('\n').count() == 1);
-            let read: serde_json::Value = serde_json::from_str(&line).unwrap();
-            assert_eq!(read["key"], key);
-            assert_eq!(read["type"], "put");
-            assert_eq!(read["revision"], 101);
-            assert!(read.get("client").is_none());
-        }
-    }
-
-    #[test]
-    fn a_gap_says_revisions_and_no_count() {
-        let mut row = put(1, "a", "n");
-        row.news = LiveEvent::Gap {
-            after: 48_211,
-            oldest: 48_623,
-        };
+    fn a_row_of_many_keys_names_their_common_prefix() {
+        let row = EventRow::new(1, vec![put(7, "app/1ä"), put(7, "app/1ö")], 0);
         assert_eq!(
-            row.words(),
-            "Changes between revision 48,211 and 48,623 are no longer kept."
+            [row.name(), row.words(), row.by()],
+            ["app/…", "2 keys written", "deploy"]
         );
+        assert_eq!(row.target().get("prefix"), Some("app/"));
     }
 }

@@ -4,7 +4,7 @@
 use conclave_shared::Envelope;
 use conclave_shared::limits::{OPS_PER_REQUEST, RECURSIVE_DELETE_KEYS};
 
-use crate::model::text::grouped;
+use crate::model::text::{count, grouped};
 
 /// Maximum number of failures listed; further ones are only counted.
 const LISTED: usize = 100;
@@ -69,10 +69,7 @@ pub const fn is_one_request(keys: u64) -> bool {
 /// Formats a key count.
 #[must_use]
 pub fn counted(keys: u64) -> String {
-    match keys {
-        1 => "1 key".to_owned(),
-        keys => format!("{} keys", grouped(keys)),
-    }
+    count(keys, "key", "keys")
 }
 
 /// Splits keys into batches that each fit in one transaction.

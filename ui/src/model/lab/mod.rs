@@ -8,7 +8,7 @@ pub use cell::{Cell, LabRead, guarantee};
 pub use strip::Strip;
 pub use verdict::{MemberReads, verdict};
 
-/// The key that is offered when none is chosen.
+/// The only key that this screen writes.
 pub const PROBE_KEY: &str = "lab/probe";
 /// Timeout of a stale read, milliseconds. After it, the member counts as unreachable from this
 /// browser.

@@ -1,6 +1,5 @@
 //! Pure logic of the event stream, connection health and write retries.
 
-pub mod elsewhere;
 pub mod recovery;
 pub mod resume;
 pub mod sse;

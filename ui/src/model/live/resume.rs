@@ -17,7 +17,7 @@ use crate::model::{
 };
 
 /// Delays between attempts, milliseconds; the last one repeats.
-const BACKOFF_MS: [f64; 6] = [500.0, 1_000.0, 2_000.0, 4_000.0, 8_000.0, 15_000.0];
+const BACKOFF_MS: [f64; 3] = [500.0, 1_000.0, 2_000.0];
 /// A connection that stays open this long resets the backoff, milliseconds.
 const STEADY_MS: f64 = 2_000.0;
 /// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every
@@ -475,7 +475,7 @@ impl Resume {
 
 /// Parses a change event; none for other messages.
 #[must_use]
-pub fn change(message: &SseMessage) -> Option<LiveEvent> {
+fn change(message: &SseMessage) -> Option<LiveEvent> {
     let data = message.data.as_str();
     let key = |event| parse(data).map(|change| LiveEvent::Key(event, change));
     match message.event.as_str() {

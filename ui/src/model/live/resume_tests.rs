@@ -101,14 +101,13 @@ fn a_break_that_heals_within_a_second_is_not_shown() {
 }
 
 #[test]
-fn attempts_are_counted_and_become_rarer_up_to_fifteen_seconds() {
+fn attempts_are_counted_and_become_rarer_up_to_two_seconds() {
     let (mut resume, mut number) = live(0.0);
     let mut now = 3_000.0;
-    for (attempt, pause) in [
-        500.0, 1_000.0, 2_000.0, 4_000.0, 8_000.0, 15_000.0, 15_000.0,
-    ]
-    .into_iter()
-    .enumerate()
+    for (attempt, pause) in [500.0, 1_000.0]
+        .into_iter()
+        .chain([2_000.0; 16])
+        .enumerate()
     {
         resume.ended(now, 1.0, number, Hangup::Refused(503));
         assert_eq!(resume.refused(), Some(503));

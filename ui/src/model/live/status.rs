@@ -1,11 +1,11 @@
 //! Derives from a node's status whether writes are possible, and applies leader events ahead of the
 //! next heartbeat.
 
-use conclave_shared::{NodeStatus, Role, api::events::LeaderChange};
+use conclave_shared::{NodeStatus, Role, api::events::LeaderChange, verdict::is_cut_off};
 
 use crate::model::{
     connection::StreamStatus,
-    seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat},
+    seats::{NodeRole, own_seat},
 };
 
 /// Returns the reason why writes are disabled; `None` if they are enabled.
@@ -38,20 +38,6 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: StreamStatus) -> Opti
             "{node} has had no contact with leader {leader} for over 2 s."
         )),
         Some(_) => None,
-    }
-}
-
-/// Returns whether the node has no leader, has lost contact with the leader, or is a leader without
-/// a quorum.
-#[must_use]
-pub fn is_cut_off(status: &NodeStatus) -> bool {
-    match (status.role, &status.leader) {
-        (Role::Removed, _) => false,
-        (Role::Leader, _) => own_seat(status) == NodeRole::Unconfirmed,
-        (_, None) => true,
-        (_, Some(_)) => status
-            .leader_contact_age_ms
-            .is_some_and(|age| age > UNREACHABLE_AFTER_MS),
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub mod catalogue;
 pub mod chart;
+pub mod plot;
 pub mod table;
 pub mod unit;
 pub mod window;

@@ -17,7 +17,6 @@ pub enum MemberCommand {
     Hand,
     /// The leader hands over to whoever can take over soonest.
     StepDown,
-    Add,
 }
 
 impl MemberCommand {
@@ -33,18 +32,6 @@ impl MemberCommand {
         vec![first, Self::Remove]
     }
 
-    /// Returns the identifier in test ids.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Remove => "remove",
-            Self::Promote => "promote",
-            Self::Hand => "hand",
-            Self::StepDown => "step-down",
-            Self::Add => "add",
-        }
-    }
-
     /// Returns the button label.
     #[must_use]
     pub fn words(self, node: &str) -> String {
@@ -53,7 +40,6 @@ impl MemberCommand {
             Self::Promote => format!("Make {node} a voter"),
             Self::Hand => format!("Make {node} the leader"),
             Self::StepDown => "Transfer leadership".to_owned(),
-            Self::Add => "Add a node".to_owned(),
         }
     }
 
@@ -74,12 +60,6 @@ impl MemberCommand {
                 "{node} transfers leadership to the voter that can take over soonest. Writes pause \
                  during the transfer, usually for a few milliseconds."
             ),
-            Self::Add => {
-                "A node started with -join adds itself. Use this form for a node that is still \
-                 waiting to join. It joins as a learner and becomes a voter automatically once it \
-                 has caught up."
-                    .to_owned()
-            }
         }
     }
 }
@@ -107,7 +87,7 @@ pub fn quorum(quorum: &QuorumStatus) -> String {
         "voters up"
     };
     if *healthy < voters / 2 + 1 {
-        return format!("{healthy} of {voters} {up}: no quorum");
+        return format!("{healthy} of {voters} {up}: no majority");
     }
     match can_lose {
         0 => format!("{healthy} of {voters} {up}, any failure stops writes"),
@@ -158,7 +138,7 @@ mod tests {
             message(2, 2, 0),
             "2 of 2 voters up, any failure stops writes"
         );
-        assert_eq!(message(2, 1, 0), "1 of 2 voters up: no quorum");
+        assert_eq!(message(2, 1, 0), "1 of 2 voters up: no majority");
         assert_eq!(
             message(1, 1, 0),
             "1 of 1 voter up, any failure stops writes"

@@ -4,6 +4,7 @@
 //! this browser. Neither is authoritative; a note explains any difference.
 
 pub mod change;
+pub mod join;
 pub mod position;
 pub mod probe;
 pub mod row;

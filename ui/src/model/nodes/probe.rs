@@ -2,9 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::model::order::sort;
+use conclave_shared::{NodeStatus, verdict::is_cut_off};
 
-use conclave_shared::NodeStatus;
+use crate::model::{
+    order::sort,
+    seats::{NodeRole, own_seat},
+};
 
 /// Interval between probes of a member while the screen is visible, milliseconds.
 pub const EVERY_MS: u64 = 5_000;
@@ -34,6 +37,8 @@ pub struct Probe {
     pub word: ProbeResult,
     /// Consecutive failed probes, including this one.
     pub misses: u32,
+    /// The member has responded to this browser at some time.
+    pub was_reached: bool,
     /// When the result arrived, on the page's clock, milliseconds since 1970.
     pub at_ms: u64,
     /// Round-trip time, microseconds.
@@ -45,6 +50,20 @@ pub struct Probe {
 }
 
 impl Probe {
+    /// The probe of a member that the page may not contact.
+    #[must_use]
+    pub fn not_allowed(at_ms: u64) -> Self {
+        Self {
+            word: ProbeResult::NotAllowed,
+            misses: 0,
+            was_reached: false,
+            at_ms,
+            took_us: 0,
+            offset_ms: 0,
+            raw: "".into(),
+        }
+    }
+
     /// Carries over the count of consecutive failures.
     #[must_use]
     pub fn after(mut self, before: Option<&Self>) -> Self {
@@ -52,6 +71,19 @@ impl Probe {
             self.misses = before.map_or(0, |before| before.misses).saturating_add(1);
         }
         self
+    }
+
+    /// Describes the member: `leader of term 9`, `follower`, `no response`.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        match self.status().map(|status| (own_seat(status), status)) {
+            None if self.was_reached => "no response".to_owned(),
+            // The member's address may be reachable only from inside the cluster.
+            None => "not checked from this browser".to_owned(),
+            Some((NodeRole::Leader, status)) => format!("leader of term {}", status.term),
+            Some((_, status)) if is_cut_off(status) => "without a majority".to_owned(),
+            Some((role, _)) => role.as_str().to_owned(),
+        }
     }
 
     /// Returns the status that the member reported, if it responded.
@@ -108,18 +140,19 @@ pub fn millis(micros: u64) -> String {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use conclave_shared::api::cluster::Role;
 
     use super::*;
     use crate::model::seats::tests::status;
 
-    pub(in crate::model::nodes) fn answered(name: &str, role: Role, offset_ms: i64) -> Probe {
+    pub(crate) fn answered(name: &str, role: Role, offset_ms: i64) -> Probe {
         let mut status = status(role, 3);
         status.node = name.to_owned();
         Probe {
             word: ProbeResult::Answered(Arc::new(status)),
             misses: 0,
+            was_reached: true,
             at_ms: 1_000,
             took_us: 1_200,
             offset_ms,

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use conclave_shared::{
     ClusterStatus, MemberAddress, MemberStatus, NodeStatus,
     api::cluster::{MemberState, Role},
+    verdict::is_cut_off,
 };
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
 };
 use crate::model::{
     seats::{NodeRole, own_seat},
-    text::{age, grouped},
+    text::{age, count, grouped},
 };
 
 /// Age above which a status is shown as old, milliseconds.
@@ -70,6 +71,8 @@ pub struct NodeRow {
     pub behind: String,
     pub version: String,
     pub uptime: String,
+    /// How far the member's multi-master keys have been exchanged with the others.
+    pub multi: String,
     /// The member's last status is older than `OLD_MS`.
     pub is_old: bool,
     /// Notes shown below the row.
@@ -159,6 +162,7 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
             |(own, _)| behind(story, own.applied_index, sources.now_ms),
         ),
         version: text(|own| own.version.clone()),
+        multi: text(multi),
         uptime: text(|own| age(own.uptime_ms)),
         is_old: own_age.is_some(),
         name: name.clone(),
@@ -265,12 +269,15 @@ fn browser(sources: Sources<'_>, probe: Option<&Probe>, is_lost: bool) -> Eviden
             let more = format!("{}, {ago}", millis(probe.took_us));
             Evidence { seat, word, more }
         }
-        ProbeResult::Silent(why) if is_lost => Evidence {
+        ProbeResult::Silent(why) if is_lost && probe.was_reached => Evidence {
             seat: NodeRole::Unreachable,
             word: why.clone(),
             more: ago,
         },
         // The member's address may be reachable only from inside the cluster.
+        ProbeResult::Silent(_) if !probe.was_reached => {
+            unknown("Not checked from this browser", String::new())
+        }
         ProbeResult::Silent(why) => unknown(why, ago),
         ProbeResult::NotAllowed => unknown(
             "Not checked",
@@ -365,10 +372,12 @@ fn difference(
         (ProbeResult::Answered(_), None) => {
             Some(format!("{serving} cannot reach {name}; your browser can."))
         }
-        (ProbeResult::Silent(_), Some(_)) if probe.misses >= MISSES => Some(format!(
-            "{serving} reaches {name}; your browser cannot reach it at {}.",
-            member.http
-        )),
+        (ProbeResult::Silent(_), Some(_)) if probe.was_reached && probe.misses >= MISSES => {
+            Some(format!(
+                "{serving} reaches {name}; your browser cannot reach it at {}.",
+                member.http
+            ))
+        }
         (ProbeResult::Answered(own), Some(_)) if own.term == sources.status.term => {
             let says = |leader: &Option<String>| match leader {
                 Some(leader) => format!("{leader} as leader"),
@@ -383,6 +392,19 @@ fn difference(
             })
         }
         _ => None,
+    }
+}
+
+fn multi(status: &NodeStatus) -> String {
+    let changes = |number| count(number, "change", "changes");
+    match &status.multi {
+        None => NOTHING.to_owned(),
+        Some(multi) if multi.state != "open" => multi.state.clone(),
+        Some(multi) if multi.unsent > 0 => format!("{} only here", changes(multi.unsent)),
+        Some(multi) if multi.missing > 0 => format!("{} behind", changes(multi.missing)),
+        // A node without contact cannot know what it lacks.
+        Some(_) if is_cut_off(status) => "unknown".to_owned(),
+        Some(_) => "up to date".to_owned(),
     }
 }
 
@@ -535,6 +557,13 @@ mod tests {
         );
         view.probes.get_mut("node1").unwrap().misses = 1;
         assert!(view.rows()[1].notes.is_empty(), "one late answer");
+        view.silence("node1");
+        view.probes.get_mut("node1").unwrap().was_reached = false;
+        let row = view.rows().remove(1);
+        assert_eq!(
+            (&*row.browser.word, row.notes),
+            ("Not checked from this browser", vec![])
+        );
     }
 
     #[test]

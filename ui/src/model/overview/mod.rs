@@ -1,6 +1,5 @@
 //! Pure logic of the Overview screen: cluster state, layout and texts.
 
-pub mod recent;
 pub mod ribbon;
 pub mod spark;
 pub mod table;

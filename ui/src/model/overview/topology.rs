@@ -1,5 +1,5 @@
-//! The Overview's cluster state: each member's latest status, plus enough history for the write
-//! rate, the leader's tenure and term boundaries.
+//! The Overview's cluster state: each member's latest status, plus enough history for the
+//! leader's tenure and term boundaries.
 //!
 //! An unreachable member keeps its last status and the time of that status. Times are on the
 //! serving node's clock, milliseconds since 1970; other members' clocks measure only their own
@@ -11,15 +11,14 @@ use conclave_shared::{
     ClusterStatus, NodeStatus,
     api::cluster::{MemberStatus, Role},
     api::metrics::{Mark, MarkKind},
+    verdict::{UNREACHABLE_AFTER_MS, is_cut_off},
 };
 
 use crate::model::order::sort;
-use crate::model::seats::{NodeRole, UNREACHABLE_AFTER_MS, own_seat};
+use crate::model::seats::{NodeRole, own_seat};
 
 /// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
-/// Averaging window for the write rate.
-const RATE_MS: u64 = 5_000;
 /// Acknowledgement times this close count as the same acknowledgement. Each time is computed from
 /// two clock readings, so it varies slightly.
 const SAME_ACK_MS: u64 = 30;
@@ -118,6 +117,7 @@ impl Topology {
         match status.role {
             // A removed node takes no part in elections.
             Role::Removed => (self.tenure, self.leaderless) = (None, None),
+            _ if is_cut_off(status) => self.update_leader(None, now, is_new),
             _ => self.update_leader(status.leader.as_deref(), now, is_new),
         }
         let leading = leading(status, cluster);
@@ -151,16 +151,12 @@ impl Topology {
         }
     }
 
-    /// Returns the recent rate of committed entries per second; none without a leader or two
-    /// samples.
+    /// Returns true when a member's log is unknown, or has lagged for a second.
     #[must_use]
-    #[expect(clippy::cast_precision_loss, reason = "a rate of a few seconds")]
-    pub fn rate(&self) -> Option<f64> {
-        self.tenure.as_ref()?;
-        let (end, commit) = *self.samples.back()?;
-        let recent = |sample: &&(u64, u64)| end - sample.0 <= RATE_MS;
-        let (begin, before) = *self.samples.iter().find(recent)?;
-        (end > begin).then(|| (commit - before) as f64 * 1_000.0 / (end - begin) as f64)
+    pub fn logs_differ(&self) -> bool {
+        let lags =
+            |it: &NodeView| it.lag.is_none() || it.behind.is_some_and(|span| span.ms >= 1_000);
+        self.nodes.iter().any(lags)
     }
 
     /// Returns the member that is leader.
@@ -172,16 +168,13 @@ impl Topology {
             .find(|node_view| node_view.node == tenure.leader)
     }
 
-    /// Returns whether a majority of the voters is reachable from the serving node or its leader.
+    /// Returns the number of voters that the serving node or its leader reaches, and of all voters.
     #[must_use]
-    pub fn has_majority(&self) -> bool {
-        let voters = self.nodes.iter().filter(|node_view| node_view.voter);
-        let (mut all, mut reachable) = (0, 0);
-        for voter in voters {
-            all += 1;
-            reachable += usize::from(voter.seat != NodeRole::Unreachable);
-        }
-        reachable > all / 2
+    pub fn voters_up(&self) -> (usize, usize) {
+        let is_voter = |it: &&NodeView| it.voter && it.seat != NodeRole::Removed;
+        let voters = self.nodes.iter().filter(is_voter);
+        let up = voters.clone().filter(|it| it.seat != NodeRole::Unreachable);
+        (up.count(), voters.count())
     }
 
     fn update_leader(&mut self, leader: Option<&str>, now: u64, is_new: bool) {
@@ -526,7 +519,8 @@ pub(crate) mod tests {
                 at_least: false
             })
         );
-        assert!(topology.has_majority());
+        assert_eq!(topology.voters_up(), (2, 3));
+        assert!(topology.logs_differ());
     }
 
     #[test]
@@ -561,16 +555,12 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_rate_is_that_of_the_last_seconds() {
+    fn an_unconfirmed_leader_calls_nobody_up_to_date() {
         let mut topology = Topology::default();
-        observe(&mut topology, &at(1_000, 100));
-        assert_eq!(topology.rate(), None);
-        observe(&mut topology, &at(3_000, 300));
-        assert_eq!(topology.rate(), Some(100.0));
-        for second in 4..=20 {
-            observe(&mut topology, &at(second * 1_000, 300));
-        }
-        assert_eq!(topology.rate(), Some(0.0));
+        let mut status = at(1_000, 100);
+        status.quorum_ack_age_ms = Some(5_000);
+        observe(&mut topology, &status);
+        assert!(topology.leader().is_none() && topology.nodes.iter().all(|it| it.lag.is_none()));
     }
 
     #[test]

@@ -42,6 +42,7 @@ pub fn lag(node_view: &NodeView) -> String {
     match (node_view.seat, node_view.lag) {
         (NodeRole::Leader, _) => String::new(),
         (_, None) => "Lag unknown".to_owned(),
+        (NodeRole::Unreachable, Some(0)) => "No entry missed".to_owned(),
         (_, Some(0)) => "Up to date".to_owned(),
         (seat, Some(lag)) => match node_view.behind {
             // Omit the time if the role label already shows one, or if it is a lower bound under a
@@ -78,12 +79,6 @@ fn span(span: Span) -> String {
     }
 }
 
-/// Describes how many entries are committed per second.
-#[must_use]
-pub fn rate(rate: Option<f64>) -> String {
-    rate.map_or_else(|| "–".to_owned(), number) + " writes/s"
-}
-
 /// Formats a number, with at most one decimal below ten and none above.
 #[must_use]
 pub fn number(number: f64) -> String {
@@ -103,17 +98,6 @@ fn whole(number: f64) -> u64 {
     number.round() as u64
 }
 
-/// Describes how far the log is committed.
-#[must_use]
-pub fn commit(topology: &Topology) -> String {
-    let commit = grouped(topology.commit);
-    match topology.tenure {
-        Some(_) => format!("{commit} committed"),
-        // A majority that this node cannot reach may have committed more.
-        None => format!("Commit {commit} or later"),
-    }
-}
-
 /// Describes the leader's tenure, or how long there has been no leader.
 #[must_use]
 pub fn tenure(topology: &Topology, now: u64) -> String {
@@ -125,11 +109,9 @@ pub fn tenure(topology: &Topology, now: u64) -> String {
     let Some(since) = topology.leaderless else {
         return String::new();
     };
-    let time = age(now.saturating_sub(since));
-    if topology.has_majority() {
-        format!("Electing, {time}")
-    } else {
-        format!("No majority, {time}")
+    match topology.voters_up() {
+        (up, all) if up > all / 2 => format!("Electing, {}", age(now.saturating_sub(since))),
+        _ => "No majority".to_owned(),
     }
 }
 
@@ -226,7 +208,7 @@ mod tests {
         for node_view in &mut topology.nodes[1..] {
             node_view.seat = NodeRole::Unreachable;
         }
-        assert_eq!(tenure(&topology, 11_200), "No majority, 1.2 s");
+        assert_eq!(tenure(&topology, 11_200), "No majority");
     }
 
     #[test]
@@ -242,10 +224,9 @@ mod tests {
 
     #[test]
     fn a_rate_below_ten_has_a_decimal() {
-        assert_eq!(rate(None), "– writes/s");
-        assert_eq!(rate(Some(0.0)), "0 writes/s");
-        assert_eq!(rate(Some(0.4)), "0.4 writes/s");
-        assert_eq!(rate(Some(3.0)), "3 writes/s");
-        assert_eq!(rate(Some(1_204.4)), "1,204 writes/s");
+        assert_eq!(number(0.0), "0");
+        assert_eq!(number(0.4), "0.4");
+        assert_eq!(number(3.0), "3");
+        assert_eq!(number(1_204.4), "1,204");
     }
 }

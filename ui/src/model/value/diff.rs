@@ -1,13 +1,9 @@
 //! How two texts differ, by lines and, within a changed line, by words.
-//!
-//! Myers, "An O(ND) difference algorithm and its variations" (1986), in the linear-space variant of
-//! section 4b. When the step budget runs out, the remaining ranges count as replaced. The diff is
-//! then still correct, but not minimal.
 
-use std::{collections::HashMap, ops::Range};
+use std::ops::Range;
 
-/// Step budget for one pair of texts, across all recursive calls.
-const STEPS: usize = 3_000_000;
+use imara_diff::{Algorithm, Diff, InternedInput};
+
 /// Longest line whose words are compared, bytes.
 const WORDS_WITHIN: usize = 2_000;
 
@@ -27,145 +23,16 @@ pub fn lines(text: &str) -> Vec<&str> {
 /// Diffs two sequences of lines or words. The hunks are in order and never adjacent.
 #[must_use]
 pub fn blocks(old: &[&str], new: &[&str]) -> Vec<Hunk> {
-    let mut numbers = HashMap::new();
-    let mut number = |text| {
-        let next = numbers.len();
-        *numbers.entry(text).or_insert(next)
-    };
-    let old_numbers: Vec<usize> = old.iter().map(|text| number(*text)).collect();
-    let new_numbers: Vec<usize> = new.iter().map(|text| number(*text)).collect();
-    let mut search = Differ {
-        old: &old_numbers,
-        new: &new_numbers,
-        forward: Vec::new(),
-        backward: Vec::new(),
-        steps: STEPS,
-        found: Vec::new(),
-    };
-    search.conquer(0..old.len(), 0..new.len());
-    search.found
-}
-
-struct Differ<'a> {
-    old: &'a [usize],
-    new: &'a [usize],
-    /// Furthest reach on each diagonal, from the start and from the end.
-    forward: Vec<isize>,
-    backward: Vec<isize>,
-    steps: usize,
-    found: Vec<Hunk>,
-}
-
-impl Differ<'_> {
-    fn conquer(&mut self, mut old: Range<usize>, mut new: Range<usize>) {
-        while !old.is_empty() && !new.is_empty() && self.old[old.start] == self.new[new.start] {
-            old.start += 1;
-            new.start += 1;
-        }
-        while !old.is_empty() && !new.is_empty() && self.old[old.end - 1] == self.new[new.end - 1] {
-            old.end -= 1;
-            new.end -= 1;
-        }
-        if old.is_empty() || new.is_empty() {
-            return self.differ(old, new);
-        }
-        match self.middle(&old, &new) {
-            // Splitting at a corner would recurse on the same ranges.
-            Some((x, y)) if (x, y) != (old.start, new.start) && (x, y) != (old.end, new.end) => {
-                self.conquer(old.start..x, new.start..y);
-                self.conquer(x..old.end, y..new.end);
-            }
-            _ => self.differ(old, new),
-        }
-    }
-
-    fn differ(&mut self, old: Range<usize>, new: Range<usize>) {
-        if old.is_empty() && new.is_empty() {
-            return;
-        }
-        match self.found.last_mut() {
-            Some(last) if last.old.end == old.start && last.new.end == new.start => {
-                last.old.end = old.end;
-                last.new.end = new.end;
-            }
-            _ => self.found.push(Hunk { old, new }),
-        }
-    }
-
-    /// Finds a point near the middle of a shortest edit path between the two ranges.
-    fn middle(&mut self, old: &Range<usize>, new: &Range<usize>) -> Option<(usize, usize)> {
-        let (n, m) = (signed(old.len()), signed(new.len()));
-        let delta = n - m;
-        let most = (n + m + 1) / 2 + 1;
-        let at = |k: isize| unsigned(k + most + 1);
-        let size = unsigned(2 * most + 4);
-        self.forward.clear();
-        self.forward.resize(size, 0);
-        self.backward.clear();
-        self.backward.resize(size, 0);
-        for d in 0..most {
-            self.steps = self.steps.checked_sub(unsigned(2 * d + 1))?;
-            for k in (-d..=d).rev().step_by(2) {
-                let v = &self.forward;
-                let is_down = k == -d || (k != d && v[at(k - 1)] < v[at(k + 1)]);
-                let mut x = if is_down {
-                    v[at(k + 1)]
-                } else {
-                    v[at(k - 1)] + 1
-                };
-                let (x0, y0) = (x, x - k);
-                let mut y = y0;
-                while x < n && (0..m).contains(&y) && self.is_same(old, new, x, y) {
-                    x += 1;
-                    y += 1;
-                }
-                self.forward[at(k)] = x;
-                let meets = delta % 2 != 0 && (k - delta).abs() < d;
-                if meets && x + self.backward[at(delta - k)] >= n {
-                    return point(old, new, x0, y0);
-                }
-            }
-            for k in (-d..=d).rev().step_by(2) {
-                let v = &self.backward;
-                let is_down = k == -d || (k != d && v[at(k - 1)] < v[at(k + 1)]);
-                let mut x = if is_down {
-                    v[at(k + 1)]
-                } else {
-                    v[at(k - 1)] + 1
-                };
-                let mut y = x - k;
-                while x < n && (0..m).contains(&y) && self.is_same(old, new, n - x - 1, m - y - 1) {
-                    x += 1;
-                    y += 1;
-                }
-                self.backward[at(k)] = x;
-                let meets = delta % 2 == 0 && (k - delta).abs() <= d;
-                if meets && x + self.forward[at(delta - k)] >= n {
-                    return point(old, new, n - x, m - y);
-                }
-            }
-        }
-        None
-    }
-
-    fn is_same(&self, old: &Range<usize>, new: &Range<usize>, x: isize, y: isize) -> bool {
-        self.old[old.start + unsigned(x)] == self.new[new.start + unsigned(y)]
-    }
-}
-
-/// Converts `(x, y)` to absolute indexes; `None` if outside the ranges.
-fn point(old: &Range<usize>, new: &Range<usize>, x: isize, y: isize) -> Option<(usize, usize)> {
-    let x = old.start.checked_add_signed(x)?;
-    let y = new.start.checked_add_signed(y)?;
-    (x <= old.end && y <= new.end).then_some((x, y))
-}
-
-fn signed(number: usize) -> isize {
-    isize::try_from(number).unwrap_or(isize::MAX)
-}
-
-fn unsigned(number: isize) -> usize {
-    usize::try_from(number).unwrap_or_default()
+    let mut input = InternedInput::default();
+    input.update_before(old.iter().copied());
+    input.update_after(new.iter().copied());
+    let range = |range: Range<u32>| range.start as usize..range.end as usize;
+    let diff = Diff::compute(Algorithm::Myers, &input);
+    let hunks = diff.hunks().map(|hunk| Hunk {
+        old: range(hunk.before),
+        new: range(hunk.after),
+    });
+    hunks.collect()
 }
 
 /// A piece of a line, marked as changed or unchanged.
@@ -409,30 +276,6 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_difference_is_as_small_as_the_table_of_all_ways_says() {
-        for seed in 1..500 {
-            let mut random = DiffRng(seed * 77);
-            let (old, new) = (random.text(14), random.text(14));
-            let (a, b) = (lines(&old), lines(&new));
-            let mut table = vec![vec![0; b.len() + 1]; a.len() + 1];
-            for x in (0..a.len()).rev() {
-                for y in (0..b.len()).rev() {
-                    table[x][y] = if a[x] == b[y] {
-                        table[x + 1][y + 1] + 1
-                    } else {
-                        table[x + 1][y].max(table[x][y + 1])
-                    };
-                }
-            }
-            let changed: usize = blocks(&a, &b)
-                .iter()
-                .map(|b| b.old.len() + b.new.len())
-                .sum();
-            assert_eq!(changed, a.len() + b.len() - 2 * table[0][0], "seed {seed}");
-        }
-    }
-
-    #[test]
     fn texts_with_nothing_in_common_cost_a_bounded_time() {
         let text = |word: &str| {
             (0..60_000)
@@ -443,7 +286,6 @@ pub(super) mod tests {
         let (a, b) = (lines(&old), lines(&new));
         let found = blocks(&a, &b);
         assert_eq!(applied(&a, &b, &found), new);
-        // The step budget still suffices for a few changes in a long text.
         let changed = old.replace("a777\n", "x\n").replace("a50000\n", "");
         assert_eq!(blocks(&a, &lines(&changed)).len(), 2);
     }

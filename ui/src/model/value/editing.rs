@@ -40,7 +40,7 @@ pub enum Draft {
 pub struct RemoteEdit {
     pub event: KeyEvent,
     pub revision: u64,
-    /// The node that received the write; empty if a read, not an event, revealed the change.
+    /// The client's label, or else its node; empty if a read, not an event, revealed the change.
     pub origin: String,
     /// The leader's wall clock, milliseconds since 1970; 0 if a read revealed the change.
     pub wall_time_ms: u64,
@@ -68,7 +68,7 @@ pub struct DraftMerge {
     pub theirs: Option<Arc<KeyRecord>>,
     /// Revision of the conflicting write or deletion.
     pub revision: u64,
-    /// The node that received the conflicting write; empty if unknown.
+    /// Who made the conflicting write, as in [`RemoteEdit`].
     pub origin: String,
     /// The chunks of the three texts; empty if any of the values is binary.
     pub chunks: Arc<[Chunk]>,

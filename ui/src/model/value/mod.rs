@@ -3,6 +3,7 @@
 pub mod diff;
 pub mod editing;
 pub mod hex;
+pub mod highlight;
 pub mod json;
 pub mod merge;
 pub mod record;

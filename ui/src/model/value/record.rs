@@ -135,7 +135,9 @@ impl KeyRecord {
     }
 }
 
-fn ends(text: &str) -> LineEndings {
+/// Detects the line endings of a text.
+#[must_use]
+pub fn ends(text: &str) -> LineEndings {
     let all = text.matches('\n').count();
     let with_return = text.matches("\r\n").count();
     let returns = text.matches('\r').count();

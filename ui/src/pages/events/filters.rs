@@ -1,108 +1,64 @@
 //! The event filters, stored in the URL.
 
-use leptos::prelude::{With, WithUntracked};
+use leptos::prelude::*;
 
-use super::Choice;
 use crate::{
-    dom::{El, button, checked, el, pause, spawn, target_value},
     model::{
         address::{Address, Screen},
-        events::filter::KINDS,
+        events::filter::{KINDS, RowFilter},
     },
-    route::Route,
+    parts::{Button, Check, Field, ViewState},
 };
 
-/// Debounce delay of the text fields, milliseconds.
-const TYPED_MS: u32 = 300;
-
-/// Shows the filters.
-pub(super) fn bar(choice: Choice) -> El {
-    let route = Route::from_context();
-    let kinds = KINDS.map(|kind| {
-        let is_on = move || {
-            choice
-                .filter
-                .with(|filter| filter.kinds.iter().any(|k| k == kind))
+#[component]
+pub(super) fn Filters(filter: Memo<RowFilter>) -> impl IntoView {
+    let route = ViewState::from_context();
+    let kind = move |kind: &'static str| {
+        let toggle = move |is_on: bool| {
+            let mut kinds = filter.get_untracked().kinds;
+            kinds.retain(|other| other != kind);
+            kinds.extend(is_on.then(|| kind.to_owned()));
+            route.set("types", &kinds.join(","));
         };
-        let toggle = move |event: web_sys::Event| {
-            let is_on = checked(&event);
-            let mut kinds = choice.filter.with_untracked(|filter| filter.kinds.clone());
-            kinds.retain(|k| k != kind);
-            if is_on {
-                kinds.push(kind.to_owned());
-            }
-            set(route, "types", &kinds.join(","));
-        };
-        el("label")
-            .class("ev-kind")
-            .child(
-                el("input")
-                    .attr("type", "checkbox")
-                    .testid(&format!("events-type-{kind}"))
-                    .prop_of("checked", move || is_on().into())
-                    .on("change", toggle),
+        let checked = move || filter.read().kinds.iter().any(|other| other == kind);
+        view! { <Check class="ev-kind" label=kind testid=format!("events-type-{kind}") checked on_change=toggle /> }
+    };
+    let (last, date) = (route.param("last"), route.param("date"));
+    let span = move |label: &'static str, testid: &'static str, hours: Option<&'static str>| {
+        let choose = move || {
+            route.go(
+                &route
+                    .address
+                    .get_untracked()
+                    .with("date", None)
+                    .with("last", hours),
+                true,
             )
-            .text(kind)
-    });
-    el("div")
-        .class("ev-filters")
-        .attr("role", "search")
-        .attr("aria-label", "Filters")
-        .child(field(choice, "prefix", "Prefix", "any key or lock"))
-        .child(field(choice, "by", "By", "node or client"))
-        .child(
-            el("fieldset")
-                .class("ev-kinds")
-                .child(el("legend").text("Types"))
-                .children(kinds),
-        )
-        .child(
-            button("Clear filters")
-                .class("quiet-button")
-                .testid("events-no-filter")
-                .shown_if(move || choice.filter.with(|filter| !filter.is_empty()))
-                .on_click(move || route.replace(Address::of(Screen::Events))),
-        )
-}
-
-fn field(choice: Choice, name: &'static str, label: &str, none: &str) -> El {
-    let route = Route::from_context();
-    let typed = std::rc::Rc::new(std::cell::Cell::new(0_u32));
-    let listen = move |event: web_sys::Event| {
-        let text = target_value(&event);
-        let number = typed.get().wrapping_add(1);
-        typed.set(number);
-        let typed = std::rc::Rc::clone(&typed);
-        spawn(async move {
-            pause(TYPED_MS).await;
-            if typed.get() == number {
-                set(route, name, &text);
-            }
-        });
+        };
+        let pressed = move || date.read().is_none() && last.read().as_deref() == hours;
+        view! { <Button label testid pressed on_click=choose /> }
     };
-    let value = move || {
-        choice.filter.with(|filter| match name {
-            "prefix" => filter.prefix.clone(),
-            _ => filter.by.clone(),
-        })
-    };
-    el("label")
-        .class("ev-field")
-        .child(el("span").text(label))
-        .child(
-            el("input")
-                .class("mono")
-                .attr("type", "search")
-                .attr("placeholder", none)
-                .attr("autocomplete", "off")
-                .attr("spellcheck", "false")
-                .testid(&format!("events-{name}"))
-                .value_of(value)
-                .on("input", listen),
-        )
-}
-
-fn set(route: Route, name: &str, value: &str) {
-    let value = Some(value).filter(|value| !value.is_empty());
-    route.replace(route.current().with(name, value));
+    view! {
+        <div class="ev-filters" role="search" aria-label="Filters">
+            <Field class="ev-field" kind="search" label="Prefix" testid="events-prefix" placeholder="any key or lock" value=route.field("prefix") />
+            <Field class="ev-field" kind="search" label="By" testid="events-by" placeholder="any client" value=route.field("by") />
+            <div class="segments" role="group" aria-label="Time">
+                {span("Any time", "events-any-time", None)}
+                {span("Last hour", "events-last-hour", Some("1h"))}
+                {span("Last 24 hours", "events-last-day", Some("24h"))}
+            </div>
+            <Field class="ev-field" kind="date" label="Date" testid="events-date" value=route.field("date") />
+            <fieldset class="ev-kinds">
+                <legend>"Types"</legend>
+                {KINDS.map(kind)}
+            </fieldset>
+            <Button
+                class="quiet-button"
+                testid="events-no-filter"
+                label="Clear filters"
+                hidden=move || *filter.read() == RowFilter::default()
+                on_click=move || route.go(&Address::of(Screen::Events), true)
+            />
+        </div>
+    }
 }

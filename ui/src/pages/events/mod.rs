@@ -1,30 +1,30 @@
-//! The Events screen: the changes that this tab received, newest at the bottom.
+//! The Events screen: what changed and who changed it, newest at the bottom.
 
 mod detail;
 mod filters;
 mod log;
-mod row;
 
-use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With};
+use leptos::prelude::*;
 
 use crate::{
-    api::{Feed, Live},
-    dom::{El, View, button, download, effect, el, monotonic_ms},
+    api::{ChangeFeed, Live},
+    browser::{day_span, download, now_ms, time_of},
     model::{
-        events::{filter::RowFilter, ring::KEPT},
-        text::grouped,
+        events::{export, filter::RowFilter},
+        overview::words,
+        text::count,
     },
-    parts::title,
-    route::Route,
+    parts::{Button, Line, ProblemBox, Span, Title, ViewState},
 };
 
-/// Averaging window for the rate of matching rows, milliseconds.
-const RATE_MS: f64 = 3_000.0;
+/// Events that the screen keeps: enough for the largest revision, and a few MiB of memory.
+const EVENTS: usize = 20_000;
+const HOUR_MS: u64 = 3_600_000;
 
 /// What the user has chosen on this screen.
 #[derive(Debug, Clone, Copy)]
 struct Choice {
-    filter: Memo<RowFilter>,
+    feed: ChangeFeed,
     /// While paused: the id of the last row shown.
     paused: RwSignal<Option<u64>>,
     /// Rows up to this id are hidden by "Clear".
@@ -33,142 +33,126 @@ struct Choice {
     open: RwSignal<Option<u64>>,
 }
 
-/// Shows the screen.
-pub(crate) fn page() -> View {
-    let (route, live) = (Route::from_context(), Live::from_context());
-    let (prefix, types, by) = (
-        route.query("prefix"),
-        route.query("types"),
-        route.query("by"),
-    );
-    let filter =
-        Memo::new(move |_| RowFilter::parse(prefix.get(), types.get().as_deref(), by.get()));
+#[component]
+pub(super) fn EventsPage() -> impl IntoView {
+    let (route, live) = (ViewState::from_context(), Live::from_context());
+    let [prefix, types, by, last, date] =
+        ["prefix", "types", "by", "last", "date"].map(|name| route.param(name));
+    let filter = Memo::new(move |_| {
+        let day = date.read().as_deref().and_then(day_span);
+        let hours = last
+            .get()
+            .and_then(|last| last.strip_suffix('h')?.parse::<u8>().ok());
+        let now = Some(live.now.get_untracked())
+            .filter(|now| *now > 0)
+            .unwrap_or(now_ms() as u64);
+        let since = hours.map(|hours| now.saturating_sub(u64::from(hours) * HOUR_MS));
+        RowFilter {
+            prefix: prefix.get().unwrap_or_default(),
+            kinds: RowFilter::kinds(&types.get().unwrap_or_default()),
+            by: by.get().unwrap_or_default(),
+            from_ms: day.map(|day| day.0).or(since),
+            to_ms: day.map(|day| day.1),
+        }
+    });
+    let feed = ChangeFeed::start(filter.into(), EVENTS);
     let choice = Choice {
-        filter,
+        feed,
         paused: RwSignal::new(None),
         cleared: RwSignal::new(0),
         open: RwSignal::new(None),
     };
-    effect(move || live.want(filter.with(RowFilter::interest)));
-    el("div")
-        .class("screen events")
-        .child(
-            el("div")
-                .class("ev-head")
-                .child(title("Events"))
-                .child(tools(choice)),
-        )
-        .child(filters::bar(choice))
-        .child(numbers(choice))
-        .child(log::log(choice))
-        .into()
+    // The rows are numbered anew whenever the log is loaded anew.
+    let is_loaded = Memo::new(move |_| feed.log.read().covered.is_some());
+    Effect::new(move || {
+        if !is_loaded.get() {
+            choice.paused.set(None);
+            choice.cleared.set(0);
+            choice.open.set(None);
+        }
+    });
+    let kept = move || match feed.oldest_ms.get() {
+        Some(oldest) => format!(
+            "This node keeps the changes since {}. ",
+            &time_of(oldest)[..16]
+        ),
+        None => String::new(),
+    };
+    let limits = move || {
+        kept()
+            + "By default, history ends after 100,000 revisions, 1 GiB or 7 days. It has no leader changes and no multi-master keys."
+    };
+    view! {
+        <div class="screen events">
+            <Title text="Events"><Tools choice /></Title>
+            <filters::Filters filter />
+            <Numbers feed />
+            <ProblemBox text=move || feed.failure.get().map(|why| why.sentence()).unwrap_or_default() retry=move || feed.load_older() />
+            <log::EventLog choice filter />
+            <Line class="hint" testid="events-limits" text=limits />
+        </div>
+    }
 }
 
-fn tools(choice: Choice) -> El {
-    let feed = Feed::from_context();
-    let pause = move || {
-        let now = match choice.paused.get_untracked() {
-            Some(_) => None,
-            None => Some(feed.look(|ring| ring.newest())),
-        };
-        choice.paused.set(now);
-    };
+#[component]
+fn Tools(choice: Choice) -> impl IntoView {
+    let newest = move || choice.feed.log.read_untracked().newest();
+    let is_paused = move || choice.paused.get().is_some();
     let clear = move || {
-        choice.cleared.set(feed.look(|ring| ring.newest()));
+        choice.cleared.set(newest());
         choice.open.set(None);
         choice.paused.set(None);
     };
     let export = move || {
-        let lines = feed.look(|ring| ring.export());
-        download("conclave-events.ndjson", lines.as_bytes());
+        let log = choice.feed.log.read_untracked();
+        let rows = log.rows.iter();
+        let lines = rows.flat_map(|row| {
+            row.events
+                .iter()
+                .map(|event| export::line(event, row.time_ms))
+        });
+        download(
+            "conclave-events.ndjson",
+            lines.collect::<String>().as_bytes(),
+        );
     };
-    el("div")
-        .class("ev-tools")
-        .child(
-            el("button")
-                .attr("type", "button")
-                .testid("events-pause")
-                .attr_of("aria-pressed", move || {
-                    Some(choice.paused.get().is_some().to_string())
-                })
-                .text_of(move || match choice.paused.get() {
-                    Some(_) => "Resume".to_owned(),
-                    None => "Pause".to_owned(),
-                })
-                .on_click(pause),
-        )
-        .child(
-            button("Clear")
-                .testid("events-clear")
-                .attr(
-                    "title",
-                    "Clears the screen. The export still has these events.",
-                )
-                .on_click(clear),
-        )
-        .child(
-            button("Export NDJSON")
-                .testid("events-export")
-                .attr(
-                    "title",
-                    "Downloads all events in this tab, ignoring the filters.",
-                )
-                .on_click(export),
-        )
+    view! {
+        <div class="ev-tools">
+            <Button
+                testid="events-pause"
+                label=move || if is_paused() { "Resume" } else { "Pause" }
+                pressed=is_paused
+                on_click=move || choice.paused.set((!is_paused()).then(newest))
+            />
+            <Button testid="events-clear" label="Clear" on_click=clear />
+            <Button testid="events-export" label="Export NDJSON" on_click=export />
+        </div>
+    }
 }
 
-/// The statistics line: event rate and row counts.
-fn numbers(choice: Choice) -> El {
-    let (feed, live) = (Feed::from_context(), Live::from_context());
-    let all = rate_of_all(live);
+/// The rate of changes, and how many are loaded.
+#[component]
+fn Numbers(feed: ChangeFeed) -> impl IntoView {
+    let now = Live::from_context().now;
+    // Refreshed only once a second, so that the number stays readable.
     let rate = move || {
-        // Refresh only once a second, so that the numbers stay readable.
-        live.now.get();
-        let since = monotonic_ms() - RATE_MS;
-        let count = choice
-            .filter
-            .with(|filter| feed.look(|ring| ring.received_since(filter, since)));
-        let matching = (count as u64 * 1_000).div_ceil(RATE_MS as u64);
-        let all = all.get().max(matching);
-        format!("Matching {}/s of {}/s", grouped(matching), grouped(all))
+        let rate = feed.log.read_untracked().rate(now.get());
+        words::number(rate) + " writes/s"
     };
     let kept = move || {
-        feed.version.get();
-        feed.look(|ring| match ring.dropped {
-            0 if ring.len() == 1 => "1 event".to_owned(),
-            0 => format!("{} events", grouped(ring.len() as u64)),
-            dropped => format!(
-                "Newest {} events; {} older ones dropped",
-                grouped(KEPT as u64),
-                grouped(dropped)
-            ),
-        })
+        let log = feed.log.read();
+        let more = match (log.next.is_some(), log.is_full()) {
+            _ if feed.is_loading.get() => "; loading…",
+            (true, true) => "; choose a date or a filter for older ones",
+            (true, false) => "; scroll up for older ones",
+            (false, _) => "",
+        };
+        count(log.events as u64, "event", "events") + more
     };
-    el("p")
-        .class("ev-numbers quiet")
-        .child(el("span").testid("events-rate").text_of(rate))
-        .child(el("span").testid("events-kept").text_of(kept))
-}
-
-/// Revisions applied per second, used as the unfiltered event rate.
-fn rate_of_all(live: Live) -> RwSignal<u64> {
-    let rate = RwSignal::new(0);
-    let mut last: Option<(u64, u64, String)> = None;
-    effect(move || {
-        let now = live.status.with(|status| {
-            let status = status.as_ref()?;
-            Some((status.revision, status.now_ms, status.cluster_id.clone()))
-        });
-        // A restored cluster has another id, and its revisions jump.
-        if let (Some((revision, now_ms, cluster)), Some((before, before_ms, earlier))) =
-            (now.clone(), last.take())
-            && now_ms > before_ms
-            && cluster == earlier
-        {
-            let span: u64 = now_ms - before_ms;
-            rate.set(revision.saturating_sub(before) * 1_000 / span);
-        }
-        last = now;
-    });
-    rate
+    view! {
+        <p class="ev-numbers quiet">
+            <Span testid="events-rate" text=rate />
+            <Span testid="events-kept" text=kept />
+        </p>
+    }
 }

@@ -1,186 +1,219 @@
-//! The key list's header, search field and empty state.
+//! The key list's header, search and empty state.
 
 use conclave_shared::api::access::Permission;
-use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, untrack};
-use web_sys::Element;
+use leptos::prelude::*;
+use web_sys::KeyboardEvent;
 
-use super::state::{Keys, scope};
+use super::{
+    Spaces,
+    state::{Keys, scope},
+};
 use crate::{
     api::{Live, Login},
-    dom::{El, View, after, button, effect, el, icon, key_of, switch, target_value},
+    browser::{after, focus},
     model::{
         keys::{erase::counted, tree::Tree},
         text::grouped,
     },
-    parts::{title, writing_button},
-    route::Route,
+    parts::{Button, Icon, KeySearch, Line, Span, Title, WhyOff},
 };
 
 /// Debounce delay for typing, in milliseconds.
 const TYPED_MS: u32 = 120;
+/// Maximum number of keys that a search lists.
+const MATCHES: usize = 100;
 
 /// The title, the view switch and the "New key" button.
-pub(super) fn head(keys: Keys) -> View {
-    el("div")
-        .class("screen-head")
-        .child(title("Keys"))
-        .child(
-            el("div").class("toolbar").child(views(keys.route)).child(
-                writing_button("New key")
-                    .class("primary")
-                    .testid("key-new")
-                    .on_click(move || {
-                        let (prefix, _) = scope(&keys.route.current());
-                        keys.creating.set(Some(prefix));
-                    }),
-            ),
-        )
-        .into()
-}
-
-/// The choice between folders and a flat list.
-fn views(route: Route) -> El {
-    let is_flat = move || scope(&route.address()).1.is_empty();
+#[component]
+pub(super) fn Head(keys: Keys) -> impl IntoView {
+    let route = keys.route;
+    let delimiter = move || scope(&route.address.read()).1;
     let show = move |view: Option<&str>| {
-        let address = route.current();
+        let address = route.address.get_untracked();
         let delimiter = address.get("delimiter").filter(|text| !text.is_empty());
-        let address = address.clone().with("delimiter", delimiter);
-        route.replace(address.with("view", view));
+        route.go(
+            &address
+                .clone()
+                .with("delimiter", delimiter)
+                .with("view", view),
+            true,
+        );
     };
-    let folders = move || match scope(&route.address()).1.as_str() {
+    let folders = move || match delimiter().as_str() {
         "" | "/" => "Folders".to_owned(),
         other => format!("Folders by {other}"),
     };
-    let pressed = |is_pressed: bool| Some(is_pressed.to_string());
-    el("div")
-        .class("segments")
-        .attr("role", "group")
-        .attr("aria-label", "Show as")
-        .child(
-            button("")
-                .testid("view-tree")
-                .attr_of("aria-pressed", move || pressed(!is_flat()))
-                .text_of(folders)
-                .on_click(move || show(None)),
-        )
-        .child(
-            button("Flat")
-                .testid("view-flat")
-                .attr_of("aria-pressed", move || pressed(is_flat()))
-                .on_click(move || show(Some("flat"))),
-        )
+    let denied = Signal::derive(|| {
+        Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX")
+    });
+    view! {
+        <Title text="Keys">
+            <div class="toolbar">
+                <WhyOff denied />
+                <Spaces is_multi=false />
+                <div class="segments" role="group" aria-label="Show as">
+                    <Button testid="view-tree" label=folders pressed=move || !delimiter().is_empty() on_click=move || show(None) />
+                    <Button testid="view-flat" label="Flat" pressed=move || delimiter().is_empty() on_click=move || show(Some("flat")) />
+                </div>
+                <Button
+                    class="primary"
+                    testid="key-new"
+                    label="New key"
+                    writes=true
+                    off=denied
+                    on_click=move || keys.creating.set(Some(scope(&route.address.get_untracked()).0))
+                />
+            </div>
+        </Title>
+    }
 }
 
-/// The search field and the list summary.
-pub(super) fn search(keys: Keys) -> View {
-    let route = keys.route;
-    let prefix = route.query("prefix");
-    let text = RwSignal::new(prefix.get_untracked().unwrap_or_default());
-    effect(move || {
+/// The search field and what it has found. The list shows the keys that start with its text.
+#[component]
+pub(super) fn Search(keys: Keys) -> impl IntoView {
+    let prefix = keys.route.param("prefix");
+    view! {
+        <div class="keys-search">
+            <SearchField keys prefix />
+            <Matches keys prefix />
+            <Summary keys />
+        </div>
+    }
+}
+
+#[component]
+fn SearchField(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
+    let (route, text) = (keys.route, RwSignal::new(String::new()));
+    Effect::new(move || {
         let prefix = prefix.get().unwrap_or_default();
         // While the user types, the field updates the URL, not the reverse.
-        if !is_focused("key-search") {
+        if document()
+            .active_element()
+            .is_none_or(|element| element.id() != "key-search")
+        {
             text.set(prefix);
         }
     });
-    let look = move |prefix: &str| {
-        let prefix = Some(prefix).filter(|prefix| !prefix.is_empty());
-        route.replace(route.current().with("prefix", prefix));
+    let look = move |typed: String| {
+        route.set("prefix", &typed);
+        text.set(typed);
     };
-    let field = el("input")
-        .attr("type", "text")
-        .attr("id", "key-search")
-        .attr("aria-label", "Search keys by prefix")
-        .attr("data-search", "")
-        .attr("placeholder", "Search by prefix, such as app/")
-        .attr("autocomplete", "off")
-        .attr("autocapitalize", "off")
-        .attr("spellcheck", "false")
-        .attr("maxlength", "1024")
-        .class("mono")
-        .testid("key-search")
-        .value_of(move || text.get())
-        .on("input", move |event| {
-            let typed = target_value(&event);
-            text.set(typed.clone());
-            keys.run(|| {
-                after(TYPED_MS, move || {
-                    if text.try_get_untracked().as_ref() == Some(&typed) {
-                        look(&typed);
-                    }
-                });
-            });
-        })
-        .on("keydown", move |event| match key_of(&event).as_str() {
-            "Escape" if !text.get_untracked().is_empty() => {
-                event.prevent_default();
-                text.set(String::new());
-                look("");
+    let input = move |event| {
+        let typed = event_target_value(&event);
+        text.set(typed.clone());
+        after(TYPED_MS, move || {
+            if *text.read_untracked() == typed {
+                route.set("prefix", &typed);
             }
-            "ArrowDown" | "Enter" => {
-                event.prevent_default();
-                look(&text.get_untracked());
-                keys.focus();
-            }
-            _ => {}
         });
-    el("div")
-        .class("keys-search")
-        .child(
-            el("div")
-                .class("search")
-                .child(icon("search"))
-                .child(field)
-                .child(clear_button(text, look)),
-        )
-        .child(sentence(keys))
-        .into()
+    };
+    let press = move |event: KeyboardEvent| {
+        match event.key().as_str() {
+            "Escape" if !text.read_untracked().is_empty() => look(String::new()),
+            "ArrowDown" | "Enter" => {
+                look(text.get_untracked());
+                if !untrack(|| keys.look(Tree::is_empty)) || !focus("[data-testid=key-match]") {
+                    keys.focus();
+                }
+            }
+            _ => return,
+        }
+        event.prevent_default();
+    };
+    view! {
+            <div class="search">
+                <Icon name="search" />
+                <input
+                    type="text"
+                    id="key-search"
+                    class="mono"
+                    data-testid="key-search"
+                    data-search=""
+                    aria-label="Search keys by any part of their name"
+                    placeholder="Search by any part of the name"
+                    autocomplete="off"
+                    autocapitalize="off"
+                    spellcheck="false"
+                    maxlength="1024"
+                    prop:value=move || text.get()
+                    on:input=input
+                    on:keydown=press
+                />
+                <Button
+                    class="icon-button keys-clear"
+                    testid="search-clear"
+                    icon="close"
+                    label=""
+                    name="Clear the search"
+                    hidden=move || text.read().is_empty()
+                    on_click=move || look(String::new())
+                />
+            </div>
+    }
 }
 
-/// Empties the search field.
-fn clear_button(text: RwSignal<String>, look: impl Fn(&str) + 'static) -> El {
-    el("button")
-        .attr("type", "button")
-        .class("icon-button keys-clear")
-        .testid("search-clear")
-        .attr("aria-label", "Clear the search")
-        .child(icon("close"))
-        .shown_if(move || text.with(|text| !text.is_empty()))
-        .on_click(move || {
-            text.set(String::new());
-            look("");
-        })
-}
-
-fn is_focused(id: &str) -> bool {
-    let focused: Option<Element> = leptos::prelude::document().active_element();
-    focused.is_some_and(|element| element.id() == id)
+/// The keys that contain the search text, but do not start with it.
+#[component]
+fn Matches(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
+    // A text that ends in `/` opens a folder.
+    let text = Memo::new(move |_| {
+        prefix
+            .get()
+            .filter(|it| !it.ends_with('/'))
+            .unwrap_or_default()
+    });
+    let search = KeySearch::start(text, MATCHES);
+    let others = Memo::new(move |_| {
+        let mut found = search.keys();
+        found.retain(|key| !key.starts_with(&*text.read()));
+        found
+    });
+    let heading = move || match search.outcome() {
+        Some(Err(why)) => format!("The search has failed. {why}"),
+        _ if others.read().is_empty() => String::new(),
+        Some(Ok(all)) if all.len() == MATCHES => {
+            "The first keys that contain this text:".to_owned()
+        }
+        _ => format!(
+            "{} with this text in the name:",
+            counted(others.read().len() as u64)
+        ),
+    };
+    let line = move |key: String| {
+        let name = key.clone();
+        let href = move || keys.route.link("key", Some(&name));
+        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=href><bdi>{key}</bdi></a></li> }
+    };
+    view! {
+        <Line class="keys-scope" testid="matches-count" role="status" text=heading />
+        <ul class="keys-matches" hidden=move || others.read().is_empty()>
+            {move || others.get().into_iter().map(line).collect_view()}
+        </ul>
+    }
 }
 
 /// Summarizes the listing and its loading progress.
-fn sentence(keys: Keys) -> El {
-    let route = keys.route;
-    let root = move || scope(&route.address()).0;
-    let message =
-        move |word: &'static str| move || if root().is_empty() { "" } else { word }.to_owned();
-    el("p")
-        .class("keys-scope")
-        .testid("key-scope")
-        .text_of(message("Searching keys starting with "))
-        .child(el("bdi").class("mono").text_of(root))
-        .text_of(message(": "))
-        .text_of(move || keys.look(loaded))
-        .text_of(message(". "))
-        .child(
-            writing_button("Delete these keys")
-                .class("link-button keys-erase")
-                .testid("prefix-delete")
-                .shown_if(move || {
-                    !root().is_empty()
-                        && keys.look(|tree| tree.top().and_then(|top| top.count()).unwrap_or(0) > 0)
-                })
-                .on_click(move || keys.erasing.set(Some(untrack(root)))),
-        )
+#[component]
+fn Summary(keys: Keys) -> impl IntoView {
+    let root = move || scope(&keys.route.address.read()).0;
+    let around = move |word: &'static str| move || if root().is_empty() { "" } else { word };
+    let count = move || keys.look(|tree| tree.top().and_then(|top| top.count()).unwrap_or(0));
+    view! {
+        <p class="keys-scope" data-testid="key-scope">
+            <Span text=around("Searching keys starting with ") />
+            <bdi class="mono">{root}</bdi>
+            <Span text=move || format!("{}{}{}", around(": ")(), keys.look(loaded), around(". ")()) />
+            <Button
+                class="link-button keys-erase"
+                testid="prefix-delete"
+                label="Delete these keys"
+                writes=true
+                off=move || Login::of_tab().lacks(Permission::Write(&root()))
+                hidden=move || root().is_empty() || count() == 0
+                on_click=move || keys.erasing.set(Some(untrack(root)))
+            />
+        </p>
+    }
 }
 
 /// Describes the loading progress of the open folders.
@@ -206,57 +239,40 @@ fn loaded(tree: &Tree) -> String {
 }
 
 /// The empty state: what was searched, and the next step.
-pub(super) fn nothing(keys: Keys) -> View {
-    let (route, live) = (keys.route, Live::from_context());
-    let case = move || keys.look(|tree| tree.is_empty().then(|| tree.root().to_owned()));
-    let make = move |name: String| {
-        writing_button("Create a key")
-            .testid("empty-create")
-            .on_click(move || keys.creating.set(Some(name.clone())))
+#[component]
+pub(super) fn Nothing(keys: Keys) -> impl IntoView {
+    let live = Live::from_context();
+    let root =
+        Memo::new(move |_| keys.look(|tree| tree.is_empty().then(|| tree.root().to_owned())));
+    let body = move |root: String| {
+        let (is_all, name) = (root.is_empty(), root.clone());
+        let explanation = move || match live.status.get() {
+            Some(status) if !is_all => format!(
+                "No match among {} ({}, revision {}).",
+                counted(status.keys),
+                status.node,
+                grouped(status.revision)
+            ),
+            _ => "Keys appear here when somebody writes them.".to_owned(),
+        };
+        let needed = root.clone();
+        view! {
+            <div class="empty" data-testid="keys-empty">
+                <Icon name=if is_all { "keys" } else { "search" } />
+                <h2>{if is_all { "No keys yet" } else { "No key starts with " }} <bdi class="mono">{root}</bdi></h2>
+                <Line text=explanation />
+                <div class="toolbar">
+                    <Button label="Clear the search" hidden=is_all on_click=move || keys.route.set("prefix", "") />
+                    <Button
+                        label="Create a key"
+                        testid="empty-create"
+                        writes=true
+                        off=move || Login::of_tab().lacks(Permission::Write(&needed))
+                        on_click=move || keys.creating.set(Some(name.clone()))
+                    />
+                </div>
+            </div>
+        }
     };
-    let body = move |root: Option<String>| match root {
-        None => View::none(),
-        Some(root) if root.is_empty() => el("div")
-            .class("empty")
-            .testid("keys-empty")
-            .child(icon("keys"))
-            .child(el("h2").text("No keys yet"))
-            .child(el("p").text("Keys appear here when somebody writes them."))
-            .child(make(root))
-            .into(),
-        Some(root) => el("div")
-            .class("empty")
-            .testid("keys-empty")
-            .child(icon("search"))
-            .child(
-                el("h2")
-                    .text("No key starts with ")
-                    .child(el("bdi").class("mono").text(&root)),
-            )
-            .child(el("p").text_of(move || {
-                live.status.with(|status| {
-                    status.as_ref().map_or_else(String::new, |status| {
-                        format!(
-                            "No match among {} ({}, revision {}).",
-                            counted(status.keys),
-                            status.node,
-                            grouped(status.revision)
-                        )
-                    })
-                })
-            }))
-            .child(
-                el("div")
-                    .class("toolbar")
-                    .child(button("Clear the search").on_click(move || {
-                        route.replace(route.current().with("prefix", None));
-                    }))
-                    .child(make(root)),
-            )
-            .into(),
-    };
-    el("div")
-        .attr("role", "status")
-        .child(switch(case, body))
-        .into()
+    view! { <div role="status">{move || root.get().map(body)}</div> }
 }

@@ -3,266 +3,198 @@
 //! Rows have a fixed height and are positioned by index, so the list scrolls as if all were
 //! rendered. Only the active row is in the tab order.
 
-use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked, untrack};
-use wasm_bindgen::{JsCast, closure::Closure};
-use web_sys::{Element, Event, HtmlElement, KeyboardEvent, ResizeObserver};
+use conclave_shared::api::access::Permission;
+use leptos::{attr::custom::custom_attribute, html, prelude::*};
+use leptos_use_element_size::use_element_size;
+use wasm_bindgen::JsCast;
+use web_sys::{Element, KeyboardEvent, MouseEvent};
 
 use super::state::Keys;
 use crate::{
-    dom::{El, View, copy, each, effect, el, icon, key_of},
+    api::Login,
+    browser::copy,
     model::{
         keys::{
             erase::counted,
             row::{KeyRow, RowKind},
+            tree::Tree,
         },
         text::{grouped, size},
     },
-    parts::toast,
+    parts::{Icon, Rows, aria, toast},
 };
 
-/// Shows the list.
-pub(super) fn list(keys: Keys) -> View {
-    let rows = each(
-        move || keys.rows(),
-        KeyRow::id,
-        move |row| row_of(keys, row),
-    );
-    let list = el("div")
-        .class("keys-list")
-        .testid("key-list")
-        .attr("role", "treegrid")
-        .attr("aria-label", "Keys")
-        .attr_of("aria-rowcount", move || {
-            Some(keys.look(|tree| tree.size()).to_string())
-        })
-        .shown_if(move || keys.look(|tree| !tree.is_empty()))
-        .on("scroll", move |_| keys.measure(None))
-        .on("wheel", move |_| keys.drop_goal())
-        .on("pointerdown", move |_| keys.drop_goal())
-        .on("keydown", move |event| on_key(keys, &event))
-        .child(
-            el("div")
-                .class("keys-space")
-                .attr("role", "rowgroup")
-                .child(rows),
-        );
-    let element: HtmlElement = list.element().unchecked_into();
-    keys.take_list(element.clone());
-    effect(move || keys.settle());
-    observe(&element.clone(), move || {
-        keys.measure(row_height(&element));
+#[component]
+pub(super) fn KeyList(keys: Keys) -> impl IntoView {
+    let list = NodeRef::<html::Div>::new();
+    let size = use_element_size(list);
+    Effect::new(move || {
+        size.height.track();
+        size.width.track();
+        if let Some(list) = list.get() {
+            keys.take_list(list.clone().into());
+            keys.measure(row_height(&list));
+        }
     });
-    list.into()
-}
-
-/// Calls `run` initially and whenever the element is resized.
-fn observe(element: &Element, run: impl FnMut() + 'static) {
-    let run = Closure::<dyn FnMut()>::new(run).into_js_value();
-    if let Ok(observer) = ResizeObserver::new(run.unchecked_ref()) {
-        observer.observe(element);
+    Effect::new(move || {
+        list.track();
+        keys.settle();
+    });
+    let is_empty = move || keys.look(Tree::is_empty);
+    view! {
+        <div class="keys-table" hidden=is_empty>
+            <div class="keys-heads" aria-hidden="true">
+                <span class="keys-name">"Name"</span>
+                <span>"Size"</span>
+                <span class="keys-revision">"Revision"</span>
+            </div>
+            <div
+                node_ref=list
+                class="keys-list"
+                data-testid="key-list"
+                role="treegrid"
+                aria-label="Keys"
+                aria-rowcount=move || keys.look(Tree::size).to_string()
+                on:scroll=move |_| keys.measure(None)
+                on:wheel=move |_| keys.drop_goal()
+                on:pointerdown=move |_| keys.drop_goal()
+                on:keydown=move |event| on_key(keys, &event)
+            >
+                <div class="keys-space" role="rowgroup">
+                    <Rows each=move || keys.rows() key=KeyRow::id let:row>
+                        <ListRow keys row />
+                    </Rows>
+                </div>
+            </div>
+        </div>
     }
 }
 
 /// Reads the row height from the CSS variable `--row`, in pixels.
-fn row_height(list: &HtmlElement) -> Option<f64> {
-    let style = leptos::prelude::window().get_computed_style(list).ok()??;
+fn row_height(list: &Element) -> Option<f64> {
+    let style = window().get_computed_style(list).ok()??;
     let text = style.get_property_value("--row").ok()?;
     text.trim().strip_suffix("px")?.parse().ok()
 }
 
-/// The elements that are updated when a row changes.
-struct RowElements {
-    row: HtmlElement,
-    head: Element,
-    tail: Element,
-    note: Element,
-    revision: Element,
-}
-
-fn row_of(keys: Keys, row: RwSignal<KeyRow>) -> El {
-    let [head, tail, revision] =
-        ["keys-head", "keys-tail", "keys-revision"].map(|name| el("span").class(name));
-    let note = el("span").class("keys-note").attr("role", "gridcell");
-    let element = el("div").attr("role", "row");
-    let parts = RowElements {
-        row: element.element().unchecked_into(),
-        head: head.element(),
-        tail: tail.element(),
-        note: note.element(),
-        revision: revision.element(),
+#[component]
+fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
+    let KeyRow {
+        name,
+        kind,
+        depth,
+        label: (head, tail),
+        ..
+    } = row.get_untracked();
+    let is_more = matches!(kind, RowKind::More { .. });
+    let class = match kind {
+        RowKind::Key { .. } => "key-row",
+        RowKind::Folder { .. } => "folder-row",
+        RowKind::More { .. } => "more-row",
     };
-    let kind = row.with_untracked(|row| row.kind.clone());
-    let name = el("span").class("keys-name mono").attr("role", "gridcell");
-    let name = match kind {
-        RowKind::Folder { .. } => name.child(icon("chevron-right")),
-        _ => name,
+    let named = |own: &str| (class == own).then(|| name.clone());
+    let head = if head.is_empty() && tail.is_empty() {
+        "(empty name)".to_owned()
+    } else {
+        head
     };
-    let element = element
-        .child(name.child(head).child(tail))
-        .child(note)
-        .child(match kind {
-            RowKind::Key { .. } => revision.attr("role", "gridcell"),
-            RowKind::Folder { .. } => el("span")
-                .attr("role", "gridcell")
-                .class("keys-tools")
-                .child(erase_button(keys, row)),
-            RowKind::More { .. } => revision.attr("role", "gridcell"),
-        })
-        .on("focus", move |_| {
-            if let Some(row) = row.try_get_untracked().filter(|row| !row.mark.is_active) {
-                keys.go(&row.id());
-            }
-        })
-        .on_click(move || {
-            if let Some(row) = row.try_get_untracked() {
-                keys.go(&row.id());
-                keys.focus();
-                act(keys, &row);
-            }
-        });
-    effect(move || row.with(|row| paint(&parts, row, keys.row_px())));
-    element
-}
-
-fn erase_button(keys: Keys, row: RwSignal<KeyRow>) -> El {
-    el("button")
-        .attr("type", "button")
-        .class("icon-button")
-        .testid("folder-delete")
-        .attr_of("tabindex", move || {
-            let is_active = row.with(|row| row.mark.is_active);
-            Some(if is_active { "0" } else { "-1" }.to_owned())
-        })
-        .attr_of("aria-label", move || {
-            Some(format!("Delete all keys in {}", row.get().name))
-        })
-        .child(icon("trash"))
-        .on("click", move |event| {
-            event.stop_propagation();
-            if let Some(row) = row.try_get_untracked() {
-                keys.erasing.set(Some(row.name));
-            }
-        })
-}
-
-/// Updates a row's elements.
-fn paint(parts: &RowElements, row: &KeyRow, px: f64) {
-    let set = |name: &str, value: Option<&str>| {
-        // Fails only for an invalid name.
-        drop(match value {
-            Some(value) => parts.row.set_attribute(name, value),
-            None => parts.row.remove_attribute(name),
-        });
-    };
-    let row_text = words(row);
-    write(&parts.head, &row_text.head);
-    write(&parts.tail, &row_text.tail);
-    write(&parts.note, &row_text.note);
-    write(&parts.revision, &row_text.revision);
-    set("class", Some(row_text.class));
-    set("data-testid", Some(row_text.class));
-    set(row_text.data, Some(&row.name));
-    set(
-        "title",
-        Some(row_text.title).filter(|title| !title.is_empty()),
-    );
-    set("aria-expanded", row_text.expanded);
-    set("aria-level", Some(&(row.depth + 1).to_string()));
-    set("aria-posinset", Some(&row.position.to_string()));
-    let of = row.of.map_or_else(|| "-1".to_owned(), |of| of.to_string());
-    set("aria-setsize", Some(&of));
-    set("aria-rowindex", Some(&(row.at + 1).to_string()));
-    set("aria-selected", row.mark.is_selected.then_some("true"));
-    set(
-        "tabindex",
-        Some(if row.mark.is_active { "0" } else { "-1" }),
-    );
-    set("data-row", row.mark.is_active.then_some(""));
-    let flash = match (row.mark.flash, row.mark.flash % 2) {
-        (0, _) => None,
-        (_, 0) => Some("even"),
-        _ => Some("odd"),
-    };
-    set("data-flash", flash);
-    let style = parts.row.style();
-    #[expect(
-        clippy::cast_precision_loss,
-        reason = "a list has fewer rows than 2^52"
-    )]
-    let top = row.at as f64 * px;
-    // Fails only for a read-only style.
-    drop(style.set_property("top", &format!("{top}px")));
-    drop(style.set_property("--depth", &row.depth.min(12).to_string()));
-}
-
-fn write(element: &Element, text: &str) {
-    if element.text_content().as_deref() != Some(text) {
-        element.set_text_content(Some(text));
-    }
-}
-
-/// The text content of a row.
-struct RowText<'r> {
-    class: &'static str,
-    /// The attribute that identifies the row in tests.
-    data: &'static str,
-    title: &'r str,
-    head: String,
-    tail: String,
-    note: String,
-    revision: String,
-    expanded: Option<&'static str>,
-}
-
-fn words(row: &KeyRow) -> RowText<'_> {
-    let (mut head, tail) = row.label.clone();
-    if head.is_empty() && tail.is_empty() {
-        "(empty name)".clone_into(&mut head);
-    }
-    match &row.kind {
-        RowKind::Key { revision, bytes } => RowText {
-            class: "key-row",
-            data: "data-key",
-            title: &row.name,
-            head,
-            tail,
-            note: size(*bytes),
-            revision: grouped(*revision),
-            expanded: None,
-        },
+    // The texts of the name, size and revision columns.
+    let texts = move || match &row.read().kind {
+        RowKind::Key { revision, bytes } => [String::new(), size(*bytes), grouped(*revision)],
         RowKind::Folder {
             count,
-            is_capped,
-            is_open,
-        } => RowText {
-            class: "folder-row",
-            data: "data-prefix",
-            title: &row.name,
-            head,
-            tail,
-            note: if *is_capped {
-                format!("{}+ keys", grouped(*count))
-            } else {
-                counted(*count)
-            },
-            revision: String::new(),
-            expanded: Some(if *is_open { "true" } else { "false" }),
-        },
+            is_capped: true,
+            ..
+        } => [
+            String::new(),
+            format!("{}+ keys", grouped(*count)),
+            String::new(),
+        ],
+        RowKind::Folder { count, .. } => [String::new(), counted(*count), String::new()],
         RowKind::More {
             loaded,
             of,
             failure,
             is_held,
-        } => RowText {
-            class: "more-row",
-            data: "data-level",
-            title: "",
-            head: more(*loaded, *of, failure.as_deref(), *is_held),
-            tail: String::new(),
-            note: String::new(),
-            revision: String::new(),
-            expanded: None,
-        },
+        } => [
+            more(*loaded, *of, failure.as_deref(), *is_held),
+            String::new(),
+            String::new(),
+        ],
+    };
+    let text = move |column: usize| move || std::mem::take(&mut texts()[column]);
+    let mark = move || row.read().mark;
+    let flash = move || {
+        Some(mark().flash)
+            .filter(|it| *it > 0)
+            .map(|it| if it % 2 == 0 { "even" } else { "odd" })
+    };
+    let click = move |_| {
+        let row = row.get_untracked();
+        keys.go(&row.id());
+        keys.focus();
+        act(keys, &row);
+    };
+    view! {
+        <div
+            role="row"
+            class=class
+            data-testid=class
+            data-key=named("key-row")
+            data-prefix=named("folder-row")
+            data-level=named("more-row")
+            title=(!is_more).then(|| name.clone())
+            aria-expanded=move || match row.read().kind { RowKind::Folder { is_open, .. } => Some(aria(is_open)), _ => None }
+            {..custom_attribute("aria-level", (depth + 1).to_string())}
+            aria-posinset=move || row.read().position.to_string()
+            aria-setsize=move || row.read().of.map_or("-1".to_owned(), |of| of.to_string())
+            aria-rowindex=move || (row.read().at + 1).to_string()
+            aria-selected=move || mark().is_selected.then_some("true")
+            tabindex=move || if mark().is_active { "0" } else { "-1" }
+            data-row=move || mark().is_active
+            data-flash=flash
+            style=("--at", move || row.read().at.to_string())
+            style=("--depth", depth.min(12).to_string())
+            on:focus=move |_| {
+                if let Some(row) = row.try_get_untracked().filter(|row| !row.mark.is_active) {
+                    keys.go(&row.id());
+                }
+            }
+            on:click=click
+        >
+            <span class="keys-name mono" role="gridcell">
+                {(class == "folder-row").then(|| view! { <Icon name="chevron-right" /> })}
+                <span class="keys-head">{(!is_more).then_some(head)} {text(0)}</span>
+                <span class="keys-tail">{(!is_more).then_some(tail)}</span>
+            </span>
+            <span class="keys-note" role="gridcell">{text(1)}</span>
+            <span class=if class == "folder-row" { "keys-tools" } else { "keys-revision" } role="gridcell">
+                {text(2)}
+                {named("folder-row").map(|prefix| view! { <EraseButton keys prefix row /> })}
+            </span>
+        </div>
+    }
+}
+
+#[component]
+fn EraseButton(keys: Keys, prefix: String, row: Memo<KeyRow>) -> impl IntoView {
+    let (label, needed) = (format!("Delete all keys in {prefix}"), prefix.clone());
+    let ask = move |event: MouseEvent| {
+        event.stop_propagation();
+        keys.erasing.set(Some(prefix.clone()));
+    };
+    view! {
+        <button
+            type="button"
+            class="icon-button"
+            data-testid="folder-delete"
+            aria-label=label
+            hidden=move || !Login::of_tab().allows(Permission::Write(&needed))
+            tabindex=move || if row.read().mark.is_active { "0" } else { "-1" }
+            on:click=ask
+        >
+            <Icon name="trash" />
+        </button>
     }
 }
 
@@ -282,34 +214,28 @@ fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> S
 /// Runs the row's default action.
 fn act(keys: Keys, row: &KeyRow) {
     match row.kind {
-        RowKind::Key { .. } => {
-            let route = keys.route;
-            route.go(route.current().with("key", Some(&row.name)));
-        }
+        RowKind::Key { .. } => keys.route.open("key", Some(&row.name)),
         RowKind::Folder { .. } => keys.toggle(&row.name),
         RowKind::More { .. } => keys.read_on(&row.name),
     }
 }
 
-fn on_key(keys: Keys, event: &Event) {
-    let Some(pressed) = event.dyn_ref::<KeyboardEvent>() else {
-        return;
-    };
-    let key = key_of(event);
+fn on_key(keys: Keys, event: &KeyboardEvent) {
+    let key = event.key();
     let is_on_row = event
         .target()
         .and_then(|target| target.dyn_into::<Element>().ok())
         .is_some_and(|target| target.get_attribute("role").as_deref() == Some("row"));
     let rows = untrack(|| keys.rows());
     let row = rows.into_iter().find(|row| row.mark.is_active);
-    let Some(row) = row.filter(|_| is_on_row && !pressed.alt_key()) else {
+    let Some(row) = row.filter(|_| is_on_row && !event.alt_key()) else {
         return;
     };
-    if pressed.ctrl_key() || pressed.meta_key() {
+    if event.ctrl_key() || event.meta_key() {
         if key == "c" && copy(&row.name) {
             event.prevent_default();
             keys.focus();
-            keys.run(|| toast(format!("Copied {}", row.name)));
+            toast(format!("Copied {}", row.name));
         }
         return;
     }

@@ -1,96 +1,114 @@
 //! The Keys screen: the key list on the left, the selected key's value on the right. On narrow
-//! screens the value pane covers the list.
+//! screens the value pane replaces the list.
 
 mod create;
 mod erase;
 mod head;
 mod list;
+mod multi;
 mod state;
 mod value;
 
-use wasm_bindgen::JsCast;
-use web_sys::HtmlElement;
+use leptos::prelude::*;
+use leptos_use_media_query::use_media_query;
+
+pub(super) use value::start;
 
 use crate::{
-    dom::{View, after, button, el, icon, key_of, switch},
-    pages::keys::state::Keys,
+    browser::{after, focus},
+    model::address::{Address, Screen},
+    parts::{Button, ViewState},
 };
-use leptos::prelude::{Get, With};
+use state::Keys;
 
-/// Shows the screen.
-pub(crate) fn page() -> View {
+#[component]
+pub(super) fn KeysPage() -> impl IntoView {
+    let space = ViewState::from_context().param("space");
+    move || match space.read().as_deref() {
+        Some("multi") => multi::MultiKeys().into_any(),
+        _ => AgreedKeys().into_any(),
+    }
+}
+
+#[component]
+fn AgreedKeys() -> impl IntoView {
     let keys = Keys::start();
-    el("div")
-        .class("screen keys")
-        .attr_of("data-open", move || {
-            keys.selected.with(Option::is_some).then(String::new)
-        })
-        .child(head::head(keys))
-        .child(
-            el("div")
-                .class("keys-panes")
-                .child(
-                    el("div")
-                        .class("keys-left")
-                        .child(head::search(keys))
-                        .child(list::list(keys))
-                        .child(head::nothing(keys)),
-                )
-                .child(pane(keys)),
-        )
-        .child(create::dialog(keys))
-        .child(erase::dialog(keys))
-        .into()
+    view! {
+        <div class="screen keys" data-open=move || keys.selected.read().is_some()>
+            <head::Head keys />
+            <div class="keys-panes">
+                <div class="keys-left">
+                    <head::Search keys />
+                    <list::KeyList keys />
+                    <head::Nothing keys />
+                </div>
+                <Pane on_close=move || keys.focus()>
+                    {move || keys.selected.get().map(|key| view! { <value::ValuePane key /> })}
+                </Pane>
+            </div>
+            {move || keys.creating.get().map(|name| view! { <create::CreateDialog keys name /> })}
+            <erase::EraseDialog keys />
+        </div>
+    }
 }
 
-/// The selected key's pane, or a placeholder.
-fn pane(keys: Keys) -> View {
+/// The choice between the two kinds of keys.
+#[component]
+fn Spaces(is_multi: bool) -> impl IntoView {
+    let route = ViewState::from_context();
+    let show = move |space| route.go(&Address::of(Screen::Keys).with("space", space), false);
+    view! {
+        <div class="segments" role="group" aria-label="Kind of keys">
+            <Button label="Agreed" testid="space-agreed" pressed=!is_multi on_click=move || show(None) />
+            <Button label="Multi-master" testid="space-multi" pressed=is_multi on_click=move || show(Some("multi")) />
+        </div>
+    }
+}
+
+/// The right side: the selected key, or a placeholder.
+#[component]
+fn Pane(
+    #[prop(optional, into)] on_close: Option<Callback<()>>,
+    children: Children,
+) -> impl IntoView {
+    let route = ViewState::from_context();
+    let (selected, is_alone) = (route.param("key"), use_media_query("(width < 900px)"));
     let close = move || {
-        keys.route.go(keys.route.current().with("key", None));
-        keys.focus();
+        route.open("key", None);
+        if let Some(on_close) = on_close {
+            on_close.run(());
+        }
     };
-    let shown = switch(
-        move || keys.selected.get(),
-        move |key| match key {
-            Some(key) => {
-                let back = button("")
-                    .class("keys-back quiet-button")
-                    .testid("pane-close")
-                    .child(icon("arrow-left"))
-                    .text("All keys")
-                    .on_click(close);
-                focus_if_alone(back.element().unchecked_into());
-                vec![back.into(), value::pane(key)].into()
-            }
-            None => el("p")
-                .class("keys-unselected hint")
-                .text("Select a key to see its value.")
-                .into(),
-        },
-    );
-    el("div")
-        .class("keys-right")
-        .on("keydown", move |event| {
-            if key_of(&event) == "Escape" && !event.default_prevented() && is_sheet() {
-                close();
-            }
-        })
-        .child(shown)
-        .into()
-}
-
-/// Focuses the back button if the pane covers the list.
-fn focus_if_alone(back: HtmlElement) {
-    after(0, move || {
-        if is_sheet() {
-            // A failure to focus is harmless.
-            drop(back.focus());
+    Effect::new(move || {
+        if selected.read().is_some() && is_alone.get() {
+            after(0, || {
+                focus("[data-testid=pane-close]");
+            });
         }
     });
-}
-
-/// Returns whether the screen is so narrow that the value pane covers the list.
-fn is_sheet() -> bool {
-    let query = leptos::prelude::window().match_media("(width < 900px)");
-    query.ok().flatten().is_some_and(|query| query.matches())
+    let press = move |event: web_sys::KeyboardEvent| {
+        let is_in_dialog = document()
+            .query_selector("dialog[open]")
+            .is_ok_and(|it| it.is_some());
+        if event.key() == "Escape" && !event.default_prevented() && is_alone.get() && !is_in_dialog
+        {
+            close();
+        }
+    };
+    view! {
+        <div class="keys-right" on:keydown=press>
+            <Button
+                class="keys-back quiet-button"
+                testid="pane-close"
+                icon="arrow-left"
+                label="All keys"
+                hidden=move || selected.read().is_none()
+                on_click=close
+            />
+            <p class="keys-unselected hint" hidden=move || selected.read().is_some()>
+                "Select a key to see its value."
+            </p>
+            {children()}
+        </div>
+    }
 }

@@ -5,14 +5,12 @@ mod viewport;
 
 use std::{cell::RefCell, rc::Rc};
 
-use leptos::prelude::{
-    Get, GetUntracked, GetValue, LocalStorage, Memo, Owner, RwSignal, Set, StoredValue, Track,
-};
+use leptos::prelude::*;
 use web_sys::HtmlElement;
 
 use crate::{
     api::{self, Live, Login},
-    dom::{after, effect, every, monotonic_ms, pause, spawn},
+    browser::{TaskScope, every, monotonic_ms, pause},
     model::{
         access::ListedNames,
         address::Address,
@@ -23,7 +21,7 @@ use crate::{
         },
         news::LiveEvent,
     },
-    route::Route,
+    parts::ViewState,
 };
 
 /// Delay before retrying a failed page request, milliseconds.
@@ -76,8 +74,9 @@ impl KeysInner {
 #[derive(Clone, Copy)]
 pub(super) struct Keys {
     inner: StoredValue<Rc<RefCell<KeysInner>>, LocalStorage>,
-    owner: StoredValue<Owner>,
-    pub(super) route: Route,
+    /// The scope of tasks that outlive a row or a dialog.
+    pub(super) scope: TaskScope,
+    pub(super) route: ViewState,
     /// Incremented whenever the rows may have changed.
     changed: RwSignal<u64>,
     /// The key that the pane shows.
@@ -104,8 +103,8 @@ pub(super) fn scope(address: &Address) -> (String, String) {
 impl Keys {
     /// Starts loading the listing that the URL specifies.
     pub(super) fn start() -> Self {
-        let (route, live) = (Route::from_context(), Live::from_context());
-        let address = route.current();
+        let (route, live) = (ViewState::from_context(), Live::from_context());
+        let address = route.address.get_untracked();
         let open = address.get("open").unwrap_or_default();
         let open: Vec<String> = open.lines().map(str::to_owned).collect();
         let (prefix, delimiter) = scope(&address);
@@ -126,18 +125,18 @@ impl Keys {
         };
         let keys = Self {
             inner: StoredValue::new_local(Rc::new(RefCell::new(inner))),
-            owner: StoredValue::new(Owner::current().unwrap_or_default()),
+            scope: TaskScope::current(),
             route,
             changed: RwSignal::new(0),
-            selected: route.query("key"),
+            selected: route.param("key"),
             creating: RwSignal::new(None),
             erasing: RwSignal::new(None),
         };
         keys.change(|_| ());
         live.on_news(move |news| keys.apply_events(news));
-        effect(move || keys.list_anew(&route.address()));
-        effect(move || keys.reveal(keys.selected.get()));
-        effect(move || {
+        Effect::new(move || keys.list_anew(&route.address.get()));
+        Effect::new(move || keys.reveal(keys.selected.get()));
+        Effect::new(move || {
             Login::of_tab().token.track();
             keys.change(|inner| inner.tree.retry());
         });
@@ -157,20 +156,13 @@ impl Keys {
             .map_or_else(R::default, |inner| look(&inner.borrow().tree))
     }
 
-    /// Runs `start` under the screen's owner, so that its tasks outlive the caller.
-    pub(super) fn run(self, start: impl FnOnce()) {
-        if let Some(owner) = self.owner.try_get_value() {
-            owner.with(start);
-        }
-    }
-
     /// Changes the state, fetches missing pages and redraws the rows.
     fn change(self, change: impl FnOnce(&mut KeysInner)) {
         let Some(inner) = self.inner() else { return };
         change(&mut inner.borrow_mut());
         let requests = inner.borrow_mut().tree.next_requests();
         for one in requests {
-            self.run(|| spawn(self.fetch(one)));
+            self.scope.spawn(self.fetch(one));
         }
         self.touch();
     }
@@ -264,12 +256,11 @@ impl Keys {
         });
         self.count();
         if had_focus {
-            self.run(|| {
-                after(0, move || {
-                    if !self.has_focus() {
-                        self.focus();
-                    }
-                });
+            self.scope.spawn(async move {
+                pause(0).await;
+                if !self.has_focus() {
+                    self.focus();
+                }
             });
         }
     }
@@ -284,19 +275,17 @@ impl Keys {
             }
             inner.is_counting = true;
         }
-        self.run(|| {
-            spawn(async move {
-                loop {
-                    pause(COUNT_MS).await;
-                    let folder = inner.borrow().tree.doubt();
-                    let Some(folder) = folder else { break };
-                    if let Ok(page) = api::keys::first(&folder, "", 1).await {
-                        let count = page.count.unwrap_or_default();
-                        self.change(|inner| inner.tree.put_count(&folder, count, page.revision));
-                    }
+        self.scope.spawn(async move {
+            loop {
+                pause(COUNT_MS).await;
+                let folder = inner.borrow().tree.doubt();
+                let Some(folder) = folder else { break };
+                if let Ok(page) = api::keys::first(&folder, "", 1).await {
+                    let count = page.count.unwrap_or_default();
+                    self.change(|inner| inner.tree.put_count(&folder, count, page.revision));
                 }
-                inner.borrow_mut().is_counting = false;
-            });
+            }
+            inner.borrow_mut().is_counting = false;
         });
     }
 

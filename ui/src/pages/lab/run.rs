@@ -1,47 +1,87 @@
-//! A run of writes that measures when each becomes visible on each node.
+//! Writes to the probe key, and a run of them that measures when each becomes visible on each node.
 
-use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, Update, With};
+use conclave_shared::api::access::Permission;
+use leptos::prelude::*;
 
+use super::{probe_key, reads::Lab};
 use crate::{
-    dom::{
-        El, LocalTask, View, all, button, each, el, monotonic_ms, spawn, svg, switch, when, within,
-    },
+    api::{Login, replicas::Replica, write::ApiWrite},
+    browser::{LocalTask, all, monotonic_ms, spawn},
     model::{
+        address::Screen,
         lab::{MemberReads, REACH_LIMIT_MS, RUN, Strip, next_counter, strip::scale},
         nodes::probe::{micros, millis},
+        text::grouped,
     },
-    parts::writing_button,
+    parts::{Button, Line, Rows, Span, WhyOff, link_to},
 };
-
-use super::{Lab, lines_now, names, of_line};
 
 /// Size of one node's dot plot ("strip") in SVG units.
 const WIDTH: u64 = 1_000;
 const HEIGHT: u64 = 28;
 
-/// The button that starts a run.
-pub(super) fn start_button(lab: Lab) -> El {
-    let start = move || {
-        if let Some(key) = lab.key.get_untracked() {
-            spawn(run(lab, key));
-        }
+/// The buttons that write. They work only while the probe key is shown.
+#[component]
+pub(super) fn WriteButtons(lab: Lab) -> impl IntoView {
+    let denied = Signal::derive(|| Login::of_tab().lacks(Permission::Write(&probe_key())));
+    let is_other = move || lab.key.get() != Some(probe_key());
+    let off = move || {
+        denied
+            .get()
+            .or_else(|| (is_other() || lab.is_busy.get()).then(String::new))
     };
-    writing_button(&format!("Run {RUN} writes"))
-        .testid("lab-run")
-        .on_click(within(start))
+    let write = move || {
+        lab.is_busy.set(true);
+        spawn(async move {
+            lab.message.set(match write_probe(&probe_key()).await {
+                Ok((counter, revision)) => {
+                    format!(
+                        "Wrote {counter} as revision {}, then read it from every node.",
+                        grouped(revision)
+                    )
+                }
+                Err(why) => why,
+            });
+            lab.read_again().await;
+            lab.is_busy.set(false);
+        });
+    };
+    view! {
+        <div class="lab-writes">
+            <Button label="Write a test value" testid="lab-write" writes=true off on_click=write />
+            <Button label=format!("Run {RUN} writes") testid="lab-run" writes=true off on_click=move || spawn(run(lab, probe_key())) />
+        </div>
+        <Button label="Stop the run" testid="lab-stop" hidden=move || !lab.is_running.get() on_click=move || lab.is_running.set(false) />
+        <p class="hint" data-testid="lab-only-probe" hidden=move || !is_other()>
+            "This screen writes only the key "
+            <a class="mono" href=|| link_to(Screen::Lab, "key", &probe_key())>{probe_key}</a> "."
+        </p>
+        <WhyOff denied />
+    }
 }
 
-/// The button that stops the current run.
-pub(super) fn stop_button(lab: Lab) -> View {
-    when(
-        move || lab.is_running.get(),
-        move || {
-            button("Stop the run")
-                .testid("lab-stop")
-                .on_click(move || lab.is_running.set(false))
-                .into()
-        },
-    )
+/// Increments the key's counter with a compare-and-swap. Returns the new counter and its
+/// revision.
+async fn write_probe(key: &str) -> Result<(u64, u64), String> {
+    let own = Replica {
+        address: None,
+        key: key.to_owned(),
+    };
+    let (value, revision) = own.newest().await.map_err(|why| why.sentence())?;
+    let Some(next) = next_counter(value.as_deref()) else {
+        return Err(format!(
+            "{key} is not a counter, so it was not overwritten. Delete it to go on."
+        ));
+    };
+    let write = ApiWrite::put(key)
+        .cas(revision)
+        .content_type("text/plain")
+        .body_text(&next.to_string());
+    let answer = write.send(|_| {}).await.map_err(|why| match why.status() {
+        412 => "Somebody else wrote the key meanwhile. Nothing was overwritten.".to_owned(),
+        _ => why.sentence(),
+    })?;
+    Ok((next, answer.number("conclave-revision").unwrap_or_default()))
 }
 
 async fn run(lab: Lab, key: String) {
@@ -55,7 +95,7 @@ async fn run(lab: Lab, key: String) {
     let mut done = 0;
     let mut problem = None;
     while done < RUN && lab.is_running.get_untracked() {
-        match lab.write_probe(&key).await {
+        match write_probe(&key).await {
             Ok((counter, _)) => look(lab, &key, counter, monotonic_ms()).await,
             Err(why) => {
                 problem = Some(why);
@@ -76,7 +116,7 @@ async fn run(lab: Lab, key: String) {
 
 /// Polls every node with stale reads until the node returns the counter.
 async fn look(lab: Lab, key: &str, counter: u64, wrote: f64) {
-    let lines = lines_now(lab);
+    let lines = lab.lines.get_untracked();
     let tasks = lines.iter().map(|line| see(lab, key, line, counter, wrote));
     all(tasks.collect()).await;
 }
@@ -109,101 +149,62 @@ fn see(lab: Lab, key: &str, line: &MemberReads, counter: u64, wrote: f64) -> Loc
 }
 
 /// Plots, for each node, how long each write took to become visible.
-pub(super) fn strips(lab: Lab) -> View {
-    let edge = Memo::new(move |_| {
-        lab.lines
-            .with(|lines| scale(lines.iter().map(|line| &line.strip)))
-    });
+#[component]
+pub(super) fn Strips(lab: Lab) -> impl IntoView {
+    let edge = Memo::new(move |_| scale(lab.lines.read().iter().map(|line| &line.strip)));
     let has_run = move || {
         lab.lines
-            .with(|lines| lines.iter().any(|line| line.strip != Strip::default()))
+            .read()
+            .iter()
+            .any(|line| line.strip != Strip::default())
     };
-    let row = move |name: RwSignal<String>| strip(lab, &name.get_untracked(), edge);
-    el("section")
-        .class("lab-run")
-        .attr("aria-label", "Run")
-        .child(el("h2").text("Time until a write is visible"))
-        .child(
-            el("p")
-                .class("quiet")
-                .shown_if(move || !has_run())
-                .text(&format!(
-                    "A run increments a counter {RUN} times. After each write it polls every \
-                     node with stale reads until the new value appears."
-                )),
-        )
-        .child(
-            el("div")
-                .class("lab-strips")
-                .shown_if(has_run)
-                .child(each(move || names(lab), String::clone, row))
-                .child(
-                    el("div")
-                        .class("lab-scale number")
-                        .attr("aria-hidden", "true")
-                        .child(el("span").text("0 ms"))
-                        .child(el("span").text_of(move || millis(edge.get() / 2)))
-                        .child(el("span").text_of(move || millis(edge.get()))),
-                )
-                .child(el("p").class("hint").text(
-                    "Each dot is the time from a write's response until a stale read returned \
-                     the new value. Includes the round trip from your browser.",
-                )),
-        )
-        .into()
-}
-
-fn strip(lab: Lab, node: &str, edge: Memo<u64>) -> El {
-    let (name, message) = (node.to_owned(), node.to_owned());
-    let label = node.to_owned();
-    let sentence = move |node: &str| of_line(lab, node, |line| line.strip.sentence());
-    let dots = switch(
-        move || {
-            (
-                edge.get(),
-                of_line(lab, &name, |line| line.strip.delays.clone()),
-            )
-        },
-        |(edge, visible)| {
-            let dots = visible.iter().enumerate();
-            let dots = dots.map(|(at, us)| dot(at, *us, edge));
-            svg("g").children(dots).into()
-        },
-    );
-    el("div")
-        .class("lab-strip")
-        .testid("lab-strip")
-        .attr("data-node", node)
-        .attr_of("data-dots", {
-            let node = node.to_owned();
-            move || Some(of_line(lab, &node, |line| line.strip.delays.len()).to_string())
-        })
-        .child(el("strong").text(node))
-        .child(
-            svg("svg")
-                .class("lab-dots")
-                .attr("viewBox", &format!("0 0 {WIDTH} {HEIGHT}"))
-                .attr("preserveAspectRatio", "none")
-                .attr("role", "img")
-                .attr_of("aria-label", move || {
-                    Some(format!("{label}: {}", sentence(&label)))
-                })
-                .child(dots),
-        )
-        .child(
-            el("span")
-                .class("hint number")
-                .text_of(move || sentence(&message)),
-        )
-}
-
-/// A dot is drawn as a tiny line with round caps, so that scaling the strip does not distort it.
-fn dot(at: usize, us: u64, edge: u64) -> El {
-    let x = us.min(edge) * WIDTH / edge.max(1);
-    // Vary the height, so that dots with equal times do not hide each other.
-    let y = (at as u64 * 7) % (HEIGHT - 8) + 4;
-    svg("path")
-        .class("lab-dot")
-        .attr("d", &format!("M{x} {y}h0.01"))
-        .attr("vector-effect", "non-scaling-stroke")
+    let about = move || match has_run() {
+        true => String::new(),
+        false => format!(
+            "A run increments a counter {RUN} times. After each write it polls every node with stale \
+             reads until the new value appears."
+        ),
+    };
+    let row = move |line: Memo<MemberReads>| {
+        let sentence = move || line.read().strip.sentence();
+        // A dot is a tiny line with round caps, so that scaling the strip does not distort it. Its
+        // height varies, so that dots with equal times do not hide each other.
+        let dot = move |(at, us): (usize, &u64)| {
+            let x = edge.get().min(*us) * WIDTH / edge.get().max(1);
+            format!("M{x} {}h0.01", (at as u64 * 7) % (HEIGHT - 8) + 4)
+        };
+        view! {
+            <div class="lab-strip" data-testid="lab-strip" data-node=line.get().node data-dots=move || line.read().strip.delays.len().to_string()>
+                <strong>{line.get().node}</strong>
+                <svg
+                    class="lab-dots"
+                    viewBox=format!("0 0 {WIDTH} {HEIGHT}")
+                    preserveAspectRatio="none"
+                    role="img"
+                    aria-label=move || format!("{}: {}", line.read().node, sentence())
+                >
+                    <path class="lab-dot" vector-effect="non-scaling-stroke" d=move || String::from_iter(line.read().strip.delays.iter().enumerate().map(dot)) />
+                </svg>
+                <Span class="hint number" text=sentence />
+            </div>
+        }
+    };
+    view! {
+        <section class="lab-run" aria-label="Run">
+            <h2>"Time until a write is visible"</h2>
+            <Line class="quiet" text=about />
+            <div class="lab-strips" hidden=move || !has_run()>
+                <Rows each=move || lab.lines.get() key=|line| line.node.clone() children=row />
+                <div class="lab-scale number" aria-hidden="true">
+                    <span>"0 ms"</span>
+                    <Span text=move || millis(edge.get() / 2) />
+                    <Span text=move || millis(edge.get()) />
+                </div>
+                <p class="hint">
+                    "Each dot is the time from a write's response until a stale read returned the new value. "
+                    "Includes the round trip from your browser."
+                </p>
+            </div>
+        </section>
+    }
 }

@@ -2,111 +2,72 @@
 
 use conclave_shared::LockList;
 use gloo_net::http::Method;
-use leptos::prelude::{Get, RwSignal, Set, With, untrack};
+use leptos::prelude::*;
 
 use super::LocksScreen;
 use crate::{
     api::{http::FetchRequest, write::ApiWrite},
-    dom::{El, View, button, el, spawn, target_value},
     model::{address::escape, failure::ApiError, text::grouped},
-    parts::{dialog, writing_button},
+    parts::{Button, Dialog, Field, Line},
 };
 
-/// The confirmation dialog; it is open while `page.force` names a lock.
-pub(super) fn dialog_of(page: LocksScreen) -> View {
-    dialog("Force release a lock", page.force, move |name| {
-        body(page, &name)
-    })
-}
-
-fn body(page: LocksScreen, name: &str) -> View {
-    let typed = RwSignal::new(String::new());
-    // The result message; empty while the request is in flight.
-    let result = RwSignal::new(None::<String>);
-    let (token, owner) = page.holder(name).unzip();
-    let is_off = {
-        let name = name.to_owned();
-        move || result.with(Option::is_some) || typed.with(|typed| *typed != name)
-    };
-    let confirm = {
-        let (name, is_off) = (name.to_owned(), is_off.clone());
-        move || {
-            if untrack(&is_off) {
-                return;
-            }
-            let name = name.clone();
-            result.set(Some(String::new()));
-            spawn(async move {
-                let words = match release(&name).await {
-                    Ok(list) => words(&name, token, &list),
-                    Err(failure) => failure.sentence(),
-                };
-                result.set(Some(words));
-                page.read().await;
-            });
+/// The confirmation, and then the result.
+#[component]
+pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
+    let holder = page.lock(&name).and_then(|lock| lock.holder);
+    let token = holder.as_ref().map(|holder| holder.token);
+    let warning = format!(
+        "{} is not notified and may act as if it still held {name}. Only the fencing token protects \
+         your data: writes with the old token are refused, writes without a token are not.",
+        holder.as_ref().map_or("The holder", |holder| &holder.owner)
+    );
+    let (name, typed) = (StoredValue::new(name), RwSignal::new(String::new()));
+    let force = Action::new_local(move |(): &()| {
+        let name = name.get_value();
+        async move {
+            release(&name)
+                .await
+                .map_or_else(|why| why.sentence(), |list| words(&name, token, &list))
+        }
+    });
+    let is_sent = move || force.pending().get() || force.value().read().is_some();
+    let is_off = move || is_sent() || *typed.read() != *name.read_value();
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if !is_off() {
+            force.dispatch_local(());
         }
     };
-    let submit = confirm.clone();
-    let go = writing_button("Force release")
-        .class("danger-button")
-        .testid("confirm")
-        .shown_if(move || result.with(Option::is_none))
-        .attr_of("aria-disabled", move || is_off().then(|| "true".to_owned()))
-        .on_click(confirm);
-    let close = button("Close")
-        .testid("cancel")
-        .on_click(move || page.force.set(None));
-    el("form")
-        .on("submit", move |event| {
-            event.prevent_default();
-            submit();
-        })
-        .children(warning(name, owner.as_deref().unwrap_or("nobody")))
-        .child(name_field(typed).shown_if(move || result.with(Option::is_none)))
-        .child(
-            el("p")
-                .attr("role", "status")
-                .testid("force-result")
-                .text_of(move || match result.get() {
-                    Some(words) if words.is_empty() => "Releasing…".to_owned(),
-                    words => words.unwrap_or_default(),
-                }),
-        )
-        .child(el("div").class("dialog-actions").child(close).child(go))
-        .into()
-}
-
-fn warning(name: &str, owner: &str) -> [El; 2] {
-    let text = format!(
-        "{owner} is not notified and may act as if it still held {name}. Only the fencing \
-         token protects your data: writes with the old token are refused, writes without \
-         a token are not."
-    );
-    [
-        el("h2")
-            .text("Release ")
-            .child(el("span").class("mono").text(name))
-            .text(" by force?"),
-        el("p").text(&text),
-    ]
-}
-
-fn name_field(typed: RwSignal<String>) -> El {
-    el("label")
-        .class("field")
-        .child(
-            el("span")
-                .class("label")
-                .text("Type the lock name to confirm"),
-        )
-        .child(
-            el("input")
-                .class("mono")
-                .attr("autocomplete", "off")
-                .attr("spellcheck", "false")
-                .testid("force-name")
-                .on("input", move |event| typed.set(target_value(&event))),
-        )
+    let heading = move || {
+        if is_sent() {
+            format!("Forced release of {}", name.read_value())
+        } else {
+            format!("Release {} by force?", name.read_value())
+        }
+    };
+    let result = move || {
+        force
+            .value()
+            .get()
+            .unwrap_or_else(|| if is_sent() { "Releasing…" } else { "" }.to_owned())
+    };
+    let close = move || page.force.set(None);
+    view! {
+        <Dialog label="Force release a lock" on_close=close>
+            <form on:submit=submit>
+                <h2>{heading}</h2>
+                <Show when=move || !is_sent()>
+                    <Line text=warning.clone() />
+                    <Field label="Type the lock name to confirm" testid="force-name" value=typed />
+                </Show>
+                <Line role="status" testid="force-result" text=result />
+                <div class="dialog-actions">
+                    <Button label="Close" testid="cancel" on_click=close />
+                    <Button class="danger-button" label="Force release" testid="confirm" hidden=is_sent writes=true off=move || is_off().then(String::new) />
+                </div>
+            </form>
+        </Dialog>
+    }
 }
 
 /// Force-releases the lock and reads its new state.

@@ -1,10 +1,10 @@
 //! What this tab holds and waits for.
 
-use leptos::prelude::{Get, RwSignal, With};
+use leptos::prelude::*;
 
+use super::TimeLeft;
 use crate::{
     api::Claims,
-    dom::{El, View, button, each, el},
     model::{
         locks::{
             hold::{HoldState, TabClaim},
@@ -12,85 +12,58 @@ use crate::{
         },
         text::{age, grouped},
     },
+    parts::{Button, Line, Rows},
 };
 
 /// Shows this tab's claims, except lost ones, which appear in the bar above every screen.
-pub(super) fn mine() -> View {
+#[component]
+pub(super) fn OwnLocks() -> impl IntoView {
     let claims = Claims::from_context();
     let shown = move || {
         let mut all = claims.all.get();
-        all.retain(|hold| !matches!(hold.state, HoldState::Lost(_)));
+        all.retain(|claim| !matches!(claim.state, HoldState::Lost(_)));
         all
     };
-    el("section")
-        .class("lk-mine")
-        .attr("aria-label", "This tab's locks")
-        .child(each(
-            shown,
-            |hold| hold.number.to_string(),
-            move |hold| claim(claims, hold),
-        ))
-        .into()
-}
-
-fn claim(claims: Claims, hold: RwSignal<TabClaim>) -> El {
-    let (number, name) = hold.with(|hold| (hold.number, hold.name.clone()));
-    let state = move || hold.with(|hold| word(&hold.state));
-    let is = move |word: &'static str| move || state() == word;
-    let sentence = {
-        let name = name.clone();
-        move || hold.with(|hold| sentence(&name, hold))
+    let row = move |claim: Memo<TabClaim>| {
+        let TabClaim { number, name, .. } = claim.get();
+        let state = move || word(&claim.read().state);
+        let left = move || match claim.get() {
+            TabClaim {
+                state: HoldState::Held { until, .. },
+                ttl_ms,
+                ..
+            } => {
+                let left = (until as u64).saturating_sub(claims.now.get());
+                (age(left), left * 100 / ttl_ms.max(1))
+            }
+            _ => (String::new(), 0),
+        };
+        view! {
+            <div
+                class="lk-claim"
+                data-testid="claim"
+                data-lock=name.clone()
+                data-standing=state
+                data-token=move || claim.read().token().map(|token| token.to_string())
+            >
+                <Line role="status" text=move || sentence(&claim.read().name, &claim.read()) />
+                <div hidden=move || state() != "held"><TimeLeft left /></div>
+                <Button class="cut" testid="lock-release" label=format!("Release {name}") hidden=move || state() != "held" on_click=move || claims.leave(number, "Released.") />
+                <Button
+                    testid="lock-leave"
+                    label="Leave the queue"
+                    hidden=move || !matches!(state(), "waiting" | "asking")
+                    on_click=move || claims.leave(number, "You left the queue.")
+                />
+                <Button class="quiet-button" label="Close" hidden=move || state() != "over" on_click=move || claims.dismiss(number) />
+            </div>
+        }
     };
-    let left = move || {
-        let now = claims.now.get();
-        hold.with(|hold| match hold.state {
-            HoldState::Held { until, .. } => left(until, now),
-            _ => 0,
-        })
-    };
-    el("div")
-        .class("lk-claim")
-        .testid("claim")
-        .attr("data-lock", &name)
-        .attr_of("data-standing", move || Some(state().to_owned()))
-        .attr_of("data-token", move || {
-            hold.with(|hold| hold.token().map(|token| token.to_string()))
-        })
-        .child(el("p").attr("role", "status").text_of(sentence))
-        .child(
-            el("p")
-                .class("lk-left")
-                .shown_if(is("held"))
-                .child(
-                    el("span")
-                        .class("lk-bar")
-                        .attr("aria-hidden", "true")
-                        .child(el("span").style_of("--left", move || {
-                            let whole = hold.with(|hold| hold.ttl_ms).max(1);
-                            format!("{}%", left() * 100 / whole)
-                        })),
-                )
-                .child(el("span").class("mono").text_of(move || age(left()))),
-        )
-        .child(
-            button(&format!("Release {name}"))
-                .class("cut")
-                .testid("lock-release")
-                .shown_if(is("held"))
-                .on_click(move || claims.leave(number, "Released.")),
-        )
-        .child(
-            button("Leave the queue")
-                .testid("lock-leave")
-                .shown_if(move || matches!(state(), "waiting" | "asking"))
-                .on_click(move || claims.leave(number, "You left the queue.")),
-        )
-        .child(
-            button("Close")
-                .class("quiet-button")
-                .shown_if(is("over"))
-                .on_click(move || claims.dismiss(number)),
-        )
+    view! {
+        <section class="lk-mine" aria-label="This tab's locks">
+            <Rows each=shown key=|claim| claim.number.to_string() children=row />
+        </section>
+    }
 }
 
 const fn word(state: &HoldState) -> &'static str {
@@ -122,13 +95,4 @@ fn sentence(name: &str, hold: &TabClaim) -> String {
         HoldState::Lost(_) => String::new(),
         HoldState::Over(words) => format!("{name}: {words}"),
     }
-}
-
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "milliseconds since the tab was opened"
-)]
-const fn left(until: f64, now: u64) -> u64 {
-    (until.max(0.0) as u64).saturating_sub(now)
 }

@@ -6,31 +6,27 @@ mod queue;
 mod table;
 mod take;
 
-use std::{cell::Cell, rc::Rc};
-
 use conclave_shared::{LockInfo, LockList};
-use leptos::prelude::{
-    Get, GetUntracked, Memo, RwSignal, Set, Update, With, WithUntracked, document, untrack,
-};
+use leptos::prelude::*;
 
 use crate::{
     api::{Claims, Live, Login, http::FetchRequest},
-    dom::{View, effect, el, every, pause, spawn, switch, target_value},
+    browser::{every, is_hidden, pause, spawn},
     model::{
         access::{BrowserToken, ListedNames},
         address::escape,
+        failure::ApiError,
         locks::list::LockTable,
         news::{Interest, LiveEvent},
     },
-    parts::title,
-    route::Route,
+    parts::{Icon, Title, ViewState},
 };
 
 /// The list's polling interval, needed because renewals produce no events.
-const READ_MS: u32 = 1_000;
+const READ_MS: u64 = 1_000;
 /// Delay that batches events before the list is reloaded, in milliseconds.
 const TOGETHER_MS: u32 = 50;
-/// Maximum number of locks listed.
+/// Maximum number of locks listed for a prefix.
 const MOST: u32 = 200;
 
 /// State of the Locks screen.
@@ -38,7 +34,7 @@ const MOST: u32 = 200;
 struct LocksScreen {
     locks: RwSignal<LockTable>,
     /// Why the last list could not be loaded.
-    failure: RwSignal<Option<String>>,
+    failure: RwSignal<Option<ApiError>>,
     /// The tab's clock, milliseconds; ticks twice a second.
     now: RwSignal<f64>,
     selected: Memo<Option<String>>,
@@ -49,115 +45,84 @@ struct LocksScreen {
     beside: RwSignal<Option<LockInfo>>,
 }
 
-/// Shows the screen.
-pub(crate) fn page() -> View {
-    let route = Route::from_context();
+#[component]
+pub(super) fn LocksPage() -> impl IntoView {
+    let route = ViewState::from_context();
     let page = LocksScreen {
-        locks: RwSignal::new(LockTable::default()),
+        locks: RwSignal::default(),
         failure: RwSignal::new(None),
         now: RwSignal::new(Claims::from_context().clock()),
-        selected: route.query("lock"),
-        prefix: Memo::new(move |_| {
-            let address = route.address();
-            let prefix = Login::of_tab().listed_prefix(
-                ListedNames::Locks,
-                address.get("prefix"),
-                address.get("lock"),
-            );
-            Some(prefix).filter(|prefix| !prefix.is_empty())
-        }),
+        selected: route.param("lock"),
+        prefix: route.param("prefix"),
         force: RwSignal::new(None),
         beside: RwSignal::new(None),
     };
     page.follow();
-    let selected = page.selected;
-    let queue = switch(
-        move || selected.get(),
-        move |name| name.map_or_else(View::none, |name| queue::queue(page, name)),
-    );
-    el("div")
-        .class("screen locks")
-        .child(
-            el("div")
-                .class("screen-head")
-                .child(title("Locks"))
-                .child(search(page)),
-        )
-        .child(mine::mine())
-        .child(take::form(page))
-        .child(
-            el("div")
-                .class("lk-body")
-                .attr_of("data-open", move || selected.get().map(|_| String::new()))
-                .child(table::table(page))
-                .child(queue),
-        )
-        .child(force::dialog_of(page))
-        .into()
-}
-
-fn search(page: LocksScreen) -> View {
-    let route = Route::from_context();
-    let listen = move |event: web_sys::Event| {
-        let text = target_value(&event);
-        let text = Some(text.as_str()).filter(|text| !text.is_empty());
-        route.replace(route.current().with("prefix", text));
-    };
-    el("label")
-        .class("search lk-search")
-        .child(crate::dom::icon("search"))
-        .child(
-            el("input")
-                .class("mono")
-                .attr("type", "search")
-                .attr("aria-label", "Filter locks by prefix")
-                .attr("placeholder", "Filter by prefix")
-                .attr("autocomplete", "off")
-                .attr("spellcheck", "false")
-                .testid("locks-prefix")
-                .value_of(move || page.prefix.get().unwrap_or_default())
-                .on("change", listen),
-        )
-        .into()
+    view! {
+        <div class="screen locks">
+            <Title text="Locks">
+                <label class="search lk-search">
+                    <Icon name="search" />
+                    <input
+                        class="mono"
+                        type="search"
+                        data-testid="locks-prefix"
+                        aria-label="Filter locks by prefix"
+                        placeholder="Filter by prefix"
+                        autocomplete="off"
+                        spellcheck="false"
+                        prop:value=move || page.prefix.get().unwrap_or_default()
+                        on:change=move |event| route.set("prefix", &event_target_value(&event))
+                    />
+                </label>
+            </Title>
+            <div class="lk-body" data-open=move || page.selected.read().is_some()>
+                <table::AllLocks page />
+                {move || page.selected.get().map(|name| view! { <queue::Queue page name /> })}
+            </div>
+            <mine::OwnLocks />
+            <take::TakeForm page />
+            {move || page.force.get().map(|name| view! { <force::ForceDialog page name /> })}
+        </div>
+    }
 }
 
 impl LocksScreen {
     /// Reads the list now, on lock events, and every second.
     fn follow(self) {
-        let live = Live::from_context();
-        let claims = Claims::from_context();
-        effect(move || {
+        let (live, claims) = (Live::from_context(), Claims::from_context());
+        Effect::new(move || {
             if Login::of_tab().read(BrowserToken::has_separate_locks) == Some(true) {
+                let types = vec!["lock".to_owned()];
                 live.want(Interest {
-                    prefixes: Vec::new(),
-                    types: vec!["lock".to_owned()],
+                    types,
+                    ..Interest::default()
                 });
             }
         });
         every(500, move || self.now.set(claims.clock()));
         every(READ_MS, move || {
-            if !document().hidden() {
+            if !is_hidden() {
                 spawn(self.read());
             }
         });
-        effect(move || {
-            self.selected.get();
+        Effect::new(move || {
+            self.selected.with(|_| ());
             spawn(self.read_selected());
         });
-        effect(move || {
-            self.prefix.get();
+        Effect::new(move || {
+            self.prefix.with(|_| ());
             self.locks.set(LockTable::default());
             spawn(self.read());
         });
-        let is_due = Rc::new(Cell::new(false));
+        let is_due = StoredValue::new(false);
         live.on_news(move |batch| {
             let is_news =
                 |news: &LiveEvent| matches!(news, LiveEvent::Lock(_) | LiveEvent::Gap { .. });
-            if batch.iter().any(is_news) && !is_due.replace(true) {
-                let is_due = Rc::clone(&is_due);
+            if batch.iter().any(is_news) && !std::mem::replace(&mut *is_due.write_value(), true) {
                 spawn(async move {
                     pause(TOGETHER_MS).await;
-                    is_due.set(false);
+                    is_due.set_value(false);
                     self.read().await;
                 });
             }
@@ -165,26 +130,15 @@ impl LocksScreen {
     }
 
     async fn read(self) {
-        let prefix = self.prefix.get_untracked().unwrap_or_default();
-        if let Err(why) = Login::of_tab().check_listing(ListedNames::Locks, &prefix) {
-            return self.failure.set(Some(why.sentence()));
-        }
-        let target = format!(
-            "/api/locks?level=stale&limit={MOST}&prefix={}",
-            escape(&prefix)
-        );
         // Timestamp the list before the request, so that its age is never underestimated.
-        let requested_at = self.now.get_untracked();
-        let list = FetchRequest::get(target)
-            .timeout(3_000)
-            .json::<LockList>()
-            .await;
-        match list {
+        let (requested_at, prefix) = (self.now.get_untracked(), self.prefix.get_untracked());
+        match list(prefix.clone().unwrap_or_default()).await {
+            _ if self.prefix.get_untracked() != prefix => return,
             Ok(list) => {
                 self.failure.set(None);
-                self.locks.update(|locks| locks.take(list, requested_at));
+                self.locks.write().take(list, requested_at);
             }
-            Err(failure) => self.failure.set(Some(failure.sentence())),
+            Err(why) => self.failure.set(Some(why)),
         }
         self.read_selected().await;
     }
@@ -192,29 +146,62 @@ impl LocksScreen {
     /// Fetches the selected lock if the filtered or truncated list omits it.
     async fn read_selected(self) {
         let name = self.selected.get_untracked();
-        let name = name.filter(|name| self.locks.with_untracked(|locks| locks.get(name).is_none()));
-        let Some(name) = name else {
+        let Some(name) = name.filter(|name| self.locks.read_untracked().get(name).is_none()) else {
             return self.beside.set(None);
         };
         if let Err(why) = Login::of_tab().check_listing(ListedNames::Locks, &name) {
-            return self.failure.set(Some(why.sentence()));
+            return self.failure.set(Some(why));
         }
         let target = format!("/api/locks?level=stale&name={}", escape(&name));
-        let read = FetchRequest::get(target).header("accept", "application/json");
-        if let Ok(lock) = read.timeout(3_000).json::<LockInfo>().await {
+        if let Ok(lock) = FetchRequest::get(target).timeout(3_000).json().await {
             self.beside.set(Some(lock));
         }
     }
 
     /// Returns a lock's last known state, with reactive tracking; `None` until it is loaded.
     fn lock(self, name: &str) -> Option<LockInfo> {
-        let listed = self.locks.with(|locks| locks.get(name).cloned());
+        let listed = self.locks.read().get(name).cloned();
         listed.or_else(|| self.beside.get().filter(|lock| lock.name == name))
     }
+}
 
-    /// Returns a lock's fencing token and owner, without reactive tracking.
-    fn holder(self, name: &str) -> Option<(u64, String)> {
-        let holder = untrack(|| self.lock(name))?.holder?;
-        Some((holder.token, holder.owner))
+/// Lists the locks with a prefix. For a narrow token, these are its own prefixes within that one.
+async fn list(prefix: String) -> Result<LockList, ApiError> {
+    let token = Login::of_tab().token.get_untracked();
+    let mut prefixes = token
+        .map(|token| token.prefixes(ListedNames::Locks))
+        .unwrap_or_default();
+    prefixes.retain(|own| own.starts_with(&prefix));
+    prefixes.sort_unstable();
+    if prefixes.is_empty() {
+        Login::of_tab().check_listing(ListedNames::Locks, &prefix)?;
+        prefixes.push(prefix);
+    }
+    let mut all = LockList {
+        revision: u64::MAX,
+        locks: Vec::new(),
+        next: None,
+    };
+    for prefix in prefixes {
+        let target = format!(
+            "/api/locks?level=stale&limit={MOST}&prefix={}",
+            escape(&prefix)
+        );
+        let list: LockList = FetchRequest::get(target).timeout(3_000).json().await?;
+        all.revision = all.revision.min(list.revision);
+        all.locks.extend(list.locks);
+        all.next = all.next.or(list.next);
+    }
+    Ok(all)
+}
+
+/// The rest of a TTL as a bar and as text. `left` gives the text and the percentage.
+#[component]
+fn TimeLeft(#[prop(into)] left: Signal<(String, u64)>) -> impl IntoView {
+    view! {
+        <span class="lk-left">
+            <span class="lk-bar" aria-hidden="true"><span style=("--left", move || format!("{}%", left.read().1))></span></span>
+            <span class="mono">{move || left.get().0}</span>
+        </span>
     }
 }

@@ -1,211 +1,132 @@
 //! One lock: who holds it, who waits for it in which order, and how its token is used.
 
-use conclave_shared::{LockInfo, LockWaiter};
-use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With, window};
+use conclave_shared::{LockInfo, LockWaiter, api::access::Permission};
+use leptos::prelude::*;
 
-use super::LocksScreen;
+use super::{LocksScreen, table::Token};
 use crate::{
     api::Login,
-    dom::{El, View, button, copy, each, effect, el, icon, switch},
+    browser::node_url,
     model::{
-        address::{Address, Screen},
         locks::words,
         text::{age, grouped},
     },
-    parts::{toast, writing_button},
-    route::link,
+    parts::{Button, CopyButton, Fact, Icon, Line, Rows, Span, ViewState, WhyOff},
 };
 
-/// Shows the lock of this name.
-pub(super) fn queue(page: LocksScreen, name: String) -> View {
-    let lock = {
-        let name = name.clone();
-        Memo::new(move |_| page.lock(&name))
+#[component]
+pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
+    let (route, own) = (ViewState::from_context(), StoredValue::new(name.clone()));
+    let lock = Memo::new(move |_| page.lock(&own.read_value()));
+    let holder = move || lock.get().and_then(|lock| lock.holder);
+    let token = move || holder().map(|holder| holder.token);
+    let owner = move || match (holder(), lock.read().is_some()) {
+        (Some(holder), _) => format!("{}, via {}", holder.owner, holder.node),
+        (None, true) => "nobody".to_owned(),
+        (None, false) => "loading…".to_owned(),
     };
-    let close = link(|| Address::of(Screen::Locks))
-        .class("button icon-button")
-        .attr("aria-label", "Close lock details")
-        .child(icon("close"));
-    let force = {
-        let name = name.clone();
-        move || page.force.set(Some(name.clone()))
+    let command = move || {
+        words::command(
+            Login::of_tab().curl(),
+            &node_url(""),
+            &own.read_value(),
+            token().unwrap_or(0),
+        )
     };
-    let is_held = move || lock.with(|lock| lock.as_ref().is_some_and(|l| l.holder.is_some()));
-    el("section")
-        .class("lk-queue")
-        .testid("lock-queue")
-        .attr("data-lock", &name)
-        .attr("aria-label", &format!("The lock {name}"))
-        .child(
-            el("div")
-                .class("lk-queue-head")
-                .child(el("h2").class("mono").text(&name))
-                .child(close),
-        )
-        .child(state(page, lock))
-        .child(line(page, lock))
-        .child(handed(name.clone(), lock))
-        .child(
-            writing_button("Force release…")
-                .class("danger-button")
-                .testid("lock-force")
-                .shown_if(is_held)
-                .on_click(force),
-        )
-        .child(how_to(name, lock))
-        .into()
+    let denied = Signal::derive(move || Login::of_tab().lacks(Permission::Lock(&own.read_value())));
+    view! {
+        <section class="lk-queue" data-testid="lock-queue" data-lock=name.clone() aria-label=format!("The lock {name}")>
+            <div class="lk-queue-head">
+                <h2 class="mono">{name.clone()}</h2>
+                <a class="button icon-button" aria-label="Close lock details" data-noscroll href=move || route.link("lock", None)>
+                    <Icon name="close" />
+                </a>
+            </div>
+            <dl class="properties">
+                <Fact label="Holder" testid="queue-holder" value=owner />
+                <Fact label="Session" class="mono" value=move || holder().map_or("none".to_owned(), |it| it.session) />
+                <div><dt>"Token"</dt><dd class="mono" data-testid="queue-token"><Token token /></dd></div>
+                <Fact label="Next token" class="mono" value=move || format!("above {}", grouped(page.locks.read().revision)) />
+            </dl>
+            <Waiters page lock />
+            <Line class="hint" role="status" testid="lock-handed" text=hand_over(lock) />
+            <Button
+                class="danger-button"
+                testid="lock-force"
+                label="Force release…"
+                hidden=move || token().is_none()
+                writes=true
+                off=denied
+                on_click=move || page.force.set(Some(own.get_value()))
+            />
+            <WhyOff denied />
+            <div class="lk-how" hidden=move || token().is_none()>
+                <h3>"Use the token in your writes"</h3>
+                <p class="quiet">
+                    "A write that carries the token succeeds only while the lock is held with that token. "
+                    "A holder that lost the lock without noticing cannot change anything."
+                </p>
+                <div class="lk-snippet">
+                    <pre class="mono" tabindex="0" data-testid="lock-snippet">{command}</pre>
+                    <CopyButton label="Copy command" text=command />
+                </div>
+            </div>
+        </section>
+    }
 }
 
-fn state(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> El {
-    let token = move || lock.with(|lock| lock.as_ref().and_then(|lock| lock.token));
-    let holder = move || {
-        lock.with(|lock| match lock.as_ref().map(|lock| &lock.holder) {
-            Some(Some(holder)) => format!("{}, via {}", holder.owner, holder.node),
-            Some(None) => "nobody".to_owned(),
-            None => "loading…".to_owned(),
-        })
+#[component]
+fn Waiters(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> impl IntoView {
+    let waiters = move || lock.get().map(|lock| lock.next).unwrap_or_default();
+    let row = move |waiter: Memo<LockWaiter>| {
+        let LockWaiter {
+            session,
+            owner,
+            node,
+            ..
+        } = waiter.get();
+        let position = move || waiter.read().position.to_string();
+        let waited =
+            move || age(waiter.read().waiting_ms + page.locks.read().passed(page.now.get()));
+        view! {
+            <li class="lk-waiter lk-step" data-testid="lock-waiter" data-session=session data-position=position>
+                <Span class="mono lk-place" text=position />
+                <Span class="lk-owner" text=format!("{owner}, {node}") />
+                <Span class="mono quiet" text=waited />
+            </li>
+        }
     };
-    let next = move || {
-        let revision = page.locks.with(|locks| locks.revision);
-        format!("above {}", grouped(revision))
-    };
-    el("dl")
-        .class("properties")
-        .child(el("dt").text("Holder"))
-        .child(el("dd").testid("queue-holder").text_of(holder))
-        .child(el("dt").text("Session"))
-        .child(el("dd").class("mono").text_of(move || {
-            lock.with(|lock| {
-                let holder = lock.as_ref().and_then(|lock| lock.holder.as_ref());
-                holder.map_or_else(|| "none".to_owned(), |holder| holder.session.clone())
-            })
-        }))
-        .child(el("dt").text("Token"))
-        .child(
-            el("dd")
-                .class("mono")
-                .testid("queue-token")
-                .child(switch(token, |token| {
-                    let text = token.map_or_else(|| "none".to_owned(), grouped);
-                    el("span").class("lk-step").text(&text).into()
-                })),
-        )
-        .child(el("dt").text("Next token"))
-        .child(
-            el("dd")
-                .class("mono")
-                .attr(
-                    "title",
-                    "A fencing token is the revision at which the lock was granted, so tokens \
-                     always increase.",
-                )
-                .text_of(next),
-        )
+    view! {
+        <div class="lk-line">
+            <h3>"Queue"</h3>
+            <ol hidden=move || waiters().is_empty()><Rows each=waiters key=|waiter| waiter.session.clone() children=row /></ol>
+            <Line class="quiet" text=move || if waiters().is_empty() { "Queue is empty." } else { "" } />
+        </div>
+    }
 }
 
-fn line(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> El {
-    let waiters = move || lock.get().map_or_else(Vec::new, |lock| lock.next);
-    let is_empty = move || lock.with(|lock| lock.as_ref().is_none_or(|lock| lock.next.is_empty()));
-    let row = move |waiter: RwSignal<LockWaiter>| {
-        let waits = move || {
-            let passed = page.locks.with(|locks| locks.passed(page.now.get()));
-            age(waiter.with(|waiter| waiter.waiting_ms) + passed)
-        };
-        el("li")
-            .class("lk-waiter lk-step")
-            .testid("lock-waiter")
-            .attr(
-                "data-session",
-                &waiter.with(|waiter| waiter.session.clone()),
-            )
-            .attr_of("data-position", move || {
-                Some(waiter.with(|waiter| waiter.position.to_string()))
-            })
-            .child(
-                el("span")
-                    .class("mono lk-place")
-                    .text_of(move || waiter.with(|waiter| waiter.position.to_string())),
-            )
-            .child(el("span").class("lk-owner").text_of(move || {
-                waiter.with(|waiter| format!("{}, {}", waiter.owner, waiter.node))
-            }))
-            .child(el("span").class("mono quiet").text_of(waits))
-    };
-    el("div")
-        .class("lk-line")
-        .child(el("h3").text("Queue"))
-        .child(el("ol").shown_if(move || !is_empty()).child(each(
-            waiters,
-            |waiter| waiter.session.clone(),
-            row,
-        )))
-        .child(
-            el("p")
-                .class("quiet")
-                .shown_if(is_empty)
-                .text("Queue is empty."),
-        )
-}
-
-/// Announces a change of holder in a polite live region.
-fn handed(name: String, lock: Memo<Option<LockInfo>>) -> El {
+/// Describes the latest change from one holder to the next, while the next one holds the lock.
+fn hand_over(lock: Memo<Option<LockInfo>>) -> RwSignal<String> {
     let text = RwSignal::new(String::new());
-    let mut last = None::<(u64, String)>;
-    effect(move || {
-        let now = lock.with(|lock| {
-            let holder = lock.as_ref()?.holder.as_ref()?;
-            Some((holder.token, holder.owner.clone()))
-        });
-        if let (Some((before, from)), Some((token, to))) = (&last, &now)
-            && before != token
-        {
+    Effect::new(move |last: Option<Option<(u64, String)>>| {
+        let last = last.flatten();
+        let Some(LockInfo {
+            name,
+            holder: Some(holder),
+            ..
+        }) = lock.get()
+        else {
+            text.set(String::new());
+            return last;
+        };
+        if let Some((_, from)) = last.filter(|(token, _)| *token != holder.token) {
             text.set(format!(
-                "{name} passed from {from} to {to}, token {}.",
-                grouped(*token)
+                "{name} passed from {from} to {}, token {}.",
+                holder.owner,
+                grouped(holder.token)
             ));
         }
-        if now.is_some() {
-            last = now;
-        }
+        Some((holder.token, holder.owner))
     });
-    el("p")
-        .class("hint")
-        .attr("role", "status")
-        .testid("lock-handed")
-        .text_of(move || text.get())
-}
-
-fn how_to(name: String, lock: Memo<Option<LockInfo>>) -> El {
-    let origin = window().location().origin().unwrap_or_default();
-    let text = Memo::new(move |_| {
-        let token = lock.with(|lock| lock.as_ref().and_then(|lock| lock.token));
-        words::command(Login::of_tab().curl(), &origin, &name, token.unwrap_or(0))
-    });
-    let is_held = move || lock.with(|lock| lock.as_ref().is_some_and(|l| l.token.is_some()));
-    el("div")
-        .class("lk-how")
-        .shown_if(is_held)
-        .child(el("h3").text("Use the token in your writes"))
-        .child(el("p").class("quiet").text(
-            "A write that carries the token succeeds only while the lock is held with that \
-             token. A holder that lost the lock without noticing cannot change anything.",
-        ))
-        .child(
-            el("div")
-                .class("lk-snippet")
-                .child(
-                    el("pre")
-                        .class("mono")
-                        .attr("tabindex", "0")
-                        .testid("lock-snippet")
-                        .text_of(move || text.get()),
-                )
-                .child(button("Copy command").on_click(move || {
-                    toast(if copy(&text.get_untracked()) {
-                        "Command copied."
-                    } else {
-                        "The browser blocked clipboard access."
-                    });
-                })),
-        )
+    text
 }

@@ -1,17 +1,16 @@
 //! Taking a lock for this tab.
 
-use leptos::prelude::{Get, GetUntracked, RwSignal, Set, With, WithUntracked};
+use conclave_shared::api::access::Permission;
+use leptos::prelude::*;
 
 use super::LocksScreen;
 use crate::{
-    api::{Claims, Login},
-    dom::{El, effect, el, store, stored, target_value},
+    api::{Claims, Login, write::USER_NAME},
+    browser::{store, stored},
     model::locks::hold::TabClaim,
-    parts::writing_button,
+    parts::{Button, Field, Line, WhyOff},
 };
 
-/// Local storage key of the user's name.
-const NAME: &str = "conclave-claimant";
 /// TTL options as (milliseconds, label). Hidden tabs need the long ones, because their timers may
 /// fire only once a minute.
 const TTLS: [(u64, &str); 5] = [
@@ -23,79 +22,55 @@ const TTLS: [(u64, &str); 5] = [
 ];
 const LONGEST_NAME: usize = 256;
 
-/// Shows the form.
-pub(super) fn form(page: LocksScreen) -> El {
-    let claims = Claims::from_context();
-    let name = RwSignal::new(String::new());
-    let who = RwSignal::new(stored(NAME).unwrap_or_default());
-    let ttl = RwSignal::new("15000".to_owned());
-    effect(move || {
+#[component]
+pub(super) fn TakeForm(page: LocksScreen) -> impl IntoView {
+    let (claims, login) = (Claims::from_context(), Login::of_tab());
+    let (name, who) = (
+        RwSignal::new(String::new()),
+        RwSignal::new(stored(USER_NAME).unwrap_or_default()),
+    );
+    let ttl_ms = StoredValue::new(TTLS[1].0);
+    Effect::new(move || {
         if let Some(selected) = page.selected.get() {
             name.set(selected);
         }
     });
     // An empty name is reported only after a submit.
     let is_tried = RwSignal::new(false);
-    let why_not = move || {
-        let is_silent = name.with(String::is_empty) && !is_tried.get();
-        let reason = claims.all.with(|all| reason(&name.get(), all));
-        reason.filter(|_| !is_silent)
+    let why_not = move || reason(&name.read(), &claims.all.read());
+    let hint = move || {
+        why_not()
+            .filter(|_| is_tried.get() || !name.read().is_empty())
+            .unwrap_or(HINT.to_owned())
     };
-    let take = move || {
-        let lock = name.get_untracked();
-        let reason = claims.all.with_untracked(|all| reason(&lock, all));
-        is_tried.set(reason.is_some());
-        if reason.is_some() {
-            return;
-        }
-        let who = who.get_untracked();
-        store(NAME, &who);
-        let ttl_ms = ttl.get_untracked().parse().unwrap_or(15_000);
-        claims.take(&lock, owner(&who), ttl_ms);
-    };
-    let button = writing_button("Acquire lock")
-        .class("primary")
-        .attr("type", "submit")
-        .testid("lock-take")
-        .attr("aria-describedby", "lk-why-not");
-    el("form")
-        .class("lk-take")
-        .attr("aria-label", "Acquire a lock")
-        .on("submit", move |event| {
-            event.prevent_default();
-            take();
-        })
-        .child(field("Lock", "lock-name", "jobs/nightly", name).class("field lk-take-name"))
-        .child(field("Your name", "lock-who", "shown to others", who))
-        .child(ttl_field(ttl))
-        .child(button)
-        .child(
-            el("p")
-                .class("hint lk-why-not")
-                .attr("id", "lk-why-not")
-                .attr("role", "status")
-                .text_of(move || why_not().unwrap_or_else(|| HINT.to_owned())),
-        )
-}
-
-fn ttl_field(ttl: RwSignal<String>) -> El {
-    let options = TTLS.map(|(ms, words)| {
-        let option = el("option").attr("value", &ms.to_string()).text(words);
-        if ms == 15_000 {
-            option.attr("selected", "")
-        } else {
-            option
-        }
+    let denied = Signal::derive(move || match name.read().is_empty() {
+        true => login.lacks_any(|it| matches!(it, Permission::Lock(_)), "lock:PREFIX"),
+        false => login.lacks(Permission::Lock(&name.read())),
     });
-    el("label")
-        .class("field")
-        .child(el("span").class("label").text("TTL"))
-        .child(
-            el("select")
-                .testid("lock-ttl")
-                .on("change", move |event| ttl.set(target_value(&event)))
-                .children(options),
-        )
+    let take = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        is_tried.set(why_not().is_some());
+        if !is_tried.get() {
+            store(USER_NAME, &who.read());
+            claims.take(&name.get(), owner(&who.read()), ttl_ms.get_value());
+        }
+    };
+    let option = |(ms, words): (u64, &'static str)| view! { <option value=ms.to_string() selected={ms == TTLS[1].0}>{words}</option> };
+    view! {
+        <form class="lk-take" aria-label="Acquire a lock" on:submit=take>
+            <Field class="field lk-take-name" label="Lock" testid="lock-name" placeholder="jobs/nightly" described_by="lk-why-not" value=name />
+            <Field label="Your name" testid="lock-who" placeholder="shown to others" value=who />
+            <label class="field">
+                <span class="label">"TTL"</span>
+                <select data-testid="lock-ttl" on:change=move |event| ttl_ms.set_value(event_target_value(&event).parse().unwrap_or(TTLS[1].0))>
+                    {TTLS.map(option)}
+                </select>
+            </label>
+            <Button class="primary" label="Acquire lock" testid="lock-take" writes=true off=denied />
+            <Line class="hint lk-why-not" id="lk-why-not" role="status" text=hint />
+            <WhyOff denied />
+        </form>
+    }
 }
 
 const HINT: &str = "Kept while this tab is open; released when you close it. Browsers throttle \
@@ -131,19 +106,4 @@ fn owner(who: &str) -> String {
         owner.pop();
     }
     owner
-}
-
-fn field(label: &str, testid: &str, hint: &str, text: RwSignal<String>) -> El {
-    el("label")
-        .class("field")
-        .child(el("span").class("label").text(label))
-        .child(
-            el("input")
-                .attr("autocomplete", "off")
-                .attr("spellcheck", "false")
-                .attr("placeholder", hint)
-                .testid(testid)
-                .value_of(move || text.get())
-                .on("input", move |event| text.set(target_value(&event))),
-        )
 }

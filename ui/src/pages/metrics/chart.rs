@@ -1,223 +1,203 @@
-//! A chart with its legend, plot and table. Elements are created once and updated in place.
+//! A chart with its legend, and its plot or table.
 
-use std::{
-    cell::{Cell, RefCell},
-    rc::Rc,
-};
-
-use leptos::prelude::{Get, GetUntracked, Set};
+use leptos::prelude::*;
 use wasm_bindgen::JsCast;
-use web_sys::{Element, Event, MouseEvent};
+use web_sys::{Element, MouseEvent};
 
-use super::{
-    controls::{is_table, table_button},
-    plot::{DomSlot, Plot, PlotFrame, is_only, line, put},
-    state::MetricsScreen,
-    table::table,
-};
+use super::{clock_of, state::MetricsScreen, table::ChartTable};
 use crate::{
-    dom::{El, button, effect, el, svg, switch},
-    model::metrics::catalogue::{CHARTS, Chart, ChartLine},
+    model::metrics::{
+        catalogue::{Chart, ChartLine},
+        chart::{COLUMNS, ROWS},
+        plot::{Plot, PlotFrame},
+    },
+    parts::{Button, Line, Rows, Span, aria},
 };
 
-/// The chart elements that are updated with each sample.
-struct Panel {
+/// Number of distinct line styles.
+const STYLES: usize = 6;
+
+#[component]
+pub(super) fn ChartPanel(
+    state: MetricsScreen,
     chart: &'static Chart,
-    entries: Vec<LegendEntry>,
-    plot: Plot,
-}
-
-/// Shows all charts.
-pub(super) fn charts(state: MetricsScreen) -> Vec<El> {
-    let panels: Vec<Panel> = CHARTS.iter().map(Panel::new).collect();
-    let shown = panels.iter().map(|panel| panel.show(state)).collect();
-    follow(state, panels);
-    shown
-}
-
-/// Updates all charts with two effects: one for the legends, one for the plots, which change less
-/// often.
-fn follow(state: MetricsScreen, panels: Vec<Panel>) {
-    let panels = Rc::new(panels);
-    let legends = Rc::clone(&panels);
-    effect(move || {
-        state.tick.get();
-        let (at, only) = (state.index(), state.only.get());
-        state.read(|data| {
-            for Panel { chart, entries, .. } in legends.iter() {
-                let lines = chart.lines(data);
-                for (position, entry) in entries.iter().enumerate() {
-                    entry.show(chart, lines.get(position), at, only.as_deref());
-                }
-            }
-        });
+    frame: Memo<PlotFrame>,
+) -> impl IntoView {
+    // The name of the line that the user chose to show alone.
+    let only = Memo::new(move |_| {
+        Some(
+            state
+                .only
+                .get()?
+                .strip_prefix(chart.id)?
+                .strip_prefix(':')?
+                .to_owned(),
+        )
     });
-    effect(move || {
-        state.drawn.get();
-        let only = state.only.get();
-        state.read(|data| {
-            let frame = PlotFrame::of(data);
-            for Panel { chart, plot, .. } in panels.iter() {
-                if !is_table(state, chart.id) {
-                    plot.draw(chart, data, only.as_deref(), &frame);
-                }
-            }
-        });
-    });
-}
-
-impl Panel {
-    fn new(chart: &'static Chart) -> Self {
-        Self {
-            chart,
-            entries: (0..chart.most_lines()).map(LegendEntry::new).collect(),
-            plot: Plot::new(chart),
-        }
+    let is_table = move || {
+        state
+            .tables
+            .get()
+            .unwrap_or_default()
+            .split(',')
+            .any(|id| id == chart.id)
+    };
+    let toggle = move || {
+        let now = state.tables.get().unwrap_or_default();
+        let others = now
+            .split(',')
+            .filter(|id| !id.is_empty() && *id != chart.id);
+        let tables: Vec<_> = others.chain((!is_table()).then_some(chart.id)).collect();
+        state.route.set("table", &tables.join(","));
+    };
+    view! {
+        <section class="metrics-chart" data-testid="chart" data-chart=chart.id>
+            <div class="metrics-head">
+                <h2>{chart.title}</h2>
+                <Button class="quiet-button metrics-table-button" label="Table" testid="as-table" pressed=is_table on_click=toggle />
+            </div>
+            <Legend state chart only />
+            <Show when=is_table fallback=move || view! { <Picture state chart frame only /> }>
+                <ChartTable state chart />
+            </Show>
+        </section>
     }
+}
 
-    fn show(&self, state: MetricsScreen) -> El {
-        let chart = self.chart;
-        let picture = picture(state, chart, &self.plot);
-        let body = switch(
-            move || is_table(state, chart.id),
-            move |is_table| match is_table {
-                true => table(state, chart),
-                false => picture.to_vec().into(),
-            },
-        );
-        el("section")
-            .class("metrics-chart")
-            .testid("chart")
-            .attr("data-chart", chart.id)
-            .child(
-                el("div")
-                    .class("metrics-head")
-                    .child(el("h2").text(chart.title))
-                    .child(table_button(state, chart.id)),
+#[component]
+fn Legend(
+    state: MetricsScreen,
+    chart: &'static Chart,
+    only: Memo<Option<String>>,
+) -> impl IntoView {
+    // Each line's index, name, and value at the crosshair.
+    let entries = move || {
+        state.tick.track();
+        let at = state.index();
+        let entry = |(index, line): (usize, ChartLine<'_>)| {
+            let value = line.points.get(at).copied().flatten();
+            (
+                index,
+                line.name.into_owned(),
+                value.map_or_else(|| "–".to_owned(), |it| chart.unit.text(it)),
             )
-            .child(self.legend(state))
-            .child(body)
+        };
+        state
+            .read(|data| {
+                chart
+                    .lines(data)
+                    .into_iter()
+                    .enumerate()
+                    .map(entry)
+                    .collect::<Vec<_>>()
+            })
+            .unwrap_or_default()
+    };
+    let entry = move |entry: Memo<(usize, String, String)>| {
+        let (index, name, _) = entry.get();
+        let is_alone = move || only.read().as_ref() == Some(&entry.read().1);
+        let choose = move |_| {
+            let this = format!("{}:{}", chart.id, entry.read().1);
+            state.route.set("only", if is_alone() { "" } else { &this });
+        };
+        view! {
+            <button type="button" class="metrics-entry" data-testid="series" data-series=name.clone() aria-pressed=move || aria(is_alone()) on:click=choose>
+                <svg class="metrics-sample" aria-hidden="true" viewBox="0 0 18 8">{line(index, "M1 4h16".into())}</svg>
+                <Span text=name.clone() />
+                <Span class="number" text=move || entry.get().2 />
+            </button>
+        }
+    };
+    view! {
+        <div class="metrics-legend"><Rows each=entries key=|it| format!("{} {}", it.0, it.1) children=entry /></div>
     }
+}
 
-    /// Lists each line's name and its value at the crosshair. A click hides the other lines.
-    fn legend(&self, state: MetricsScreen) -> El {
-        let id = self.chart.id;
-        el("div")
-            .class("metrics-legend")
-            .children(self.entries.iter().map(|entry| {
-                let name = Rc::clone(&entry.name);
-                entry.button.clone().on_click(move || {
-                    let this = format!("{id}:{}", name.borrow());
-                    let is_alone = state.only.get_untracked().as_deref() == Some(&this);
-                    state.say("only", Some(this.as_str()).filter(|_| !is_alone));
-                })
-            }))
-    }
+fn line(index: usize, path: Signal<String>) -> impl IntoView {
+    view! { <path class="metrics-line" data-line=(index % STYLES).to_string() d=path /> }
 }
 
 /// The plot with its pointer handlers, and its time axis.
-fn picture(state: MetricsScreen, chart: &Chart, plot: &Plot) -> [El; 2] {
-    let element = plot.frame.element();
-    let position = move |event: &Event| position_of(state, &element, event);
-    let click = position.clone();
-    let frame = plot
-        .frame
-        .clone()
-        .on("pointermove", move |event| {
-            let is_free = state.held.try_get_untracked() == Some(None);
-            if let Some(at) = position(&event).filter(|_| is_free) {
-                state.cursor.set(Some(at));
-            }
+#[component]
+fn Picture(
+    state: MetricsScreen,
+    chart: &'static Chart,
+    frame: Memo<PlotFrame>,
+    only: Memo<Option<String>>,
+) -> impl IntoView {
+    let plot = Memo::new(move |_| {
+        state.drawn.track();
+        let only = only.get();
+        state
+            .read(|data| Plot::of(chart, data, only.as_deref()))
+            .unwrap_or_default()
+    });
+    let point = move |event: &MouseEvent| {
+        let bounds = event
+            .current_target()?
+            .unchecked_into::<Element>()
+            .get_bounding_client_rect();
+        let share = (f64::from(event.client_x()) - bounds.left()) / bounds.width().max(1.0);
+        state.read(|data| {
+            (share.clamp(0.0, 1.0) * data.times.len().saturating_sub(1) as f64).round() as u64
         })
-        .on("pointerleave", move |_| {
-            if state.held.try_get_untracked() == Some(None) {
-                state.cursor.set(None);
-            }
-        })
-        .on("click", move |event| {
-            match state.held.try_get_untracked() {
-                Some(None) => (),
-                Some(Some(_)) => return state.let_go(),
-                None => return,
-            }
-            state.cursor.set(click(&event));
+    };
+    let hover = move |at: Option<u64>| {
+        if state.held.read_untracked().is_none() {
+            state.cursor.set(at);
+        }
+    };
+    let click = move |event: MouseEvent| match state.held.get_untracked() {
+        Some(_) => state.let_go(),
+        None => {
+            state.cursor.set(point(&event));
             state.hold();
-        })
-        .attr("role", "img")
-        .attr("aria-label", &format!("Line chart: {}", chart.title));
-    [frame, plot.times.clone()]
-}
-
-/// Returns the index of the sample under the pointer.
-fn position_of(state: MetricsScreen, frame: &Element, event: &Event) -> Option<u64> {
-    let x = f64::from(event.dyn_ref::<MouseEvent>()?.client_x());
-    let bounds = frame.get_bounding_client_rect();
-    let last = state.read(|data| data.times.len().saturating_sub(1))?;
-    let share = ((x - bounds.left()) / bounds.width().max(1.0)).clamp(0.0, 1.0);
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        clippy::cast_precision_loss,
-        reason = "at most 900 points"
-    )]
-    Some((share * last as f64).round() as u64)
-}
-
-/// A line's entry in the legend.
-struct LegendEntry {
-    button: El,
-    name: Rc<RefCell<String>>,
-    word: DomSlot,
-    value: DomSlot,
-    pressed: DomSlot,
-    is_hidden: Cell<bool>,
-}
-
-impl LegendEntry {
-    fn new(position: usize) -> Self {
-        let (word, value) = (el("span"), el("span").class("number"));
-        let sample = svg("svg")
-            .class("metrics-sample")
-            .attr("aria-hidden", "true")
-            .attr("viewBox", "0 0 18 8")
-            .child(line(position).attr("d", "M1 4h16"));
-        let button = button("")
-            .class("metrics-entry")
-            .testid("series")
-            .child(sample)
-            .child(word.clone())
-            .child(value.clone());
-        Self {
-            name: Rc::default(),
-            word: DomSlot::of(&word),
-            value: DomSlot::of(&value),
-            pressed: DomSlot::of(&button),
-            is_hidden: Cell::new(false),
-            button,
         }
-    }
-
-    fn show(&self, chart: &Chart, line: Option<&ChartLine<'_>>, at: usize, only: Option<&str>) {
-        if self.is_hidden.replace(line.is_none()) != line.is_none() {
-            let element = self.button.element();
-            match line {
-                Some(_) => drop(element.remove_attribute("hidden")),
-                None => put(&element, "hidden", ""),
-            }
+    };
+    let path = move |index| {
+        line(
+            index,
+            Signal::derive(move || plot.read().lines.get(index).cloned().unwrap_or_default()),
+        )
+    };
+    let gap = |[label, left, width]: [String; 3]| {
+        view! { <div class="metrics-gap" style:left=left style:width=width><span class="metrics-gap-word">{label}</span></div> }
+    };
+    let tick = |(label, top): (String, String)| view! { <span class="metrics-tick" style:top=top>{label}</span> };
+    let clock = |time_ms: u64| {
+        if time_ms == 0 {
+            String::new()
+        } else {
+            clock_of(time_ms)
         }
-        let Some(line) = line else {
-            return;
-        };
-        let value = line.points.get(at).copied().flatten();
-        let value = value.map_or_else(|| "–".to_owned(), |value| chart.unit.text(value));
-        self.word.text(&line.name);
-        self.value.text(&value);
-        if *self.name.borrow() != *line.name {
-            self.name.replace(line.name.to_string());
-            put(&self.button.element(), "data-series", &line.name);
-        }
-        let is_alone = is_only(chart, &line.name, only) == Some(true);
-        let pressed = if is_alone { "true" } else { "false" };
-        self.pressed.attr("aria-pressed", pressed);
+    };
+    let view_box = || format!("0 0 {COLUMNS} {ROWS}");
+    view! {
+        <div
+            class="metrics-plot"
+            data-testid="plot"
+            role="img"
+            aria-label=format!("Line chart: {}", chart.title)
+            on:pointermove=move |event| hover(point(&event))
+            on:pointerleave=move |_| hover(None)
+            on:click=click
+        >
+            <svg viewBox=view_box() preserveAspectRatio="none" aria-hidden="true">
+                <path class="metrics-lines" d=move || plot.read().grid.clone() />
+            </svg>
+            {move || frame.get().gaps.into_iter().map(gap).collect_view()}
+            <svg viewBox=view_box() preserveAspectRatio="none" aria-hidden="true">
+                <path class="metrics-mark" data-kind="leader" d=move || frame.get().leaders />
+                <path class="metrics-mark" data-kind="member" d=move || frame.get().members />
+                {(0..chart.most_lines()).map(path).collect_view()}
+            </svg>
+            {move || plot.read().ticks.iter().cloned().map(tick).collect_view()}
+            <div class="metrics-cursor"></div>
+            <Line class="metrics-empty" text=move || if plot.read().is_empty { chart.empty } else { "" } />
+        </div>
+        <div class="metrics-times" aria-hidden="true">
+            <Span text=move || clock(frame.read().from_ms) />
+            <Span text=move || clock(frame.read().to_ms) />
+        </div>
     }
 }

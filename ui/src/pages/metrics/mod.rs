@@ -1,59 +1,151 @@
 //! The Metrics screen: the serving node's recent metrics, as charts with a shared crosshair.
 
 mod chart;
-mod controls;
-mod plot;
 mod state;
 mod table;
 
-use leptos::prelude::Get;
+use leptos::prelude::*;
+use web_sys::KeyboardEvent;
 
 use crate::{
-    dom::{View, el, spawn, switch},
-    parts::{problem, title},
+    browser::{node_url, spawn, time_of},
+    model::{
+        metrics::{catalogue::CHARTS, plot::PlotFrame},
+        text::age,
+    },
+    parts::{Button, CopyButton, Line, ProblemBox, Span, Title},
 };
-
 use state::MetricsScreen;
 
-/// Shows the screen.
-pub(crate) fn page() -> View {
+/// Number of samples that the crosshair moves per arrow key press while Shift is held.
+const FAR: u64 = 10;
+
+#[component]
+pub(super) fn MetricsPage() -> impl IntoView {
     let state = MetricsScreen::new();
-    let head = el("div")
-        .class("screen-head")
-        .child(title("Metrics"))
-        .child(controls::ranges(state));
-    let charts = switch(
-        move || state.range_s(),
-        move |range_s| {
-            state.forget();
-            spawn(state.follow(range_s));
-            charts(state)
-        },
-    );
-    el("div")
-        .class("screen metrics")
-        .child(head)
-        .child(controls::sources(state))
-        .child(problem(state.failure, move || spawn(state.ask_again())))
-        .child(controls::moment(state))
-        .child(charts)
-        .into()
+    Effect::new(move || {
+        let range_s = state.range_s();
+        state.forget();
+        spawn(state.follow(range_s));
+    });
+    let range = move |word: &'static str, value: Option<&'static str>, range_s: u64| {
+        view! {
+            <a
+                class="button"
+                data-testid=format!("range-{range_s}")
+                aria-current=move || (state.range_s() == range_s).then_some("true")
+                href=move || state.route.link("range", value)
+            >
+                {word}
+            </a>
+        }
+    };
+    let measured = move || {
+        state.tick.track();
+        state
+            .read(|data| format!("Measured on {}, once a second.", data.node))
+            .unwrap_or_default()
+    };
+    let frame = Memo::new(move |_| {
+        state.drawn.track();
+        state.read(PlotFrame::of).unwrap_or_default()
+    });
+    view! {
+        <div class="screen metrics">
+            <Title text="Metrics">
+                <div class="segments" role="group" aria-label="Range">
+                    {range("5 minutes", None, 300)} {range("15 minutes", Some("15m"), 900)}
+                </div>
+            </Title>
+            <div class="metrics-sources quiet">
+                <Span text=measured />
+                <span class="metrics-prometheus">
+                    "Prometheus: " <a class="mono" rel="external" href=node_url("/metrics")>"/metrics"</a>
+                    <CopyButton testid="copy-prometheus" text=node_url("/metrics") />
+                </span>
+            </div>
+            <ProblemBox text=move || state.failure.get().map(|why| why.sentence()).unwrap_or_default() retry=move || spawn(state.ask_again()) />
+            <div class="metrics-moment">
+                <Line testid="moment" text=move || moment(state) />
+                <Button label="Resume charts" testid="resume" hidden=move || state.held.read().is_none() on_click=move || state.let_go() />
+            </div>
+            <div
+                class="metrics-grid"
+                data-testid="charts"
+                role="group"
+                tabindex="0"
+                aria-label="Charts. Left and right move the crosshair, Enter pauses, Escape resumes."
+                data-held=move || state.held.get()
+                data-tick=move || state.tick.get().to_string()
+                data-cursor=move || state.cursor.get().is_some()
+                style=("--at", move || state.cursor_share())
+                on:keydown=move |event| press(state, &event)
+            >
+                {CHARTS.iter().map(|chart| view! { <chart::ChartPanel state chart frame /> }).collect_view()}
+            </div>
+        </div>
+    }
 }
 
-/// All charts. The arrow keys move the crosshair, Enter pauses and Esc resumes.
-fn charts(state: MetricsScreen) -> View {
-    let label = "Charts. Left and right move the crosshair, Enter pauses, Escape resumes.";
-    el("div")
-        .class("metrics-grid")
-        .testid("charts")
-        .attr("role", "group")
-        .attr("tabindex", "0")
-        .attr("aria-label", label)
-        .attr_of("data-held", move || state.held.get())
-        .attr_of("data-tick", move || Some(state.tick.get().to_string()))
-        .style_of("--at", move || state.cursor_share())
-        .flag_of("data-cursor", move || state.cursor.get().is_some())
-        .on("keydown", move |event| controls::press(state, &event))
-        .children(chart::charts(state))
-        .into()
+/// Says which time the values in the legends refer to.
+fn moment(state: MetricsScreen) -> String {
+    state.tick.track();
+    let (cursor, held, at) = (state.cursor.get(), state.held.get(), state.index());
+    let message = state.read(|data| {
+        let time = data.times.get(at).copied().unwrap_or_default();
+        let clock = clock_of(time);
+        let mut message = match (cursor, held) {
+            (None, _) => return format!("Latest values, {clock}."),
+            (_, Some(_)) => format!("Paused at {clock}"),
+            _ => format!(
+                "Values at {clock}, {} ago",
+                age(data.now_ms.saturating_sub(time))
+            ),
+        };
+        // A mark is described within 1% of the range.
+        let near_ms = data.times.len() as u64 * 10;
+        for mark in data
+            .marks
+            .iter()
+            .filter(|mark| mark.time_ms.abs_diff(time) <= near_ms)
+            .take(2)
+        {
+            message += &format!(" · {}", mark.text);
+        }
+        message
+    });
+    message.unwrap_or_else(|| "Loading metrics…".to_owned())
+}
+
+/// The time of day, to the second.
+fn clock_of(time_ms: u64) -> String {
+    time_of(time_ms).get(11..19).unwrap_or_default().to_owned()
+}
+
+/// Handles the keys that move the crosshair and pause or resume the charts.
+fn press(state: MetricsScreen, key: &KeyboardEvent) {
+    let is_own = key.target() == key.current_target();
+    let last = state.read(|data| data.times.len().saturating_sub(1) as u64);
+    let Some(last) = last.filter(|_| is_own && !key.ctrl_key() && !key.meta_key()) else {
+        return;
+    };
+    let step = if key.shift_key() { FAR } else { 1 };
+    let at = state.cursor.get_untracked().unwrap_or(last);
+    let next = match key.key().as_str() {
+        "ArrowLeft" => at.saturating_sub(step),
+        "ArrowRight" => (at + step).min(last),
+        "Home" => 0,
+        "End" => last,
+        "Enter" => {
+            key.prevent_default();
+            return state.hold();
+        }
+        "Escape" => return state.let_go(),
+        _ => return,
+    };
+    key.prevent_default();
+    state.cursor.set(Some(next));
+    if state.held.get_untracked().is_some() {
+        state.hold();
+    }
 }

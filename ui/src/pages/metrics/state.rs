@@ -1,23 +1,19 @@
 //! State shared by the charts: samples, crosshair, and polling once a second.
 
 use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
-use leptos::prelude::{
-    Get, GetUntracked, GetValue, LocalStorage, Memo, RwSignal, Set, SetValue, StoredValue, Update,
-    UpdateValue, With, WithValue, document, untrack,
-};
+use leptos::prelude::*;
 
 use crate::{
     api::http::FetchRequest,
-    dom::{monotonic_ms, pause},
+    browser::{monotonic_ms, pause},
     model::{
-        address::Address,
         failure::ApiError,
         metrics::{
             chart::{COLUMNS, share},
             window::{append, index_of},
         },
     },
-    route::Route,
+    parts::ViewState,
 };
 
 /// The default time range, seconds. The other range covers all samples that a node keeps.
@@ -26,7 +22,7 @@ const SHORT_S: u64 = 5 * 60;
 const OVERLAP_S: u64 = 2;
 
 /// The screen's state. Cheap to copy.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(super) struct MetricsScreen {
     data: StoredValue<Option<MetricsSeries>, LocalStorage>,
     /// When the newest samples arrived, on the monotonic clock, milliseconds.
@@ -45,23 +41,23 @@ pub(super) struct MetricsScreen {
     pub(super) tables: Memo<Option<String>>,
     pub(super) failure: RwSignal<Option<ApiError>>,
     range: Memo<Option<String>>,
-    route: Route,
+    pub(super) route: ViewState,
 }
 
 impl MetricsScreen {
     pub(super) fn new() -> Self {
-        let route = Route::from_context();
+        let route = ViewState::from_context();
         Self {
             data: StoredValue::new_local(None),
             received_ms: StoredValue::new_local(0.0),
             tick: RwSignal::new(0),
             drawn: RwSignal::new(0),
             cursor: RwSignal::new(None),
-            held: route.query("at"),
-            only: route.query("only"),
-            tables: route.query("table"),
+            held: route.param("at"),
+            only: route.param("only"),
+            tables: route.param("table"),
             failure: RwSignal::new(None),
-            range: route.query("range"),
+            range: route.param("range"),
             route,
         }
     }
@@ -70,16 +66,6 @@ impl MetricsScreen {
     pub(super) fn range_s(self) -> u64 {
         let is_long = self.range.with(|range| range.as_deref() == Some("15m"));
         if is_long { RANGE_S } else { SHORT_S }
-    }
-
-    /// Sets a query parameter of the URL.
-    pub(super) fn say(self, name: &str, value: Option<&str>) {
-        self.route.replace(self.route.current().with(name, value));
-    }
-
-    /// Returns the current URL with one query parameter changed.
-    pub(super) fn address(self, name: &str, value: Option<&str>) -> Address {
-        self.route.address().with(name, value)
     }
 
     /// Calls `read` with the samples; `None` until the first samples arrive.
@@ -173,7 +159,7 @@ impl MetricsScreen {
         self.drawn.set(0);
         if held.is_some() && at.is_none() {
             // The paused time is outside the retained range.
-            self.say("at", None);
+            self.route.set("at", "");
         }
         if let Some(at) = at {
             self.cursor.set(Some(at as u64));
@@ -215,12 +201,12 @@ impl MetricsScreen {
             return;
         };
         self.cursor.set(Some(at as u64));
-        self.say("at", Some(&time.to_string()));
+        self.route.set("at", &time.to_string());
     }
 
     /// Resumes the charts.
     pub(super) fn let_go(self) {
         self.cursor.set(None);
-        self.say("at", None);
+        self.route.set("at", "");
     }
 }

@@ -1,104 +1,126 @@
-//! The getting-started hint for a cluster without keys.
+//! The first steps with a new cluster: a key, a lock, two more nodes.
 
 use conclave_shared::api::access::Permission;
-use leptos::prelude::{GetUntracked, RwSignal, Set, With, window};
+use leptos::prelude::*;
 
 use crate::{
     api::{Live, Login, write::ApiWrite},
-    dom::{El, View, el, spawn, when},
+    browser::{node_url, spawn, store, stored},
     model::address::{Address, Screen},
-    parts::{copy_button, toast_with_link, writing_button},
-    route::link,
+    parts::{Button, Command, Line, Toasts, href, link_to},
 };
 
-/// The example key that the hint offers to create.
+/// The example key that the first step offers to create.
 const KEY: &str = "hello";
 const VALUE: &str = "Hello, conclave";
+/// The progress in local storage: begun, begun with a lock seen, or closed.
+const BEGUN: &str = "begun";
+const LOCKED: &str = "locked";
+const CLOSED: &str = "closed";
 
-/// The getting-started hint, shown while there are no keys and the token may write the example.
-pub(super) fn hint(live: Live) -> View {
-    let is_empty = move || {
-        live.status
-            .with(|status| status.as_ref().is_some_and(|status| status.keys == 0))
-            && Login::of_tab().allows(Permission::Write(KEY))
+/// The steps. They begin when this browser finds the cluster without keys, and stay until they are
+/// done or closed.
+#[component]
+pub(super) fn FirstSteps() -> impl IntoView {
+    let live = Live::from_context();
+    let name = move || {
+        Some(format!(
+            "conclave.first-steps.{}",
+            live.status.get()?.cluster_id
+        ))
     };
-    when(is_empty, move || lines().into())
+    let is_closed = RwSignal::new(false);
+    // Whether each step is done; `None` while the steps are not shown.
+    let done = Memo::new(move |_| {
+        let (status, name) = (live.status.get()?, name()?);
+        let kept = stored(&name);
+        let progress = match kept.as_deref() {
+            _ if is_closed.get() => CLOSED,
+            None if status.keys > 0 => return None,
+            None | Some(BEGUN) if status.locks == 0 => BEGUN,
+            None | Some(BEGUN | LOCKED) => LOCKED,
+            Some(_) => CLOSED,
+        };
+        let done = [
+            status.keys > 0,
+            progress == LOCKED,
+            status.members.len() >= 3,
+        ];
+        let progress = if done == [true; 3] { CLOSED } else { progress };
+        if kept.as_deref() != Some(progress) {
+            store(&name, progress);
+        }
+        (progress != CLOSED && Login::of_tab().allows(Permission::Write(KEY))).then_some(done)
+    });
+    let is_done = move |step: usize| done.get().is_some_and(|done| done[step]);
+    let mark =
+        move |step| view! { <span class="badge" hidden=move || !is_done(step)>"Done"</span> };
+    view! {
+        <Show when=move || done.get().is_some()>
+            <section class="ov-first" data-testid="first-run" aria-labelledby="ov-first">
+                <div class="screen-head">
+                    <h2 id="ov-first">"First steps"</h2>
+                    <Button class="quiet-button" testid="first-close" label="Close" on_click=move || is_closed.set(true) />
+                </div>
+                <ol>
+                    <li data-done=move || is_done(0)>"Write a key, here or with curl. " {mark(0)}</li>
+                    <li data-done=move || is_done(1)>
+                        <a href=href(&Address::of(Screen::Locks))>"Take a lock"</a>
+                        ": one holder at a time, with a fencing token. " {mark(1)}
+                    </li>
+                    <li data-done=move || is_done(2)>
+                        <a href=link_to(Screen::Nodes, "add", "true")>"Add two more nodes"</a>
+                        ": then any one node may fail. " {mark(2)}
+                    </li>
+                </ol>
+                <Show when=move || !is_done(0)>
+                    <FirstKey />
+                </Show>
+            </section>
+        </Show>
+    }
 }
 
-fn lines() -> El {
-    let failure = RwSignal::new(String::new());
-    let busy = RwSignal::new(false);
-    let write = writing_button("Create your first key")
-        .class("primary")
-        .testid("first-key")
-        .on_click(move || {
-            if busy.get_untracked() {
-                return;
-            }
-            busy.set(true);
-            failure.set(String::new());
-            spawn(async move {
-                // Another client may have created the key since the last heartbeat.
-                let write = ApiWrite::put(KEY).cas(0);
-                let write = write.content_type("text/plain").body_text(VALUE);
-                let done = write.send(|_| {}).await;
-                busy.set(false);
-                match done {
-                    Ok(_) => announce(),
-                    Err(why) => failure.set(why.sentence()),
+#[component]
+fn FirstKey() -> impl IntoView {
+    let (failure, is_busy) = (RwSignal::new(String::new()), RwSignal::new(false));
+    let create = move || {
+        is_busy.set(true);
+        failure.set(String::new());
+        spawn(async move {
+            // Another client may have created the key since the last heartbeat.
+            let write = ApiWrite::put(KEY)
+                .cas(0)
+                .content_type("text/plain")
+                .body_text(VALUE);
+            match write.send(|_| ()).await {
+                Ok(_) => {
+                    let link = ("View key", link_to(Screen::Keys, "key", KEY));
+                    Toasts::from_context().show(format!("Key \"{KEY}\" created."), Some(link));
                 }
-            });
+                Err(why) => {
+                    failure.set(why.sentence());
+                    is_busy.set(false);
+                }
+            }
         });
-    el("section")
-        .class("ov-first")
-        .testid("first-run")
-        .attr("aria-labelledby", "ov-first")
-        .child(el("h2").attr("id", "ov-first").text("No keys yet"))
-        .child(
-            el("ol")
-                .child(el("li").text(
-                    "Write a key, here or with the command below: it is \
-                     replicated to every node and shows up here.",
-                ))
-                .child(
-                    el("li")
-                        .text("Take a lock under ")
-                        .child(link(|| Address::of(Screen::Locks)).text("Locks"))
-                        .text(": one holder at a time, with a fencing token."),
-                )
-                .child(el("li").text(
-                    "Stop a node and watch: the cluster keeps working while a majority is up.",
-                )),
-        )
-        .child(
-            el("div")
-                .class("ov-curl")
-                .child(
-                    el("code")
-                        .attr("tabindex", "0")
-                        .testid("curl")
-                        .text(&curl()),
-                )
-                .child(copy_button(curl)),
-        )
-        .child(el("div").class("ov-first-act").child(write))
-        .child(
-            el("p")
-                .class("reason")
-                .attr("role", "alert")
-                .shown_if(move || failure.with(|text| !text.is_empty()))
-                .text_of(move || failure.with(String::clone)),
-        )
-}
-
-fn announce() {
-    let key = Address::of(Screen::Keys).with("key", Some(KEY));
-    toast_with_link(format!("Key \"{KEY}\" created."), "View key", key);
-}
-
-/// Returns the `curl` command that writes the example key.
-fn curl() -> String {
-    let origin = window().location().origin().unwrap_or_default();
-    let curl = Login::of_tab().curl();
-    format!("{curl} -X PUT --data-binary '{VALUE}' {origin}/api/keys/{KEY}")
+    };
+    let curl = || {
+        let (curl, url) = (Login::of_tab().curl(), node_url("/api/keys/"));
+        format!("{curl} -X PUT --data-binary '{VALUE}' {url}{KEY}")
+    };
+    view! {
+        <Command testid="curl" text=curl />
+        <div class="ov-first-act">
+            <Button
+                class="primary"
+                testid="first-key"
+                label="Create your first key"
+                writes=true
+                off=move || is_busy.get().then(String::new)
+                on_click=create
+            />
+        </div>
+        <Line class="danger" role="alert" text=failure />
+    }
 }

@@ -1,4 +1,4 @@
-//! The Overview screen: health headline, cluster diagram, log ribbon and recent events.
+//! The Overview screen: verdict, figures, cluster diagram, log ribbon and recent changes.
 
 mod first;
 mod members;
@@ -6,246 +6,164 @@ mod ribbon;
 mod side;
 mod table;
 
-use std::{cell::Cell, rc::Rc};
-
-use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, Update, With, WithUntracked};
+use conclave_shared::NodeStatus;
+use leptos::prelude::*;
 
 use crate::{
-    api::{Live, http::member_origin},
-    dom::{El, View, button, effect, el, every, monotonic_ms, when},
+    api::{ChangeFeed, Health, Live},
+    browser::{every, monotonic_ms},
     model::{
-        headline::{Headline, Tone, of_cluster},
-        live::elsewhere::{headline as without_node, leader},
+        address::{Address, Screen},
+        events::filter::RowFilter,
         overview::{topology::Topology, words},
+        text::{age, count, grouped, size},
     },
-    parts::{OutageInfo, age_of, title},
-    route::Route,
+    parts::{Button, Fact, Line, Title, ViewState, href},
 };
 
 /// Refresh interval of the displayed time without a leader, milliseconds.
-const ELECTION_MS: u32 = 200;
+const ELECTION_MS: u64 = 200;
+/// Events kept for the recent changes, the write rate and the ribbon.
+const EVENTS: usize = 1_000;
 
 /// What the parts of the screen share.
 #[derive(Debug, Clone, Copy)]
 struct OverviewState {
     topology: RwSignal<Topology>,
-    headline: Memo<Headline>,
+    changes: ChangeFeed,
     /// The members are shown as a table instead of a picture.
     is_table: Memo<bool>,
     /// The serving node's clock, updated every second, or more often while there is no leader.
     now: RwSignal<u64>,
 }
 
-/// Shows the screen.
-pub(crate) fn page() -> View {
-    let live = Live::from_context();
-    let elsewhere = OutageInfo::from_context();
-    let route = Route::from_context();
-    let view = route.query("view");
+#[component]
+pub(super) fn OverviewPage() -> impl IntoView {
+    let (live, health) = (Live::from_context(), Health::from_context());
+    let route = ViewState::from_context();
     let shared = OverviewState {
-        topology: RwSignal::new(Topology::default()),
-        headline: Memo::new(move |_| say(live, elsewhere)),
-        is_table: Memo::new(move |_| view.with(|view| view.as_deref() == Some("table"))),
+        topology: RwSignal::default(),
+        changes: ChangeFeed::start(RowFilter::default().into(), EVENTS),
+        is_table: Memo::new(move |_| route.address.read().get("view") == Some("table")),
         now: RwSignal::new(live.now.get_untracked()),
     };
-    listen(live, shared);
-    let toggle = button("View as table")
-        .class("quiet-button ov-toggle")
-        .testid("view-as-table")
-        .attr_of("aria-pressed", move || {
-            Some(shared.is_table.get().to_string())
-        })
-        .on_click(move || {
-            let address = route.current();
-            let next = (address.get("view") != Some("table")).then_some("table");
-            route.replace(address.with("view", next));
-        });
-    let is_known = move || shared.topology.with(|topology| topology.last_contact > 0);
-    el("div")
-        .class("screen overview")
-        .attr_of("data-view", move || {
-            Some(
-                if shared.is_table.get() {
-                    "table"
-                } else {
-                    "picture"
-                }
-                .to_owned(),
-            )
-        })
-        .attr_of("data-age", move || {
-            let now = shared.now.get();
-            shared.topology.with(|topology| {
-                let age = words::freshness(Some(topology.last_contact), now)?;
-                (topology.last_contact > 0).then(|| age.to_owned())
-            })
-        })
-        .child(head(shared, toggle).child(go_on(elsewhere, route)))
-        .child(first::hint(live))
-        .child(
-            el("div")
-                .class("ov-grid")
-                .child(when(is_known, move || {
-                    el("div")
-                        .class("ov-main")
-                        .child(table::picture(shared))
-                        .child(members::table(shared))
-                        .child(ribbon::ribbon(shared))
-                        .into()
-                }))
-                .child(side::column(shared)),
+    follow_heartbeats(live, shared);
+    let last_contact = move || Some(shared.topology.read().last_contact).filter(|at| *at > 0);
+    let freshness = move || words::freshness(Some(last_contact()?), shared.now.get());
+    let as_of = move || match (freshness(), health.age_ms.get()) {
+        (Some(_), Some(ms)) => format!(
+            "Last contact {} ago. Showing the last known state.",
+            age(ms)
+        ),
+        _ => String::new(),
+    };
+    let toggle = move || {
+        route.set(
+            "view",
+            if shared.is_table.get_untracked() {
+                ""
+            } else {
+                "table"
+            },
         )
-        .into()
-}
-
-/// The title and the headline.
-fn head(shared: OverviewState, toggle: El) -> El {
-    el("header")
-        .class("ov-head")
-        .child(
-            el("div")
-                .class("screen-head")
-                .child(title("Overview"))
-                .child(toggle),
-        )
-        .child(
-            el("p")
-                .class("ov-headline")
-                .testid("headline")
-                .attr_of("data-tone", move || {
-                    Some(
-                        shared
-                            .headline
-                            .with(|summary| summary.tone.as_str().to_owned()),
-                    )
-                })
-                .text_of(move || shared.headline.with(|summary| summary.text.clone())),
-        )
-        .child(
-            el("p")
-                .class("ov-asof quiet")
-                .testid("as-of")
-                .shown_if(move || {
-                    let now = shared.now.get();
-                    let last_contact = shared.topology.with(|topology| topology.last_contact);
-                    last_contact > 0 && words::freshness(Some(last_contact), now).is_some()
-                })
-                .child(crate::dom::icon("clock"))
-                .text("Last contact ")
-                .child(age_of(move || {
-                    Some(shared.topology.with(|topology| topology.last_contact))
-                }))
-                .text(". Showing the last known state."),
-        )
-}
-
-/// Links to the same page on the leader while this node is unreachable or cut off.
-fn go_on(elsewhere: OutageInfo, route: Route) -> El {
-    let goal = Memo::new(move |_| {
-        elsewhere.trouble.get()?;
-        let found = |probes: &Vec<_>| {
-            let leader = leader(probes)?;
-            Some((leader.node.clone(), leader.http.clone()))
-        };
-        elsewhere.probes.with(found)
-    });
-    el("a")
-        .class("button")
-        .testid("go-on")
-        .shown_if(move || goal.with(Option::is_some))
-        .attr_of("href", move || {
-            let page = route.address().href();
-            goal.with(|goal| Some(format!("{}{page}", member_origin(&goal.as_ref()?.1))))
-        })
-        .text_of(move || {
-            goal.with(|goal| {
-                let node = goal.as_ref().map_or("", |(node, _)| node);
-                format!("Continue on {node}")
-            })
-        })
-}
-
-fn say(live: Live, elsewhere: OutageInfo) -> Headline {
-    let (status, cluster) = (live.status.get(), live.cluster.get());
-    if let (Some(status), Some(trouble)) = (&status, elsewhere.trouble.get())
-        && let Some(summary) = elsewhere
-            .probes
-            .with(|probes| without_node(trouble, status, probes))
-    {
-        return summary;
+    };
+    view! {
+        <div
+            class="screen overview"
+            data-view=move || if shared.is_table.get() { "table" } else { "picture" }
+            data-age=freshness
+        >
+            <header class="ov-head">
+                <Title text="Overview">
+                    <Button
+                        class="quiet-button ov-toggle"
+                        testid="view-as-table"
+                        label="View as table"
+                        pressed=shared.is_table
+                        on_click=toggle
+                    />
+                </Title>
+                <p
+                    class="ov-headline"
+                    data-testid="headline"
+                    data-tone=move || health.verdict.get().map(|it| it.tone.as_str())
+                >
+                    {move || health.verdict.get().map_or("Connecting…".to_owned(), |it| it.headline)}
+                </p>
+                <Line class="quiet" testid="as-of" text=as_of />
+                <Totals />
+            </header>
+            <first::FirstSteps />
+            <div class="ov-grid">
+                <Show when=move || last_contact().is_some()>
+                    <div class="ov-main">
+                        <table::RoundTable shared />
+                        <members::MemberTable shared />
+                        <ribbon::Ribbon shared />
+                    </div>
+                </Show>
+                <side::SideColumn shared />
+            </div>
+        </div>
     }
-    match (status, cluster) {
-        (Some(status), Some(cluster)) => of_cluster(&status, &cluster),
-        (Some(status), None) => crate::model::headline::headline(&status),
-        (None, _) => Headline {
-            tone: Tone::Calm,
-            text: "Connecting…".to_owned(),
-        },
+}
+
+/// What the serving node stores.
+#[component]
+fn Totals() -> impl IntoView {
+    let live = Live::from_context();
+    let of = move |text: fn(&NodeStatus) -> Option<String>| {
+        Signal::derive(move || {
+            live.status
+                .get()
+                .and_then(|it| text(&it))
+                .unwrap_or_default()
+        })
+    };
+    let conflicts = of(|it| {
+        let conflicts = Some(it.multi.as_ref()?.conflicts).filter(|conflicts| *conflicts > 0)?;
+        Some(count(conflicts, "key", "keys"))
+    });
+    let to_conflicts = Address::of(Screen::Keys)
+        .with("space", Some("multi"))
+        .with("conflicts", Some("true"));
+    let multi = of(|it| {
+        Some(it.multi.as_ref()?.keys)
+            .filter(|keys| *keys > 0)
+            .map(grouped)
+    });
+    view! {
+        <dl class="ov-totals" data-testid="totals">
+            <Fact label="Keys" testid="total-keys" value=of(|it| Some(grouped(it.keys))) />
+            <Fact label="Size" value=of(|it| Some(size(it.bytes))) />
+            <Fact label="Locks" value=of(|it| Some(grouped(it.locks))) />
+            <Fact label="Free disk" value=of(|it| Some(size(it.disk?.free_bytes))) />
+            <Fact label="Multi-master keys" value=multi />
+            <div hidden=move || conflicts.read().is_empty()>
+                <dt>"In conflict"</dt>
+                <dd><a data-testid="total-conflicts" href=href(&to_conflicts)>{conflicts}</a></dd>
+            </div>
+        </dl>
     }
 }
 
 /// Records each heartbeat and keeps the screen's clock running.
-fn listen(live: Live, shared: OverviewState) {
+fn follow_heartbeats(live: Live, shared: OverviewState) {
     // The node's clock minus the browser's monotonic clock, at the last heartbeat.
-    let offset = Rc::new(Cell::new(0.0));
-    let kept = Rc::clone(&offset);
-    effect(move || {
-        let (Some(status), Some(cluster)) = (live.status.get(), live.cluster.get()) else {
-            return;
-        };
-        let now = live.now.get_untracked();
-        kept.set(millis(now) - monotonic_ms());
-        shared
-            .topology
-            .update(|topology| topology.observe(&status, &cluster, now));
+    let offset = StoredValue::new(0.0);
+    Effect::new(move || {
+        if let (Some(status), Some(cluster)) = (live.status.get(), live.cluster.get()) {
+            let now = live.now.get_untracked();
+            offset.set_value(now as f64 - monotonic_ms());
+            shared.topology.write().observe(&status, &cluster, now);
+        }
     });
-    effect(move || shared.now.set(live.now.get()));
-    let is_leaderless = Memo::new(move |_| {
-        shared
-            .topology
-            .with(|topology| topology.leaderless.is_some())
+    Effect::new(move || shared.now.set(live.now.get()));
+    every(ELECTION_MS, move || {
+        let topology = shared.topology.read_untracked();
+        if topology.leaderless.is_some() {
+            let now = monotonic_ms() + offset.get_value();
+            shared.now.set(topology.last_contact.max(now as u64));
+        }
     });
-    when_true(is_leaderless, move || {
-        let offset = Rc::clone(&offset);
-        every(ELECTION_MS, move || {
-            let now = monotonic_ms() + offset.get();
-            if let Some(last_contact) = shared
-                .topology
-                .try_with_untracked(|topology| topology.last_contact)
-            {
-                shared.now.set(whole(now).max(last_contact));
-            }
-        });
-    });
-}
-
-/// Runs `begin` whenever `is_true` becomes true, and cancels its tasks when `is_true` becomes
-/// false.
-fn when_true(is_true: Memo<bool>, begin: impl Fn() + 'static) {
-    // An empty view whose reactive scope owns the tasks.
-    let part = when(
-        move || is_true.get(),
-        move || {
-            begin();
-            View::none()
-        },
-    );
-    part.mount(&el("div").element());
-}
-
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "milliseconds since 1970 fit for 285,000 years"
-)]
-const fn millis(moment: u64) -> f64 {
-    moment as f64
-}
-
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "a moment after 1970"
-)]
-const fn whole(moment: f64) -> u64 {
-    moment as u64
 }

@@ -1,24 +1,21 @@
-//! The right column: recent events and four sparklines.
+//! The right column: recent changes and sparklines.
 
 use std::sync::Arc;
 
 use conclave_shared::api::metrics::{MetricsSeries, SeriesName};
-use leptos::prelude::{Get, RwSignal, Set, Update, With, WithUntracked, document};
+use leptos::prelude::*;
 
 use super::OverviewState;
 use crate::{
-    api::{Feed, http::FetchRequest},
-    dom::{El, each, el, pause, spawn},
+    api::{Live, http::FetchRequest},
+    browser::{is_hidden, pause, spawn},
     model::{
         address::{Address, Screen},
-        overview::{
-            recent::{SHOWN, line},
-            words,
-        },
-        text::grouped,
+        events::{log::FEWEST_ROWS, row::EventRow},
+        overview::{spark::path, words},
+        text::age,
     },
-    parts::spark,
-    route::link,
+    parts::{Line, Rows, Span, href},
 };
 
 const SERIES: &str = "/api/metrics/series?range=5m&step=5s";
@@ -27,163 +24,148 @@ const LONG_SERIES: &str = "/api/metrics/series?range=15m&step=60s";
 /// Polling interval for the metrics, milliseconds.
 const PACE_MS: u32 = 5_000;
 
-type Series = RwSignal<Option<Arc<MetricsSeries>>>;
-
-/// Shows the right column.
-pub(super) fn column(shared: OverviewState) -> El {
-    el("aside")
-        .class("ov-side")
-        .attr("aria-label", "Recent activity")
-        .child(recent())
-        .child(figures(shared))
-}
-
-fn recent() -> El {
-    let feed = Feed::from_context();
+#[component]
+pub(super) fn SideColumn(shared: OverviewState) -> impl IntoView {
+    let (changes, now) = (shared.changes, Live::from_context().now);
+    // A few large revisions can fill the first request.
+    Effect::new(move || {
+        let is_short = changes.log.read().rows.len() < FEWEST_ROWS;
+        if is_short && !changes.is_loading.get() && changes.failure.read().is_none() {
+            changes.load_older();
+        }
+    });
     let newest = move || {
-        feed.version.get();
-        feed.look(|ring| {
-            let rows = ring.last(SHOWN);
-            rows.map(|row| line(row.id, &row.news)).collect::<Vec<_>>()
-        })
+        changes
+            .log
+            .read()
+            .rows
+            .iter()
+            .rev()
+            .take(FEWEST_ROWS)
+            .cloned()
+            .collect::<Vec<_>>()
     };
-    let lines = each(
-        newest,
-        |line| line.number.to_string(),
-        |line| {
-            let row =
-                link(move || line.with(|line| line.to.clone()))
-                    .child(el("span").class("ov-event-revision mono").text_of(move || {
-                        line.with(|l| l.revision.map(grouped).unwrap_or_default())
-                    }))
-                    .child(
-                        el("span")
-                            .class("ov-event-kind")
-                            .text_of(move || line.with(|line| line.kind.clone())),
-                    )
-                    .child(
-                        el("span")
-                            .class("ov-event-what mono")
-                            .text_of(move || line.with(|line| line.what.clone())),
-                    )
-                    .child(
-                        el("span")
-                            .class("ov-event-more")
-                            .text_of(move || line.with(|line| line.more.clone())),
-                    );
-            el("li").testid("recent-row").child(row)
-        },
-    );
-    el("section")
-        .class("ov-recent")
-        .attr("aria-labelledby", "ov-recent")
-        .child(
-            el("div")
-                .class("ov-side-head")
-                .child(el("h2").attr("id", "ov-recent").text("Recent"))
-                .child(link(|| Address::of(Screen::Events)).text("All events")),
-        )
-        .child(el("ol").child(lines))
-        .child(
-            el("p")
-                .class("quiet")
-                .shown_if(move || newest().is_empty())
-                .text("No changes since you opened this tab. New changes appear here."),
-        )
+    let row = move |row: Memo<Arc<EventRow>>| {
+        let row = row.get();
+        let (name, by, time_ms) = (row.name(), row.by(), row.time_ms);
+        let what = match (name.is_empty(), row.events.len()) {
+            (true, _) => row.words(),
+            (false, 1) => name,
+            (false, _) => format!("{name} {}", row.words()),
+        };
+        view! {
+            <li data-testid="recent-row">
+                <a href=href(&row.target())>
+                    <Span class="ov-event-kind" text=row.kind() />
+                    <Span class="ov-event-what mono" text=what />
+                    <Span class="ov-event-age" text=move || format!("{} ago", age(now.get().saturating_sub(time_ms))) />
+                    <Span class="ov-event-by" text=by />
+                </a>
+            </li>
+        }
+    };
+    let note = move || match changes.failure.get() {
+        Some(why) => format!("Earlier changes are not shown. {why}"),
+        None if changes.log.read().covered.is_some() && changes.log.read().rows.is_empty() => {
+            "No changes are kept. New changes appear here.".to_owned()
+        }
+        None => String::new(),
+    };
+    view! {
+        <aside class="ov-side" aria-label="Recent activity">
+            <section class="ov-recent" aria-labelledby="ov-recent">
+                <div class="ov-side-head">
+                    <h2 id="ov-recent">"Recent"</h2>
+                    <a href=href(&Address::of(Screen::Events))>"All events"</a>
+                </div>
+                <ol><Rows each=newest key=|row| row.key() children=row /></ol>
+                <Line class="quiet" text=note />
+            </section>
+            <Figures shared />
+        </aside>
+    }
 }
 
-/// Shows four metrics of the serving node as sparklines.
-fn figures(shared: OverviewState) -> El {
-    let series: Series = RwSignal::new(None);
+/// Metrics of the serving node as sparklines. Only the leader measures commit time and lag.
+#[component]
+fn Figures(shared: OverviewState) -> impl IntoView {
+    let series = RwSignal::new(None::<MetricsSeries>);
     spawn(async move {
-        learn(shared).await;
+        learn_tenure(shared).await;
         loop {
-            if !document().hidden()
-                && let Ok(content) = FetchRequest::get(SERIES).json::<MetricsSeries>().await
+            if !is_hidden()
+                && let Ok(content) = FetchRequest::get(SERIES).json().await
             {
-                series.set(Some(Arc::new(content)));
+                series.set(Some(content));
             }
             pause(PACE_MS).await;
         }
     });
-    let figure = move |word, name, unit| figure(series, word, name, unit);
-    let note = move || {
-        let node = series.with(|series| series.as_ref().map(|series| series.node.clone()))?;
-        let leads = shared
+    let leads = move || {
+        shared
             .topology
-            .with(|topology| topology.leader().is_some_and(|leader| leader.node == node));
-        Some(if leads {
-            format!("Measured on {node}, every 5 s.")
-        } else {
-            format!("Measured on {node}, every 5 s. Only the leader measures commit time and lag.")
-        })
+            .read()
+            .leader()
+            .is_some_and(|leader| leader.serving)
     };
-    el("section")
-        .class("ov-figures")
-        .attr("aria-labelledby", "ov-figures")
-        .child(
-            el("div")
-                .class("ov-side-head")
-                .child(el("h2").attr("id", "ov-figures").text("Last 5 minutes"))
-                .child(link(|| Address::of(Screen::Metrics)).text("All metrics")),
-        )
-        .child(el("dl").children([
-            figure("Writes applied", SeriesName::AppliedPerS, "/s"),
-            figure("Commit p99", SeriesName::CommitP99Ms, " ms"),
-            figure("Largest lag", SeriesName::ReplicationLagEntries, " entries"),
-            figure("Watchers", SeriesName::Watchers, ""),
-        ]))
-        .child(
-            el("p")
-                .class("ov-side-note")
-                .text_of(move || note().unwrap_or_default()),
-        )
-}
-
-/// One metric: its latest value and sparkline.
-fn figure(series: Series, word: &str, name: SeriesName, unit: &'static str) -> El {
-    let points = move || {
-        series.with(|series| {
-            let points = series.as_ref().and_then(|series| series.get(name));
-            points.map(<[_]>::to_vec).unwrap_or_default()
-        })
+    let figure = move |word: &'static str,
+                       name: SeriesName,
+                       unit: &'static str,
+                       is_of_leader: bool| {
+        let points = move || {
+            series
+                .read()
+                .as_ref()
+                .and_then(|it| Some(it.get(name)?.to_vec()))
+                .unwrap_or_default()
+        };
+        let last = move || points().into_iter().rev().flatten().next();
+        view! {
+            <div class="ov-figure" data-testid="spark" data-series=name.as_str() hidden=move || is_of_leader && !leads()>
+                <dt>{word}</dt>
+                <dd class="ov-figure-now mono">{move || last().map_or("–".to_owned(), |it| words::number(it) + unit)}</dd>
+                <dd class="ov-figure-line" hidden=move || last().is_none()>
+                    <svg class="spark" aria-hidden="true" viewBox="0 0 120 24" preserveAspectRatio="none">
+                        <path d=move || path(&points(), 120.0, 24.0).0 />
+                    </svg>
+                </dd>
+            </div>
+        }
     };
-    let last = move || points().iter().rev().find_map(|point| *point);
-    el("div")
-        .class("ov-figure")
-        .testid("spark")
-        .attr("data-series", name.as_str())
-        .child(el("dt").text(word))
-        .child(el("dd").class("ov-figure-now mono").text_of(move || {
-            last().map_or_else(|| "–".to_owned(), |value| words::number(value) + unit)
-        }))
-        .child(
-            el("dd")
-                .class("ov-figure-line")
-                .shown_if(move || last().is_some())
-                .child(spark(points)),
-        )
+    let note = move || {
+        let node = series.read().as_ref().map(|series| series.node.clone());
+        node.map(|node| format!("Measured on {node}, every 5 s."))
+            .unwrap_or_default()
+    };
+    view! {
+        <section class="ov-figures" aria-labelledby="ov-figures">
+            <div class="ov-side-head">
+                <h2 id="ov-figures">"Last 5 minutes"</h2>
+                <a href=href(&Address::of(Screen::Metrics))>"All metrics"</a>
+            </div>
+            <dl>
+                {figure("Log entries applied", SeriesName::AppliedPerS, "/s", false)}
+                {figure("Commit p99", SeriesName::CommitP99Ms, " ms", true)}
+                {figure("Largest lag, entries", SeriesName::ReplicationLagEntries, "", true)}
+                {figure("Watchers", SeriesName::Watchers, "", false)}
+            </dl>
+            <Line class="ov-side-note" text=note />
+        </section>
+    }
 }
 
 /// Reads the start of the leader's tenure from the metrics.
-async fn learn(shared: OverviewState) {
+async fn learn_tenure(shared: OverviewState) {
     // Wait for the first heartbeat, which names the leader.
-    while shared
-        .topology
-        .try_with_untracked(|topology| topology.last_contact == 0)
-        == Some(true)
-    {
+    while shared.topology.read_untracked().last_contact == 0 {
         pause(100).await;
     }
     let Ok(content) = FetchRequest::get(LONG_SERIES).json::<MetricsSeries>().await else {
         return;
     };
-    let terms = content.get(SeriesName::Term).unwrap_or_default();
+    let terms = content.get(SeriesName::Term).unwrap_or_default().iter();
     let oldest = terms
-        .iter()
         .zip(&content.times)
         .find_map(|(term, time)| term.map(|_| *time));
-    shared
-        .topology
-        .update(|topology| topology.learn(&content.marks, oldest));
+    shared.topology.write().learn(&content.marks, oldest);
 }

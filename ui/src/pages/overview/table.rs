@@ -1,364 +1,298 @@
 //! The cluster diagram. Members keep their position; only acknowledgements and the leader's ring
 //! are animated.
 
-use std::cell::Cell;
-
-use leptos::prelude::{Get, Memo, RwSignal, With};
+use leptos::{html, prelude::*};
+use leptos_use_element_size::use_element_size;
 
 use super::OverviewState;
 use crate::{
-    dom::{El, View, each, el, svg, width_of},
+    api::Health,
     model::{
         overview::{
             ribbon::COLUMNS,
-            table::{Layout, SEAT, SeatLayout as Spot},
-            topology::{NodeView, Topology},
+            table::{Layout, SEAT, SeatLayout},
+            topology::NodeView,
             words,
         },
         seats::NodeRole,
         text::grouped,
     },
+    parts::{Rows, aria},
 };
 
-/// Width and height of a member's icon.
-const MARK: f64 = 44.0;
 /// Minimum diagram radius at which the centre fits large text.
 const ROOMY: f64 = 140.0;
 
+fn px(length: f64) -> String {
+    format!("{length:.1}")
+}
+
+fn translate(x: f64, y: f64) -> String {
+    format!("translate({} {})", px(x), px(y))
+}
+
 /// Draws the diagram at the available width.
-pub(super) fn picture(shared: OverviewState) -> El {
-    let frame = el("div").class("ov-table-frame");
-    let width = width_of(&frame.element());
-    let layout = Memo::new(move |_| {
-        let count = shared.topology.with(|topology| topology.nodes.len());
-        Layout::of(count, width.get())
-    });
-    let number = move |pick: fn(&Layout) -> f64| move || Some(format!("{:.0}", layout.with(pick)));
-    frame.child(
-        svg("svg")
-            .class("ov-table")
-            .testid("round-table")
-            .attr("role", "img")
-            .attr_of("aria-label", move || {
-                let now = shared.now.get();
-                let headline = shared.headline.with(|summary| summary.text.clone());
-                Some(
-                    shared
-                        .topology
-                        .with(|topology| words::picture(&headline, topology, now)),
-                )
-            })
-            .attr_of("viewBox", move || {
-                Some(layout.with(|l| format!("0 0 {:.0} {:.0}", l.width, l.height)))
-            })
-            .attr_of("width", number(|layout| layout.width))
-            .attr_of("height", number(|layout| layout.height))
-            .child(
-                svg("circle")
-                    .class("ov-top")
-                    .attr_of("cx", number(|layout| layout.x))
-                    .attr_of("cy", number(|layout| layout.y))
-                    .attr_of("r", number(|layout| layout.radius)),
-            )
-            .child(chords(shared, layout))
-            .child(centre(shared, layout))
-            .child(seats(shared, layout))
-            .child(leader_ring(shared, layout)),
-    )
-}
-
-/// A line from the leader to each other member, on which acknowledgements are animated.
-fn chords(shared: OverviewState, layout: Memo<Layout>) -> View {
-    let led = move || {
-        shared.topology.with(|topology| {
-            let Some(leader) = topology.leader() else {
-                return Vec::new();
-            };
-            let others = topology.nodes.iter();
-            others
-                .filter(|node_view| node_view.node != leader.node)
-                .cloned()
-                .collect()
-        })
+#[component]
+pub(super) fn RoundTable(shared: OverviewState) -> impl IntoView {
+    let (frame, health) = (NodeRef::<html::Div>::new(), Health::from_context());
+    let (width, topology) = (use_element_size(frame).width, shared.topology);
+    let layout = Memo::new(move |_| Layout::of(topology.read().nodes.len(), width.get().round()));
+    let of = move |pick: fn(&Layout) -> f64| move || px(pick(&layout.read()));
+    let label = move || {
+        let headline = health
+            .verdict
+            .get()
+            .map(|it| it.headline)
+            .unwrap_or_default();
+        words::picture(&headline, &topology.read(), shared.now.get())
     };
-    each(
-        led,
-        |node_view| node_view.node.clone(),
-        move |node_view| {
-            let chord = move || {
-                let leader = shared
-                    .topology
-                    .with(|topology| topology.leader().map(|leader| leader.at));
-                let to = node_view.with(|node_view| node_view.at);
-                layout
-                    .with(|layout| layout.chord(leader?, to))
-                    .map_or((0.0, 0.0, 0.0, 0.0), |chord| chord)
-            };
-            let chord = Memo::new(move |_| {
-                let (x, y, angle, length) = chord();
-                [x, y, angle, length]
-            });
-            svg("g")
-                .class("ov-chord")
-                .testid("chord")
-                .attr_of("data-node", move || {
-                    Some(node_view.with(|p| p.node.clone()))
-                })
-                .attr_of("data-seat", move || {
-                    Some(node_view.with(|p| p.seat.as_str().to_owned()))
-                })
-                .attr_of("data-beats", move || {
-                    Some(node_view.with(|p| p.beats.to_string()))
-                })
-                .attr_of("transform", move || {
-                    let [x, y, angle, _] = chord.get();
-                    Some(format!("translate({x:.1} {y:.1}) rotate({angle:.2})"))
-                })
-                .child(svg("line").attr_of("x2", move || Some(format!("{:.1}", chord.get()[3]))))
-                .child(
-                    svg("rect")
-                        .class("ov-tick")
-                        .attr("x", "-5")
-                        .attr("y", "-1.5")
-                        .attr("width", "10")
-                        .attr("height", "3")
-                        .attr("rx", "1.5")
-                        .style_of("--length", move || format!("{:.1}px", chord.get()[3]))
-                        // Alternating between two identical animations restarts the animation.
-                        .attr_of("data-beat", move || {
-                            let beats = node_view.with(|p| p.beats);
-                            (beats > 0)
-                                .then(|| if beats % 2 == 0 { "even" } else { "odd" }.to_owned())
-                        }),
-                )
-        },
-    )
-}
-
-/// Draws each member's icon and label.
-fn seats(shared: OverviewState, layout: Memo<Layout>) -> View {
-    let nodes = move || shared.topology.with(|topology| topology.nodes.clone());
-    each(
-        nodes,
-        |node_view| node_view.node.clone(),
-        move |node_view| {
-            let spot = move || {
-                let at = node_view.with(|node_view| node_view.at);
-                layout.with(|layout| layout.seats.get(at).copied())
-            };
-            svg("g")
-                .class("ov-seat")
-                .testid("seat")
-                .attr_of("data-node", move || {
-                    Some(node_view.with(|p| p.node.clone()))
-                })
-                .attr_of("data-role", move || {
-                    Some(node_view.with(|p| p.seat.as_str().to_owned()))
-                })
-                .attr_of("data-age", move || {
-                    let now = shared.now.get();
-                    node_view
-                        .with(|p| words::freshness(p.last_contact, now))
-                        .map(str::to_owned)
-                })
-                .child(seat(node_view, spot))
-                .child(label(shared, node_view, spot))
-        },
-    )
-}
-
-fn seat(node_view: RwSignal<NodeView>, spot: impl Fn() -> Option<Spot> + Copy + 'static) -> El {
-    let middle = format!("{}", -MARK / 2.0);
-    let size = format!("{MARK}");
-    svg("g")
-        .attr_of("transform", move || {
-            spot().map(|spot| format!("translate({:.1} {:.1})", spot.x, spot.y))
-        })
-        .child(svg("circle").class("ov-well").attr("r", "25"))
-        .child(
-            svg("circle")
-                .class("ov-arc")
-                .attr("r", &format!("{}", SEAT - 1.5))
-                .attr("pathLength", "100")
-                .attr("transform", "rotate(-90)")
-                .attr_of("data-lag", move || {
-                    node_view.with(|p| p.lag).map(|lag| lag.to_string())
-                })
-                .attr_of("data-far", move || {
-                    node_view.with(|p| p.lag >= Some(COLUMNS)).then(String::new)
-                })
-                .attr_of("stroke-dasharray", move || {
-                    Some(format!("{:.1} 100", node_view.with(words::arc)))
-                })
-                .shown_if(move || node_view.with(words::arc) > 0.0),
-        )
-        .child(
-            svg("use")
-                .class("ov-mark")
-                .attr("x", &middle)
-                .attr("y", &middle)
-                .attr("width", &size)
-                .attr("height", &size)
-                .attr_of("href", move || {
-                    // The leader's ring is drawn separately, so that it can move.
-                    let mark = match node_view.with(|p| p.seat) {
-                        NodeRole::Leader => NodeRole::Follower,
-                        seat => seat,
-                    };
-                    Some(format!("#mark-{}", mark.as_str()))
-                }),
-        )
-        .child(
-            svg("path")
-                .class("ov-here")
-                .attr("d", "M-4.5 -29.5L0 -36L4.5 -29.5z")
-                .attr_of("transform", move || {
-                    spot().map(|spot| format!("rotate({:.1})", spot.angle))
-                })
-                .shown_if(move || node_view.with(|p| p.serving)),
-        )
-}
-
-fn label(
-    shared: OverviewState,
-    node_view: RwSignal<NodeView>,
-    spot: impl Fn() -> Option<Spot> + Copy + 'static,
-) -> El {
-    let line = move |class: &str, down: f64| {
-        svg("text")
-            .class(class)
-            .attr_of("x", move || {
-                spot().map(|spot| format!("{:.1}", spot.text_x()))
-            })
-            .attr_of("y", move || {
-                let is_short = node_view.with(words::lag).is_empty();
-                spot().map(|spot| {
-                    let short = if is_short { spot.short_by() } else { 0.0 };
-                    format!("{:.1}", spot.label.1 + down + short)
-                })
-            })
-            .attr_of("text-anchor", move || {
-                spot().map(|spot| spot.anchor.as_str().to_owned())
-            })
+    let followers = move || {
+        let topology = topology.read();
+        let is_led = |it: &&NodeView| {
+            topology
+                .leader()
+                .is_some_and(|leader| leader.node != it.node)
+        };
+        topology
+            .nodes
+            .iter()
+            .filter(is_led)
+            .cloned()
+            .collect::<Vec<_>>()
     };
-    svg("g")
-        .class("ov-label")
-        .child(
-            line("ov-label-name", 13.0)
-                .text_of(move || node_view.with(|p| words::clipped(&p.node)))
-                .child(svg("title").text_of(move || node_view.with(|p| p.node.clone()))),
-        )
-        .child(line("ov-label-role", 29.0).text_of(move || {
-            let now = shared.now.get();
-            node_view.with(|p| words::role(p, now))
-        }))
-        .child(
-            line("ov-label-lag", 45.0)
-                .testid("lag")
-                .text_of(move || node_view.with(words::lag)),
-        )
+    view! {
+        <div class="ov-table-frame" node_ref=frame>
+            <svg
+                class="ov-table"
+                data-testid="round-table"
+                role="img"
+                aria-label=label
+                viewBox=move || format!("0 0 {} {}", px(layout.read().width), px(layout.read().height))
+                width=of(|it| it.width)
+                height=of(|it| it.height)
+            >
+                <circle class="ov-top" cx=of(|it| it.x) cy=of(|it| it.y) r=of(|it| it.radius) />
+                <Rows each=followers key=|it| it.node.clone() let:member>
+                    <Chord shared layout member />
+                </Rows>
+                <Centre shared layout />
+                <Rows each=move || topology.read().nodes.clone() key=|it| it.node.clone() let:member>
+                    <Seat shared layout member />
+                </Rows>
+                <LeaderRing shared layout />
+            </svg>
+        </div>
+    }
+}
+
+/// A line from the leader to another member, on which acknowledgements are animated.
+#[component]
+fn Chord(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> impl IntoView {
+    let chord = move || {
+        let leader = shared.topology.read().leader().map(|leader| leader.at);
+        leader
+            .and_then(|leader| layout.read().chord(leader, member.read().at))
+            .unwrap_or_default()
+    };
+    // Alternating between two identical animations restarts the animation.
+    let beat = move || match member.read().beats {
+        0 => None,
+        beats => Some(if beats % 2 == 0 { "even" } else { "odd" }),
+    };
+    view! {
+        <g
+            class="ov-chord"
+            data-testid="chord"
+            data-node=member.get_untracked().node
+            data-seat=move || member.read().seat.as_str()
+            data-beats=move || member.read().beats.to_string()
+            transform=move || format!("{} rotate({})", translate(chord().0, chord().1), px(chord().2))
+        >
+            <line x2=move || px(chord().3) />
+            <rect
+                class="ov-tick"
+                x="-5"
+                y="-1.5"
+                width="10"
+                height="3"
+                rx="1.5"
+                style=("--length", move || px(chord().3) + "px")
+                data-beat=beat
+            />
+        </g>
+    }
+}
+
+/// A member's icon and label.
+#[component]
+fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> impl IntoView {
+    let node = member.get_untracked().node;
+    let spot = move || layout.read().seats.get(member.read().at).copied();
+    let arc = move || words::arc(&member.read());
+    let lag = Signal::derive(move || words::lag(&member.read()));
+    // The leader's ring is drawn separately, so that it can move.
+    let mark = move || match member.read().seat {
+        NodeRole::Leader => "#mark-follower".to_owned(),
+        role => format!("#mark-{}", role.as_str()),
+    };
+    let line =
+        move |class: &'static str, down: f64, text: Signal<String>, title: Option<String>| {
+            let y = move |spot: SeatLayout| {
+                spot.label.1
+                    + down
+                    + if lag.read().is_empty() {
+                        spot.short_by()
+                    } else {
+                        0.0
+                    }
+            };
+            view! {
+                <text
+                    class=class
+                    data-testid=class.strip_prefix("ov-label-")
+                    x=move || spot().map(|spot| px(spot.text_x()))
+                    y=move || spot().map(y).map(px)
+                    text-anchor=move || spot().map(|spot| spot.anchor.as_str())
+                >
+                    {text}
+                    {title.map(|title| leptos::svg::title().child(title))}
+                </text>
+            }
+        };
+    let role = role_label(member, shared.now);
+    view! {
+        <g
+            class="ov-seat"
+            data-testid="seat"
+            data-node=node.clone()
+            data-role=move || member.read().seat.as_str()
+            data-age=move || words::freshness(member.read().last_contact, shared.now.get())
+        >
+            <g transform=move || spot().map(|spot| translate(spot.x, spot.y))>
+                <circle class="ov-well" r="25" />
+                <circle
+                    class="ov-arc"
+                    r=px(SEAT - 1.5)
+                    pathLength="100"
+                    transform="rotate(-90)"
+                    data-lag=move || member.read().lag.map(|lag| lag.to_string())
+                    data-far={move || member.read().lag >= Some(COLUMNS)}
+                    stroke-dasharray=move || px(arc()) + " 100"
+                    hidden={move || arc() <= 0.0}
+                />
+                <use class="ov-mark" x="-22" y="-22" width="44" height="44" href=mark />
+                <path
+                    class="ov-here"
+                    d="M-4.5 -29.5L0 -36L4.5 -29.5z"
+                    transform=move || spot().map(|spot| format!("rotate({})", px(spot.angle)))
+                    hidden=move || !member.read().serving
+                />
+            </g>
+            <g class="ov-label">
+                {line("ov-label-name", 13.0, words::clipped(&node).into(), Some(node.clone()))}
+                {line("ov-label-role", 29.0, role, None)}
+                {line("ov-label-lag", 45.0, lag, None)}
+            </g>
+        </g>
+    }
+}
+
+/// A member's role. While the page's data is stale, the panel has the one age and the one leader.
+pub(super) fn role_label(member: Memo<NodeView>, now: RwSignal<u64>) -> Signal<String> {
+    let health = Health::from_context();
+    Signal::derive(move || match member.read().seat {
+        NodeRole::Unconfirmed if health.other_leader.read().is_some() => "Former leader".to_owned(),
+        seat if health.is_stale.get() => seat.word().to_owned(),
+        _ => words::role(&member.read(), now.get()),
+    })
 }
 
 /// The leader's gold ring. It moves along the circle to a new leader.
-fn leader_ring(shared: OverviewState, layout: Memo<Layout>) -> El {
-    let last = Cell::new(0.0_f64);
-    let has_leader = |topology: &Topology| {
-        topology
-            .leader()
-            .is_some_and(|leader| leader.seat == NodeRole::Leader)
-    };
-    svg("g")
-        .attr_of("transform", move || {
-            Some(layout.with(|l| format!("translate({:.1} {:.1})", l.x, l.y)))
+#[component]
+fn LeaderRing(shared: OverviewState, layout: Memo<Layout>) -> impl IntoView {
+    let leader = move || shared.topology.read().leader().cloned();
+    let angle = Memo::new(move |last: Option<&f64>| {
+        let last = last.copied().unwrap_or_default();
+        let seat = leader().and_then(|leader| layout.read().seats.get(leader.at).copied());
+        // Rotate in the direction with the smaller angle.
+        seat.map_or(last, |seat| {
+            last + (seat.angle - last + 180.0).rem_euclid(360.0) - 180.0
         })
-        .child(
-            svg("g")
-                .class("ov-seal")
-                .testid("seal")
-                .attr_of("data-shown", move || {
-                    Some(shared.topology.with(has_leader).to_string())
-                })
-                .style_of("transform", move || {
-                    let at = shared
-                        .topology
-                        .with(|topology| topology.leader().map(|leader| leader.at));
-                    let angle = layout.with(|l| Some(l.seats.get(at?)?.angle));
-                    if let Some(angle) = angle {
-                        // Rotate in the direction with the smaller angle.
-                        let turn = (angle - last.get()).rem_euclid(360.0);
-                        let turn = if turn > 180.0 { turn - 360.0 } else { turn };
-                        last.set(last.get() + turn);
-                    }
-                    format!("rotate({:.2}deg)", last.get())
-                })
-                .child(
-                    svg("g")
-                        .attr_of("transform", move || {
-                            Some(layout.with(|l| format!("translate(0 {:.1})", -l.radius)))
-                        })
-                        .child(svg("circle").attr("r", "20"))
-                        .child(svg("path").attr("d", "M0 15.5v9")),
-                ),
-        )
+    });
+    view! {
+        <g transform=move || translate(layout.read().x, layout.read().y)>
+            <g
+                class="ov-seal"
+                data-testid="seal"
+                data-shown=move || aria(leader().is_some_and(|it| it.seat == NodeRole::Leader))
+                style=("transform", move || format!("rotate({}deg)", px(angle.get())))
+            >
+                <g transform=move || translate(0.0, -layout.read().radius)>
+                    <circle r="20" />
+                    <path d="M0 15.5v9" />
+                </g>
+            </g>
+        </g>
+    }
 }
 
-/// The centre of the diagram: term, commit index, write rate and leader.
-fn centre(shared: OverviewState, layout: Memo<Layout>) -> El {
-    let is_roomy = move || layout.with(|l| l.radius >= ROOMY);
-    let line = move |class: &str, down: f64, closer: f64| {
-        svg("text")
-            .class(class)
-            .attr("text-anchor", "middle")
-            .attr_of("x", move || Some(format!("{:.1}", layout.with(|l| l.x))))
-            .attr_of("y", move || {
-                let down = if is_roomy() { down } else { closer };
-                Some(format!("{:.1}", layout.with(|l| l.y) + down))
-            })
+/// The centre of the diagram: voters up, term, write rate and leader.
+#[component]
+fn Centre(shared: OverviewState, layout: Memo<Layout>) -> impl IntoView {
+    let (topology, health) = (shared.topology, Health::from_context());
+    let is_roomy = move || layout.read().radius >= ROOMY;
+    let line = move |class: &'static str,
+                     testid: &'static str,
+                     [far, near]: [f64; 2],
+                     text: Signal<String>| {
+        view! {
+            <text
+                class=class
+                data-testid=testid
+                text-anchor="middle"
+                x=move || px(layout.read().x)
+                y=move || px(layout.read().y + if is_roomy() { far } else { near })
+            >
+                {text}
+            </text>
+        }
     };
-    svg("g")
-        .class("ov-centre")
-        .testid("centre")
-        .attr_of("data-roomy", move || Some(is_roomy().to_string()))
-        .child(line("ov-centre-word", -52.0, -42.0).text("Term"))
-        .child(
-            line("ov-centre-term", 6.0, 2.0)
-                .testid("term")
-                .text_of(move || shared.topology.with(|topology| grouped(topology.term))),
-        )
-        .child(
-            line("ov-centre-figure", 36.0, 24.0)
-                .testid("commit")
-                .text_of(move || shared.topology.with(words::commit)),
-        )
-        .child(
-            line("ov-centre-figure", 55.0, 40.0)
-                .testid("rate")
-                .text_of(move || {
-                    shared
-                        .topology
-                        .with(|topology| words::rate(topology.rate()))
-                }),
-        )
-        .child(
-            line("ov-centre-reign", 80.0, 58.0)
-                .testid("reign")
-                .attr_of("data-leads", move || {
-                    Some(
-                        shared
-                            .topology
-                            .with(|topology| topology.tenure.is_some())
-                            .to_string(),
-                    )
-                })
-                .text_of(move || {
-                    let now = shared.now.get();
-                    let summary = shared
-                        .topology
-                        .with(|topology| words::tenure(topology, now));
-                    match summary.split_once(" leader ") {
-                        Some((_, time)) if !is_roomy() => time.to_owned(),
-                        _ => summary,
-                    }
-                }),
-        )
+    let word = Signal::derive(move || match health.verdict.get().map(|it| it.kind) {
+        Some("lost" | "refused" | "no-network") => "Last seen up".to_owned(),
+        _ if health.is_stale.get() => "Voters reached".to_owned(),
+        _ => "Voters up".to_owned(),
+    });
+    let voters = Signal::derive(move || {
+        let (up, all) = topology.read().voters_up();
+        format!("{up}/{all}")
+    });
+    let term = Signal::derive(move || format!("Term {}", grouped(topology.read().term)));
+    let rate = Signal::derive(move || match health.is_stale.get() {
+        true => String::new(),
+        false => words::number(shared.changes.log.read().rate(shared.now.get())) + " writes/s",
+    });
+    let tenure = Signal::derive(move || {
+        let summary = words::tenure(&topology.read(), shared.now.get());
+        match (health.verdict.get(), summary.split_once(" leader ")) {
+            (Some(verdict), _) if health.is_stale.get() && verdict.kind != "electing" => {
+                verdict.label
+            }
+            (_, Some((_, time))) if !is_roomy() => time.to_owned(),
+            _ => summary,
+        }
+    });
+    view! {
+        <g
+            class="ov-centre"
+            data-testid="centre"
+            data-roomy=move || aria(is_roomy())
+            data-leads=move || aria(topology.read().tenure.is_some() && !health.is_stale.get())
+        >
+            {line("ov-centre-word", "voters-word", [-52.0, -42.0], word)}
+            {line("ov-centre-count", "voters", [6.0, 2.0], voters)}
+            {line("ov-centre-figure", "term", [36.0, 24.0], term)}
+            {line("ov-centre-figure", "rate", [55.0, 40.0], rate)}
+            {line("ov-centre-reign", "reign", [80.0, 58.0], tenure)}
+        </g>
+    }
 }

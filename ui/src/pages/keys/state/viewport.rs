@@ -2,12 +2,12 @@
 //!
 //! Visible rows stay in position when rows above them are added or removed.
 
-use leptos::prelude::{Get, document};
+use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlElement;
 
 use super::{Keys, KeysInner, ScrollTarget};
-use crate::{dom::after, model::keys::row::KeyRow};
+use crate::{browser::pause, model::keys::row::KeyRow};
 
 /// Maximum length of the list of open folders in the URL, bytes.
 const OPEN_BYTES: usize = 1_500;
@@ -42,12 +42,6 @@ impl Keys {
                 selected.as_ref() == Some(&row.name) && row.id().starts_with('k');
         }
         rows
-    }
-
-    /// Height of a row, pixels.
-    pub(in crate::pages::keys) fn row_px(self) -> f64 {
-        self.inner()
-            .map_or(0.0, |inner| inner.borrow().viewport.row)
     }
 
     /// Reads the list's scroll offset and size.
@@ -143,9 +137,8 @@ impl Keys {
             inner.tree.toggle(folder);
             open = inner.tree.open_folders().join("\n");
         });
-        let route = self.route;
-        let open = Some(open.as_str()).filter(|open| !open.is_empty() && open.len() < OPEN_BYTES);
-        route.replace(route.current().with("open", open));
+        self.route
+            .set("open", if open.len() < OPEN_BYTES { &open } else { "" });
     }
 
     /// Resumes loading a folder that paused at its entry limit.
@@ -155,20 +148,19 @@ impl Keys {
 
     /// Focuses the active row once it is rendered.
     pub(in crate::pages::keys) fn focus(self) {
-        self.run(|| {
-            after(0, move || {
-                let Some(list) = self.inner().and_then(|inner| inner.borrow().list.clone()) else {
-                    return;
-                };
-                let row = list
-                    .query_selector("[role=row][tabindex='0']")
-                    .ok()
-                    .flatten();
-                if let Some(row) = row.and_then(|row| row.dyn_into::<HtmlElement>().ok()) {
-                    // A failure to focus is harmless.
-                    drop(row.focus());
-                }
-            });
+        self.scope.spawn(async move {
+            pause(0).await;
+            let Some(list) = self.inner().and_then(|inner| inner.borrow().list.clone()) else {
+                return;
+            };
+            let row = list
+                .query_selector("[role=row][tabindex='0']")
+                .ok()
+                .flatten();
+            if let Some(row) = row.and_then(|row| row.dyn_into::<HtmlElement>().ok()) {
+                // A failure to focus is harmless.
+                drop(row.focus());
+            }
         });
     }
 

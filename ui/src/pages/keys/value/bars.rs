@@ -1,215 +1,178 @@
 //! Notices above the value: changes by others, write outcomes, and undo.
 
-use leptos::prelude::{Get, With};
+use leptos::prelude::*;
 
-use super::{action, editors::KeyEditor, facts::copy_age, has_failed, write};
+use super::{editors::KeyEditor, write};
 use crate::{
     api::Live,
-    dom::{El, View, button, el, switch},
     model::{
         news::KeyEvent,
         text::{age, grouped},
-        value::editing::{EditState, SaveState},
+        value::editing::{EditState, KeyState, RemoteEdit, SaveState},
     },
+    parts::{Button, Span, ViewState},
 };
 
-/// Shows all notices, most severe first.
-pub(super) fn bars(work: KeyEditor) -> View {
-    let part = move |say: fn(&EditState) -> bool, body: fn(KeyEditor) -> View| {
-        switch(
-            move || work.state.with(say),
-            move |holds| if holds { body(work) } else { View::none() },
-        )
+/// A notice, shown while `text` returns one. `ticking` follows the text and changes every second.
+#[component]
+fn Bar(
+    tone: &'static str,
+    testid: &'static str,
+    #[prop(into)] text: Signal<Option<String>>,
+    #[prop(optional, into)] ticking: Option<Signal<String>>,
+    #[prop(optional)] children: Option<ChildrenFn>,
+) -> impl IntoView {
+    view! {
+        <Show when=move || text.read().is_some()>
+            <div class="value-bar" data-tone=tone data-testid=testid>
+                <p>
+                    <Span text=move || text.get().unwrap_or_default() />
+                    {ticking.map(|text| view! { <Span ticks=true text /> })}
+                </p>
+                {children.as_ref().map(|children| children())}
+            </div>
+        </Show>
+    }
+}
+
+#[component]
+pub(super) fn Bars(work: KeyEditor) -> impl IntoView {
+    let level = ViewState::from_context().param("level");
+    let of = move |text: fn(&EditState) -> Option<String>| {
+        Signal::derive(move || text(&work.state.read()))
     };
-    el("div")
-        .class("value-bars")
-        .child(
-            el("div")
-                .attr("role", "status")
-                .child(part(|state| state.is_writing(), writing))
-                .child(part(
-                    |state| state.change.is_some() && state.draft.is_some(),
-                    changed,
-                ))
-                .child(part(
-                    |state| {
-                        state.change.is_some() && state.draft.is_none() && state.deleted.is_none()
-                    },
-                    refreshed,
-                ))
-                .child(part(|state| copy_age(state).is_some(), copied))
-                .child(part(|state| state.deleted.is_some(), deleted))
-                .child(part(
-                    |state| state.dropped.is_some() && state.draft.is_none(),
-                    dropped,
-                )),
-        )
-        .child(
-            el("div")
-                .attr("role", "alert")
-                .child(part(|state| has_failed(&state.saving), failed)),
-        )
-        .into()
-}
-
-fn bar(tone: &str, testid: &str, text: impl Fn() -> String + 'static) -> El {
-    long_bar(tone, testid, text, None)
-}
-
-fn long_bar(tone: &str, testid: &str, text: impl Fn() -> String + 'static, more: Option<El>) -> El {
-    el("div")
-        .class("value-bar")
-        .attr("data-tone", tone)
-        .testid(testid)
-        .child(el("p").text_of(text).child(more))
-}
-
-fn writing(work: KeyEditor) -> View {
-    let text = move || {
-        work.state
-            .with(|state| match state.saving {
-                SaveState::Asking => "Checking whether this was saved…",
-                SaveState::Retrying => "Not saved yet: the cluster has no leader. Retrying…",
-                _ => "Saving…",
-            })
-            .to_owned()
-    };
-    bar("plain", "value-writing", text).into()
-}
-
-fn failed(work: KeyEditor) -> View {
-    let text = move || {
-        work.state.with(|state| match &state.saving {
-            SaveState::Refused(why) | SaveState::Unknown(why) => why.clone(),
-            _ => String::new(),
-        })
-    };
-    let look = switch(
-        move || {
-            work.state
-                .with(|state| matches!(state.saving, SaveState::Unknown(_)))
-        },
-        move |is_unknown| {
-            let look = || button("Check the key").on_click(move || write::look(work));
-            View::from(is_unknown.then(look))
-        },
-    );
-    bar("danger", "value-refused", text).child(look).into()
-}
-
-/// Describes who changed the key: `n3 wrote revision 48,219`.
-fn who(work: KeyEditor) -> String {
-    work.state.with(|state| {
-        let Some(change) = &state.change else {
-            return String::new();
-        };
-        let (origin, revision) = (&change.origin, grouped(change.revision));
-        match (change.event, origin.as_str()) {
-            (KeyEvent::Put, "") => {
-                format!("The key was changed after you opened it, at revision {revision}")
-            }
-            (KeyEvent::Put, _) => format!("{origin} wrote revision {revision}"),
-            (KeyEvent::Delete, "") => {
-                format!("The key was deleted after you opened it, at revision {revision} or before")
-            }
-            (KeyEvent::Delete, _) => format!("{origin} deleted the key at revision {revision}"),
-            (KeyEvent::Expire, _) => format!("The key expired at revision {revision}"),
+    let writing = of(|state| match state.saving {
+        SaveState::Sent => Some("Saving…".to_owned()),
+        SaveState::Asking => Some("Checking whether this was saved…".to_owned()),
+        SaveState::Retrying => {
+            Some("Not saved yet: the cluster has no leader. Retrying…".to_owned())
         }
-    })
-}
-
-/// The change's age, followed by `end`. It ticks, so screen readers must not announce it.
-fn when(work: KeyEditor, end: &'static str) -> El {
-    let live = Live::from_context();
-    let text = move || {
-        let moment = work.state.with(|state| {
-            state
-                .change
-                .as_ref()
-                .map_or(0, |change| change.wall_time_ms)
-        });
-        match moment {
-            0 => format!(".{end}"),
-            moment => format!(" {} ago.{end}", age(live.now.get().saturating_sub(moment))),
-        }
+        _ => None,
+    });
+    let refused = of(|state| match &state.saving {
+        SaveState::Refused(why) | SaveState::Unknown(why) => Some(why.clone()),
+        _ => None,
+    });
+    let failed = of(|state| match &state.found {
+        KeyState::Failed(why) => Some(format!("Could not load the value. {why}")),
+        _ => None,
+    });
+    let unconfirmed = move || {
+        let is_copy = work
+            .state
+            .read()
+            .opened()
+            .is_some_and(|record| record.copy_age.is_some());
+        (is_copy && level.read().is_none())
+            .then(|| "Unconfirmed local copy: no leader has answered.".to_owned())
     };
-    el("span").attr("aria-live", "off").text_of(text)
+    let is_known = move || !matches!(work.state.read().saving, SaveState::Unknown(_));
+    view! {
+        <div class="value-bars">
+            <div role="status">
+                <Bar tone="plain" testid="value-writing" text=writing />
+                <ChangeBars work />
+                <Bar tone="warn" testid="value-copy" text=unconfirmed />
+                <UndoBars work />
+            </div>
+            <div role="alert">
+                <Bar tone="danger" testid="value-refused" text=refused>
+                    <Button label="Check the key" hidden=is_known on_click=move || write::look(work) />
+                </Bar>
+                <Bar tone="danger" testid="value-failed" text=failed>
+                    <Button label="Try again" on_click=move || work.read() />
+                </Bar>
+            </div>
+        </div>
+    }
 }
 
-fn changed(work: KeyEditor) -> View {
-    let show = move || work.spawn(write::compare(work));
-    let is_gone = move |state: &EditState| {
-        let change = state.change.as_ref();
-        change.is_some_and(|change| change.event != KeyEvent::Put)
+/// The notices that offer to undo a deletion, or the discarding of a draft.
+#[component]
+fn UndoBars(work: KeyEditor) -> impl IntoView {
+    let now = Live::from_context().now;
+    let of = move |text: fn(&EditState) -> Option<String>| {
+        Signal::derive(move || text(&work.state.read()))
     };
-    let choice = switch(
-        move || work.state.with(is_gone),
-        move |is_gone| {
-            if is_gone {
-                let again = action(
-                    work,
-                    button("Recreate key"),
-                    || None,
-                    move || {
-                        write::save_over(work, 0);
-                    },
-                );
-                View::from(again.testid("create-again"))
-            } else {
-                View::from(button("Show diff").testid("show-difference").on_click(show))
-            }
-        },
-    );
-    let when = when(work, "");
-    long_bar("warn", "value-changed", move || who(work), Some(when))
-        .child(choice)
-        .into()
-}
-
-fn refreshed(work: KeyEditor) -> View {
-    let close = button("Close")
-        .class("quiet-button")
-        .on_click(move || work.update(|state| state.change = None));
-    let when = when(work, " Showing the current state.");
-    long_bar("plain", "value-refreshed", move || who(work), Some(when))
-        .child(close)
-        .into()
-}
-
-fn copied(work: KeyEditor) -> View {
-    let text = move || work.state.with(|state| copy_age(state).unwrap_or_default());
-    bar("warn", "value-copy", text).into()
-}
-
-fn deleted(work: KeyEditor) -> View {
-    let live = Live::from_context();
     let left = move || {
-        live.now.get();
-        let until = work.state.with(|state| {
-            let deleted = state.deleted.as_ref();
-            deleted.map_or(0, |deleted| deleted.until_ms)
-        });
-        let left = until.saturating_sub(write::clock()).div_ceil(1_000);
-        format!("{left} s.")
+        now.track();
+        let until = work
+            .state
+            .read()
+            .deleted
+            .as_ref()
+            .map_or(0, |deleted| deleted.until_ms);
+        format!(
+            "{} s.",
+            until.saturating_sub(write::clock()).div_ceil(1_000)
+        )
     };
-    let left = el("span").attr("aria-live", "off").text_of(left);
-    let text = || "Deleted. You can undo this for ".to_owned();
-    let undo = action(work, button("Undo"), || None, move || write::undo(work));
-    long_bar("warn", "value-deleted", text, Some(left))
-        .child(undo.testid("undo-delete"))
-        .into()
+    let deleted = of(|state| {
+        state
+            .deleted
+            .as_ref()
+            .map(|_| "Deleted. You can undo this for ".to_owned())
+    });
+    let dropped = of(|state| {
+        (state.dropped.is_some() && state.draft.is_none()).then(|| "Unsaved draft kept.".to_owned())
+    });
+    view! {
+                <Bar tone="warn" testid="value-deleted" text=deleted ticking=left>
+                    <Button label="Undo" testid="undo-delete" writes=true off=move || work.write_off() on_click=move || write::undo(work) />
+                </Bar>
+                <Bar tone="plain" testid="value-dropped" text=dropped>
+                    <Button label="Restore" testid="fetch-back" on_click=move || work.update(EditState::fetch_back) />
+                    <Button label="Discard" class="quiet-button" on_click=move || work.update(|state| state.dropped = None) />
+                </Bar>
+    }
 }
 
-fn dropped(work: KeyEditor) -> View {
-    let text = || "Unsaved draft kept.".to_owned();
-    let back = button("Restore")
-        .testid("fetch-back")
-        .on_click(move || work.update(EditState::fetch_back));
-    let forget = button("Discard")
-        .class("quiet-button")
-        .on_click(move || work.update(|state| state.dropped = None));
-    bar("plain", "value-dropped", text)
-        .child(back)
-        .child(forget)
-        .into()
+/// The notices of a change after the key was opened, with and without a draft.
+#[component]
+fn ChangeBars(work: KeyEditor) -> impl IntoView {
+    let now = Live::from_context().now;
+    let change = move || work.state.read().change.clone();
+    let has_draft = move || work.state.read().draft.is_some();
+    let who = move || change().map(|change| describe(&change, work.restored.get()));
+    let when = move |end: &'static str| {
+        move || match change().map_or(0, |change| change.wall_time_ms) {
+            0 => format!(".{end}"),
+            moment => format!(" {} ago.{end}", age(now.get().saturating_sub(moment))),
+        }
+    };
+    let is_gone = move || change().is_some_and(|change| change.event != KeyEvent::Put);
+    let refreshed = move || who().filter(|_| !has_draft() && work.state.read().deleted.is_none());
+    view! {
+        <Bar tone="warn" testid="value-changed" text=move || who().filter(|_| has_draft()) ticking=when("")>
+            <Button
+                label="Recreate key"
+                testid="create-again"
+                hidden=move || !is_gone()
+                writes=true
+                off=move || work.write_off()
+                on_click=move || write::save_over(work, 0)
+            />
+            <Button label="Show diff" testid="show-difference" hidden=is_gone on_click=move || work.spawn(write::compare(work)) />
+        </Bar>
+        <Bar tone="plain" testid="value-refreshed" text=refreshed ticking=when(" Showing the current state.")>
+            <Button label="Close" class="quiet-button" on_click=move || work.update(|state| state.change = None) />
+        </Bar>
+    }
+}
+
+/// Describes who changed the key: `deploy wrote revision 48,219`.
+fn describe(change: &RemoteEdit, restored: u64) -> String {
+    let revision = grouped(change.revision);
+    match (change.event, change.origin.as_str()) {
+        _ if change.revision == restored => format!("Restored as revision {revision}"),
+        (KeyEvent::Put, "") => {
+            format!("The key was changed after you opened it, at revision {revision}")
+        }
+        (KeyEvent::Put, who) => format!("{who} wrote revision {revision}"),
+        (KeyEvent::Delete, "") => {
+            format!("The key was deleted after you opened it, at revision {revision} or before")
+        }
+        (KeyEvent::Delete, who) => format!("{who} deleted the key at revision {revision}"),
+        (KeyEvent::Expire, _) => format!("The key expired at revision {revision}"),
+    }
 }

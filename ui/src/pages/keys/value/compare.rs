@@ -1,21 +1,18 @@
 //! The three-way merge view: the opened value, the current value and the draft, chunk by chunk.
 
-use std::rc::Rc;
+use leptos::prelude::*;
 
-use leptos::prelude::{With, WithUntracked};
-
-use super::{action, editors::KeyEditor, write};
+use super::{editors::KeyEditor, write};
 use crate::{
-    dom::{El, View, button, el},
     model::{
-        text::{grouped, size},
+        text::{count, grouped, size},
         value::{
-            diff::{lines, words},
+            diff::{Token, lines, words},
             editing::{Draft, DraftMerge, EditState},
             merge::{Chunk, MergeKind, Side},
         },
     },
-    parts::pieces,
+    parts::{Button, Fact, Line, Pieces},
 };
 
 /// Maximum chunks rendered. Above this, the user can only choose a whole text.
@@ -36,94 +33,95 @@ const fn of_side(side: Side) -> (&'static str, &'static str) {
 }
 
 /// Shows the comparison and the actions that resolve the conflict.
-pub(super) fn compare(work: KeyEditor) -> View {
-    // Built once per comparison; only the chosen sides are reactive.
-    let compared = work.state.with_untracked(|state| state.compared.clone());
-    let Some(compared) = compared else {
-        return View::none();
-    };
-    el("div")
-        .class("value-compare")
-        .testid("value-compare")
-        .child(head(&compared))
-        .child(if compared.chunks.is_empty() {
-            sizes(work, &compared)
-        } else {
-            table(work, &compared)
+#[component]
+pub(super) fn Compare(work: KeyEditor) -> impl IntoView {
+    // Built once per conflicting revision; only the chosen sides are reactive.
+    let revision = Memo::new(move |_| work.state.read().compared.as_ref().map(|it| it.revision));
+    move || {
+        let revision = grouped(revision.get()?);
+        let state = work.state.get_untracked();
+        let compared = state.compared.clone()?;
+        let head = match (&compared.theirs, compared.origin.as_str()) {
+            (Some(_), "") => format!("Revision {revision} was written while you were editing."),
+            (Some(_), who) => format!("{who} wrote revision {revision} while you were editing."),
+            (None, _) => format!("The key was deleted at revision {revision}. Recreate it?"),
+        };
+        let body = match compared.chunks.is_empty() {
+            true => sizes(&state, &compared).into_any(),
+            false => table(work, &compared).into_any(),
+        };
+        Some(view! {
+            <div class="value-compare" data-testid="value-compare">
+                <h3 data-testid="compare-head">{head}</h3>
+                {body}
+                <Resolutions work compared />
+            </div>
         })
-        .child(actions(work, &compared))
-        .into()
-}
-
-fn head(compared: &DraftMerge) -> El {
-    let revision = grouped(compared.revision);
-    let text = match (&compared.theirs, compared.origin.as_str()) {
-        (Some(_), "") => format!("Revision {revision} was written while you were editing."),
-        (Some(_), origin) => format!("{origin} wrote revision {revision} while you were editing."),
-        (None, _) => format!("The key was deleted at revision {revision}. Recreate it?"),
-    };
-    el("h3").testid("compare-head").text(&text)
+    }
 }
 
 /// Compares binary values by size.
-fn sizes(work: KeyEditor, compared: &DraftMerge) -> El {
-    let bytes = work.state.with_untracked(|state| {
-        let opened = state.opened().map(|record| record.bytes.len());
-        let theirs = compared.theirs.as_ref().map(|record| record.bytes.len());
-        let yours = match &state.draft {
-            Some(Draft::File { bytes, .. }) => Some(bytes.len()),
-            Some(Draft::Text(text)) => Some(text.len()),
-            None => None,
-        };
-        [opened, theirs, yours]
+fn sizes(state: &EditState, compared: &DraftMerge) -> impl IntoView + use<> {
+    let yours = state.draft.as_ref().map(|draft| match draft {
+        Draft::File { bytes, .. } => bytes.len(),
+        Draft::Text(text) => text.len(),
     });
-    let rows = SIDES.into_iter().zip(bytes).map(|(side, bytes)| {
-        let size = bytes.map_or_else(|| "none".to_owned(), |bytes| size(bytes as u64));
-        el("div")
-            .child(el("dt").text(of_side(side).1))
-            .child(el("dd").class("mono").text(&size))
-    });
-    el("dl").class("value-asked").children(rows)
+    let [opened, theirs] =
+        [state.opened(), compared.theirs.as_ref()].map(|it| it.map(|it| it.bytes.len()));
+    let fact = |(side, bytes): (Side, Option<usize>)| {
+        let value = bytes.map_or_else(|| "none".to_owned(), |bytes| size(bytes as u64));
+        view! { <Fact label=of_side(side).1 class="mono" value /> }
+    };
+    view! { <dl class="value-asked">{SIDES.into_iter().zip([opened, theirs, yours]).map(fact).collect_view()}</dl> }
 }
 
-fn table(work: KeyEditor, compared: &DraftMerge) -> El {
-    let names = SIDES.map(|side| el("div").class("compare-name").text(of_side(side).1));
-    let changes = compared
-        .chunks
+fn table(work: KeyEditor, compared: &DraftMerge) -> impl IntoView + use<> {
+    let chunks = &compared.chunks;
+    let changes = chunks
         .iter()
         .filter(|chunk| chunk.kind != MergeKind::Same)
         .count();
     let mut change = 0;
-    let shown = compared.chunks.iter().enumerate().take(MOST_CHUNKS);
-    let rows = shown.map(|(at, chunk)| {
+    let row = |(at, chunk): (usize, &Chunk)| {
         if chunk.kind == MergeKind::Same {
-            let is_first = at == 0;
-            return same(chunk, is_first, at + 1 == compared.chunks.len());
+            return unchanged(chunk, at == 0, at + 1 == chunks.len()).into_any();
         }
         change += 1;
-        stretch(
-            work,
-            at,
-            chunk,
-            &format!("Change {change} of {changes}: {}", describe(chunk.kind)),
-        )
-    });
-    let rows: Vec<El> = rows.collect();
-    let left_out = (compared.chunks.len() > MOST_CHUNKS).then(|| {
-        el("p")
-            .class("compare-same")
-            .text("Too many changes to show. Save your version or take theirs.")
-    });
-    el("div")
-        .class("compare-table")
-        .child(
-            el("div")
-                .class("compare-names")
-                .attr("aria-hidden", "true")
-                .children(names),
-        )
-        .children(rows)
-        .child(left_out)
+        let legend = format!("Change {change} of {changes}: {}", describe(chunk.kind));
+        let kind = if chunk.kind == MergeKind::Conflict {
+            "conflict"
+        } else {
+            "plain"
+        };
+        let cells = SIDES.map(|side| cell(work, at, chunk, side));
+        view! {
+            <fieldset class="compare-stretch" data-testid="compare-stretch" data-kind=kind>
+                <legend>{legend}</legend>
+                {cells}
+            </fieldset>
+        }
+        .into_any()
+    };
+    let rows = chunks
+        .iter()
+        .enumerate()
+        .take(MOST_CHUNKS)
+        .map(row)
+        .collect_view();
+    let left_out = if chunks.len() > MOST_CHUNKS {
+        "Too many changes to show. Save your version or take theirs."
+    } else {
+        ""
+    };
+    view! {
+        <div class="compare-table">
+            <div class="compare-names" aria-hidden="true">
+                {SIDES.map(|side| view! { <Line class="compare-name" text=of_side(side).1 /> })}
+            </div>
+            {rows}
+            <Line class="compare-same" text=left_out />
+        </div>
+    }
 }
 
 const fn describe(kind: MergeKind) -> &'static str {
@@ -136,8 +134,19 @@ const fn describe(kind: MergeKind) -> &'static str {
     }
 }
 
+fn line(pieces: Vec<Token>) -> impl IntoView {
+    view! { <div class="compare-line"><Pieces pieces /></div> }
+}
+
+fn plain(text: &str) -> Vec<Token> {
+    vec![Token {
+        text: text.to_owned(),
+        is_changed: false,
+    }]
+}
+
 /// Shows an unchanged chunk, collapsed to the lines next to a change.
-fn same(chunk: &Chunk, is_first: bool, is_last: bool) -> El {
+fn unchanged(chunk: &Chunk, is_first: bool, is_last: bool) -> impl IntoView + use<> {
     let all = lines(&chunk.opened);
     let head = if is_first { 0 } else { CONTEXT.min(all.len()) };
     let tail = if is_last {
@@ -145,145 +154,101 @@ fn same(chunk: &Chunk, is_first: bool, is_last: bool) -> El {
     } else {
         CONTEXT.min(all.len() - head)
     };
-    let skipped = all.len() - head - tail;
-    let line = |text: &&str| {
-        el("div")
-            .class("compare-line")
-            .text(text.trim_end_matches('\n'))
+    let gap = match (all.len() - head - tail) as u64 {
+        0 => String::new(),
+        skipped => count(skipped, "unchanged line", "unchanged lines"),
     };
-    let gap = (skipped > 0).then(|| {
-        let lines = if skipped == 1 { "line" } else { "lines" };
-        el("div")
-            .class("compare-gap")
-            .text(&format!("{skipped} unchanged {lines}"))
-    });
-    el("div")
-        .class("compare-same mono")
-        .children(all[..head].iter().map(line))
-        .child(gap)
-        .children(all[all.len() - tail..].iter().map(line))
+    let [before, after] = [&all[..head], &all[all.len() - tail..]]
+        .map(|part| part.iter().map(|text| line(plain(text))).collect_view());
+    view! { <div class="compare-same mono">{before} <Line class="compare-gap" text=gap /> {after}</div> }
 }
 
-fn stretch(work: KeyEditor, at: usize, chunk: &Chunk, legend: &str) -> El {
-    let cells = SIDES.map(|side| {
-        let (name, word) = of_side(side);
-        let is_taken = move || {
-            work.state.with(|state| {
-                let compared = state.compared.as_ref();
-                compared.and_then(|compared| compared.taken.get(at).copied().flatten())
-                    == Some(side)
-            })
-        };
-        let is_taken = Rc::new(is_taken);
-        let checked = Rc::clone(&is_taken);
-        let radio = el("input")
-            .attr("type", "radio")
-            .attr("name", &format!("take-{at}"))
-            .testid(&format!("take-{name}"))
-            .prop_of("checked", move || checked().into())
-            .on("change", move |_| work.update(|state| state.take(at, side)));
-        el("div")
-            .class("compare-cell")
-            .attr("data-side", name)
-            .flag_of("data-taken", move || is_taken())
-            .child(el("label").child(radio).child(el("span").text(word)))
-            .child(text(chunk, side))
-    });
-    el("fieldset")
-        .class("compare-stretch")
-        .testid("compare-stretch")
-        .attr(
-            "data-kind",
-            match chunk.kind {
-                MergeKind::Conflict => "conflict",
-                _ => "plain",
-            },
-        )
-        .child(el("legend").text(legend))
-        .children(cells)
-}
-
-fn text(chunk: &Chunk, side: Side) -> El {
+/// One side of a changed chunk, with the radio button that chooses it.
+fn cell(work: KeyEditor, at: usize, chunk: &Chunk, side: Side) -> impl IntoView + use<> {
+    let (name, word) = of_side(side);
+    let is_taken = move || {
+        work.state
+            .read()
+            .compared
+            .as_ref()
+            .is_some_and(|it| it.taken.get(at) == Some(&Some(side)))
+    };
     let (opened, shown) = (lines(&chunk.opened), lines(chunk.of(side)));
-    if shown.is_empty() {
-        return el("p").class("quiet").text("no lines");
-    }
     let is_paired = side != Side::Opened && opened.len() == shown.len();
-    let left_out = shown.len().saturating_sub(MOST_LINES);
-    let line = |(at, text): (usize, &&str)| {
-        let line = el("div").class("compare-line");
-        if is_paired {
-            line.child(pieces(&words(opened[at], text).1))
+    let marked = |(at, text): (usize, &&str)| {
+        line(if is_paired {
+            words(opened[at], text).1
         } else {
-            line.text(text.trim_end_matches('\n'))
-        }
+            plain(text)
+        })
     };
-    el("div")
-        .class("compare-text mono")
-        .children(shown.iter().enumerate().take(MOST_LINES).map(line))
-        .child((left_out > 0).then(|| {
-            el("p")
-                .class("quiet")
-                .text(&format!("{left_out} more lines"))
-        }))
+    let texts = shown
+        .iter()
+        .enumerate()
+        .take(MOST_LINES)
+        .map(marked)
+        .collect_view();
+    let note = match shown.len() {
+        0 => "no lines".to_owned(),
+        1..=MOST_LINES => String::new(),
+        all => count((all - MOST_LINES) as u64, "more line", "more lines"),
+    };
+    view! {
+        <div class="compare-cell" data-side=name data-taken=is_taken>
+            <label>
+                <input
+                    type="radio"
+                    name=format!("take-{at}")
+                    data-testid=format!("take-{name}")
+                    prop:checked=is_taken
+                    on:change=move |_| work.update(|state| state.take(at, side))
+                />
+                <span>{word}</span>
+            </label>
+            <div class="compare-text mono">{texts}</div>
+            <Line class="quiet" text=note />
+        </div>
+    }
 }
 
-fn actions(work: KeyEditor, compared: &DraftMerge) -> El {
-    let revision = compared.revision;
+#[component]
+fn Resolutions(work: KeyEditor, compared: DraftMerge) -> impl IntoView {
     let (mine, theirs, over) = match compared.theirs {
         Some(_) => (
-            format!("Overwrite revision {}", grouped(revision)),
+            format!("Overwrite revision {}", grouped(compared.revision)),
             "Take theirs",
-            revision,
+            compared.revision,
         ),
         None => ("Recreate key".to_owned(), "Leave it deleted", 0),
     };
-    let save_mine = action(
-        work,
-        button(&mine),
-        || None,
-        move || write::save_over(work, over),
-    );
+    let is_binary = compared.chunks.is_empty();
     let undecided = move || {
-        let is_open = work.state.with(|state| state.merged().is_none());
-        is_open.then(|| "Resolve all conflicts first.".to_owned())
+        work.state
+            .read()
+            .merged()
+            .is_none()
+            .then(|| "Resolve all conflicts first.".to_owned())
     };
-    let merged = (!compared.chunks.is_empty() && compared.theirs.is_some()).then(|| {
-        let save = action(work, button("Save merge"), undecided, move || {
-            let merged = work.state.with_untracked(EditState::merged);
-            if let Some(text) = merged {
-                work.edit(|state| state.edit(&text));
-                write::save_over(work, over);
-            }
-        });
-        save.testid("save-merge").class("primary")
-    });
-    let edit = (!compared.chunks.is_empty()).then(|| {
-        let edit = move || {
-            let merged = work.state.with_untracked(EditState::merged);
-            if let Some(text) = merged {
-                work.edit(|state| state.edit(&text));
-            }
-        };
-        button("Edit merge")
-            .testid("edit-merge")
-            .flag_of("disabled", move || undecided().is_some())
-            .attr_of("title", undecided)
-            .on_click(edit)
-    });
-    el("div")
-        .class("value-actions")
-        .child(merged)
-        .child(save_mine.testid("save-mine"))
-        .child(edit)
-        .child(
-            button(theirs)
-                .testid("take-theirs")
-                .on_click(move || work.edit(EditState::take_theirs)),
-        )
-        .child(
-            button("Back to my draft")
-                .testid("compare-back")
-                .on_click(move || work.update(|state| state.compared = None)),
-        )
+    let edit = move || {
+        if let Some(text) = work.state.with_untracked(EditState::merged) {
+            work.edit(|state| state.edit(&text));
+        }
+    };
+    let save = move || {
+        edit();
+        write::save_over(work, over);
+    };
+    let merge = view! {
+        <Button class="primary" label="Save merge" testid="save-merge" writes=true off=move || work.write_off().or_else(undecided) on_click=save />
+    };
+    view! {
+        <div class="value-actions">
+            {(!is_binary && over > 0).then_some(merge)}
+            <Button label=mine testid="save-mine" writes=true off=move || work.write_off() on_click=move || write::save_over(work, over) />
+            <Button label="Edit merge" testid="edit-merge" hidden=is_binary off=undecided on_click=edit />
+            <Button label=theirs testid="take-theirs" on_click=move || work.edit(EditState::take_theirs) />
+            <Button label="Back to my draft" testid="compare-back" on_click=move || work.update(|state| state.compared = None) />
+        </div>
+        <Line class="hint" text=move || undecided().filter(|_| !is_binary).unwrap_or_default() />
+    }
 }

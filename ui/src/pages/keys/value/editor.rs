@@ -1,12 +1,12 @@
 //! The value itself: as text that can be edited, or as bytes.
 
-use leptos::prelude::{Get, Memo, RwSignal, Set, With, WithUntracked};
-use wasm_bindgen::JsCast;
-use web_sys::{Event, HtmlElement};
+use leptos::prelude::*;
+use web_sys::Event;
 
-use super::{ASK_DELETE, Pane, editors::KeyEditor};
+use super::{PaneQuestion, PaneState, editors::KeyEditor, text_area::TextArea};
 use crate::{
-    dom::{El, View, button, chosen_file, download, el, spawn, switch, target_value, when},
+    api::{Login, write::USER_NAME},
+    browser::{chosen_file, download, spawn, store, stored},
     model::{
         text::size,
         value::{
@@ -16,8 +16,7 @@ use crate::{
             record::{KeyRecord, ValueKind, beginning},
         },
     },
-    parts::toast,
-    route::Route,
+    parts::{Button, Field, Line, ViewState, WhyOff, toast},
 };
 
 /// Values larger than this many bytes are initially shown truncated.
@@ -47,6 +46,14 @@ impl ValueMode {
         }
     }
 
+    const fn testid(self) -> &'static str {
+        match self {
+            Self::Json => "view-json",
+            Self::Text => "view-text",
+            Self::Hex => "view-hex",
+        }
+    }
+
     const fn word(self) -> &'static str {
         match self {
             Self::Json => "JSON",
@@ -71,56 +78,95 @@ impl ValueMode {
 }
 
 /// Shows the value and its actions.
-pub(super) fn editor(pane: Pane) -> View {
-    let work = pane.work;
-    let chosen = Route::from_context().query("view");
-    let look = move || {
-        work.state
-            .with(|state| chosen.with(|chosen| ValueMode::of(state, chosen.as_deref())))
-    };
-    let is_all = RwSignal::new(false);
-    let is_part = move || !is_all.get() && work.state.with(|state| length(state) > WHOLE_WITHIN);
+#[component]
+pub(super) fn Editor(pane: PaneState) -> impl IntoView {
+    let (work, chosen) = (pane.work, ViewState::from_context().param("view"));
+    let mode = Memo::new(move |_| ValueMode::of(&work.state.read(), chosen.read().as_deref()));
+    let (is_all, is_formatted) = (RwSignal::new(false), RwSignal::new(false));
+    let length = move || shown_bytes(&work.state.read()).len();
+    let is_part = Memo::new(move |_| !is_all.get() && length() > WHOLE_WITHIN);
+    let is_json = Memo::new(move |_| mode.get() == ValueMode::Json);
     let fault = Memo::new(move |_| {
-        let is_json = look() == ValueMode::Json;
-        work.state.with(|state| match state.text() {
-            Some(text) if is_json && !text.is_empty() => json::check(text).err(),
-            _ => None,
-        })
+        let state = work.state.read();
+        json::check(
+            state
+                .text()
+                .filter(|text| is_json.get() && !text.is_empty())?,
+        )
+        .err()
     });
-    let body = switch(
-        move || (look() == ValueMode::Hex, is_part()),
-        move |(is_hex, is_part)| {
-            if is_hex {
-                bytes(work, is_part)
-            } else {
-                area(work, is_part, fault)
-            }
-        },
-    );
-    let more = when(is_part, move || {
-        let text = work.state.with_untracked(|state| {
-            let length = length(state) as u64;
-            format!("Load all ({})", size(length))
-        });
-        el("p")
-            .class("value-part")
-            .text("Showing the first 64 KiB. To edit: ")
-            .child(
-                button(&text)
-                    .testid("load-all")
-                    .on_click(move || is_all.set(true)),
+    let text = Memo::new(move |_| {
+        let state = work.state.read();
+        let text = state.text().unwrap_or_default();
+        match (
+            is_part.get(),
+            is_formatted.get() && is_json.get() && state.draft.is_none(),
+        ) {
+            (true, _) => beginning(text, PART).to_owned(),
+            (false, true) => json::format(text).unwrap_or_else(|_| text.to_owned()),
+            (false, false) => text.to_owned(),
+        }
+    });
+    let file = move || match &work.state.read().draft {
+        Some(Draft::File { name, bytes, .. }) => {
+            format!(
+                "{name}, {}, replaces the value when you save.",
+                size(bytes.len() as u64)
             )
-            .into()
-    });
-    el("div")
-        .class("value-editor-frame")
-        .child(looks(work, look))
-        .child(file_chosen(work))
-        .child(body)
-        .child(more)
-        .child(json_notice(fault))
-        .child(actions(pane, look))
-        .into()
+        }
+        _ => String::new(),
+    };
+    view! {
+        <div class="value-editor-frame">
+            <div class="toolbar">
+                <ModeSwitch work mode />
+                <FormatButton work is_json is_formatted />
+            </div>
+            <Line testid="value-file" text=file />
+            <Show when=move || mode.get() != ValueMode::Hex fallback=move || view! { <HexDump work is_part /> }>
+                <TextArea work text is_json is_part fault />
+            </Show>
+            <p class="value-part" hidden=move || !is_part.get()>
+                "Showing the first 64 KiB. To edit: "
+                <Button testid="load-all" label=move || format!("Load all ({})", size(length() as u64)) on_click=move || is_all.set(true) />
+            </p>
+            <Line class="value-fault" id="value-fault" testid="value-fault" role="status" text=move || fault.read().as_ref().map(position).unwrap_or_default() />
+            <Actions pane />
+            <WhyOff denied=move || work.denied() />
+            <NameQuestion />
+        </div>
+    }
+}
+
+#[component]
+fn ModeSwitch(work: KeyEditor, mode: Memo<ValueMode>) -> impl IntoView {
+    let route = ViewState::from_context();
+    let choice = move |this: ValueMode| {
+        let off = move || {
+            (this != ValueMode::Hex && work.state.read().text().is_none())
+                .then(|| "The value is not text.".to_owned())
+        };
+        view! {
+            <Button label=this.word() testid=this.testid() pressed=move || mode.get() == this off on_click=move || route.set("view", this.as_str()) />
+        }
+    };
+    view! { <div class="segments" role="group" aria-label="View">{ValueMode::ALL.map(choice)}</div> }
+}
+
+#[component]
+fn HexDump(work: KeyEditor, is_part: Memo<bool>) -> impl IntoView {
+    let dump = move || {
+        let state = work.state.read();
+        let bytes = shown_bytes(&state);
+        hex::dump(if is_part.get() {
+            &bytes[..PART.min(bytes.len())]
+        } else {
+            bytes
+        })
+    };
+    view! {
+        <pre class="value-hex mono" data-testid="value-hex" tabindex="0" role="group" aria-label="Hex dump of the value">{dump}</pre>
+    }
 }
 
 /// Describes a JSON syntax error and its position.
@@ -131,247 +177,122 @@ pub(super) fn position(fault: &JsonError) -> String {
     )
 }
 
-/// Returns the size in bytes of the draft, or else of the opened value.
-fn length(state: &EditState) -> usize {
+/// Returns the bytes of the draft, or else of the opened value.
+fn shown_bytes(state: &EditState) -> &[u8] {
     match (&state.draft, state.opened()) {
-        (Some(Draft::Text(text)), _) => text.len(),
-        (Some(Draft::File { bytes, .. }), _) => bytes.len(),
-        (None, Some(record)) => record.bytes.len(),
-        (None, None) => 0,
+        (Some(Draft::Text(text)), _) => text.as_bytes(),
+        (Some(Draft::File { bytes, .. }), _) => bytes,
+        (None, Some(record)) => &record.bytes,
+        (None, None) => &[],
     }
 }
 
-fn looks(work: KeyEditor, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
-    let route = Route::from_context();
-    let one = move |this: ValueMode| {
-        button(this.word())
-            .testid(&format!("view-{}", this.as_str()))
-            .attr_of("aria-pressed", move || Some((look() == this).to_string()))
-            .flag_of("disabled", move || {
-                this != ValueMode::Hex && work.state.with(|state| state.text().is_none())
-            })
-            .on_click(move || route.replace(route.current().with("view", Some(this.as_str()))))
+/// Formats a draft. Without a draft, it only changes the view.
+#[component]
+fn FormatButton(
+    work: KeyEditor,
+    is_json: Memo<bool>,
+    is_formatted: RwSignal<bool>,
+) -> impl IntoView {
+    let has_draft = move || work.state.read().draft.is_some();
+    let format = move || match work
+        .state
+        .with_untracked(|state| state.text().map(json::format))
+    {
+        Some(Err(fault)) => toast(format!("Not formatted. {}", position(&fault))),
+        Some(Ok(text)) if untrack(has_draft) => work.edit(|state| state.typed(&text)),
+        _ => is_formatted.set(!is_formatted.get_untracked()),
     };
-    el("div")
-        .class("segments")
-        .attr("role", "group")
-        .attr("aria-label", "View")
-        .children(ValueMode::ALL.map(one))
+    view! {
+        <Button
+            label="Format"
+            testid="value-format"
+            hidden=move || !is_json.get()
+            pressed=move || is_formatted.get() && !has_draft()
+            on_click=format
+        />
+    }
 }
 
-fn file_chosen(work: KeyEditor) -> View {
-    switch(
-        move || {
-            work.state.with(|state| match &state.draft {
-                Some(Draft::File { name, bytes, .. }) => Some((name.clone(), bytes.len() as u64)),
-                _ => None,
-            })
-        },
-        |file| {
-            View::from(file.map(|(name, bytes)| {
-                el("p")
-                    .testid("value-file")
-                    .child(el("bdi").class("mono").text(&name))
-                    .text(&format!(
-                        ", {}, replaces the value when you save.",
-                        size(bytes)
-                    ))
-            }))
-        },
-    )
-}
-
-fn bytes(work: KeyEditor, is_part: bool) -> View {
-    let dump = move || {
-        work.state.with(|state| {
-            let bytes = match (&state.draft, state.opened()) {
-                (Some(Draft::Text(text)), _) => text.as_bytes(),
-                (Some(Draft::File { bytes, .. }), _) => bytes,
-                (None, Some(record)) => &record.bytes,
-                (None, None) => &[],
-            };
-            hex::dump(if is_part {
-                &bytes[..PART.min(bytes.len())]
-            } else {
-                bytes
-            })
-        })
-    };
-    el("pre")
-        .class("value-hex mono")
-        .testid("value-hex")
-        .attr("tabindex", "0")
-        .attr("role", "group")
-        .attr("aria-label", "Hex dump of the value")
-        .text_of(dump)
-        .into()
-}
-
-fn area(work: KeyEditor, is_part: bool, fault: Memo<Option<JsonError>>) -> View {
-    let text = move || {
-        work.state.with(|state| {
-            let text = state.text().unwrap_or_default();
-            if is_part { beginning(text, PART) } else { text }.to_owned()
-        })
-    };
-    let lines = move || {
-        work.state.with(|state| {
-            let text = state.text().unwrap_or_default();
-            let text = if is_part { beginning(text, PART) } else { text };
-            text.bytes().filter(|byte| *byte == b'\n').count() + 1
-        })
-    };
-    let numbers = el("div")
-        .class("value-numbers")
-        .attr("aria-hidden", "true")
-        .style_of("--fault", move || {
-            fault.get().map_or(0, |fault| fault.line).to_string()
-        })
-        .flag_of("data-fault", move || fault.with(Option::is_some))
-        .child(switch(lines, |lines| {
-            let numbers =
-                (1..=lines).fold(String::new(), |all, line| all + &line.to_string() + "\n");
-            el("pre").text(&numbers).into()
-        }));
-    let gutter: HtmlElement = numbers.element().unchecked_into();
-    let field = el("textarea")
-        .class("value-field mono")
-        .testid("value-editor")
-        .attr("aria-label", &format!("Value of {}", work.key()))
-        .attr("aria-describedby", "value-fault")
-        .attr("spellcheck", "false")
-        .attr("autocapitalize", "off")
-        .attr("autocomplete", "off")
-        .attr("wrap", "off")
-        .attr_of("aria-invalid", move || {
-            Some(fault.with(Option::is_some).to_string())
-        })
-        .value_of(text)
-        .on("scroll", move |event| {
-            let area = event
-                .target()
-                .and_then(|target| target.dyn_into::<HtmlElement>().ok());
-            gutter.set_scroll_top(area.map_or(0, |area| area.scroll_top()));
-        })
-        .on("input", move |event| {
-            if !is_part {
-                let text = target_value(&event);
-                work.edit(|state| state.typed(&text));
-            }
-        });
-    let field = if is_part {
-        field.attr("readonly", "")
-    } else {
-        field
-    };
-    el("div")
-        .class("value-text")
-        .style_of("--lines", move || lines().to_string())
-        .child(numbers)
-        .child(field)
-        .into()
-}
-
-fn json_notice(fault: Memo<Option<JsonError>>) -> El {
-    let text = move || fault.with(|fault| fault.as_ref().map_or_else(String::new, position));
-    el("p")
-        .class("value-fault")
-        .attr("id", "value-fault")
-        .testid("value-fault")
-        .attr("role", "status")
-        .text_of(text)
-}
-
-fn actions(pane: Pane, look: impl Fn() -> ValueMode + Copy + 'static) -> El {
+#[component]
+fn Actions(pane: PaneState) -> impl IntoView {
     let work = pane.work;
-    let nothing = move || {
-        let is_clean = work.state.with(|state| state.draft.is_none());
-        is_clean.then(|| "No changes to save.".to_owned())
+    let is_clean = move || work.state.read().draft.is_none();
+    let is_absent = move || work.state.read().opened().is_none();
+    let save_file = move || {
+        if let Some(record) = work.state.read_untracked().opened() {
+            download(&file_name(&work.key(), record), &record.bytes);
+        }
     };
-    let name = move || {
-        work.state.with(|state| match state.known_revision() {
-            0 => "Create key".to_owned(),
-            _ => "Save".to_owned(),
-        })
-    };
-    let save = pane
-        .action("", nothing, move || pane.save())
-        .class("primary")
-        .testid("key-save")
-        .attr("aria-keyshortcuts", "Control+S Meta+S")
-        .text_of(name);
-    let discard = button("Discard changes")
-        .testid("key-discard")
-        .shown_if(move || work.state.with(|state| state.draft.is_some()))
-        .on_click(move || work.edit(EditState::discard));
-    let format = button("Format")
-        .testid("value-format")
-        .shown_if(move || look() == ValueMode::Json)
-        .on_click(move || format(work));
-    let exists = move || work.state.with(|state| state.opened().is_some());
-    let save_file = button("Download")
-        .testid("value-download")
-        .shown_if(exists)
-        .on_click(move || {
-            if let Some(record) = work.state.with_untracked(|state| state.opened().cloned()) {
-                download(&file_name(&work.key(), &record), &record.bytes);
-            }
-        });
-    let delete = pane
-        .action(
-            "Delete…",
-            || None,
-            move || pane.question.set(Some(ASK_DELETE.to_owned())),
-        )
-        .class("danger-button")
-        .testid("key-delete")
-        .shown_if(exists);
-    el("div")
-        .class("value-actions")
-        .child(save)
-        .child(discard)
-        .child(format)
-        .child(replace(work))
-        .child(save_file)
-        .child(delete)
-}
-
-fn replace(work: KeyEditor) -> El {
     let choose = move |event: Event| {
         spawn(async move {
             if let Some(file) = chosen_file(event, FILE_BYTES).await {
-                let content_type = match file.content_type.as_str() {
-                    "" => "application/octet-stream".to_owned(),
-                    json_notice => json_notice.to_owned(),
+                let content_type = match file.content_type.is_empty() {
+                    true => "application/octet-stream".to_owned(),
+                    false => file.content_type,
                 };
-                let draft = Draft::File {
-                    name: file.name,
-                    bytes: file.bytes.into(),
-                    content_type,
-                };
-                work.update(|state| state.chose(draft));
+                let (name, bytes) = (file.name, file.bytes.into());
+                work.update(|state| {
+                    state.chose(Draft::File {
+                        name,
+                        bytes,
+                        content_type,
+                    })
+                });
             }
         });
     };
-    el("label")
-        .class("button value-replace")
-        .text("Replace from file")
-        .child(
-            el("input")
-                .attr("type", "file")
-                .testid("value-replace")
-                .on("change", choose),
-        )
+    view! {
+        <div class="value-actions">
+            <Button
+                class="primary"
+                testid="key-save"
+                label=move || if is_absent() { "Create key" } else { "Save" }
+                writes=true
+                off=move || work.write_off().or_else(|| is_clean().then(|| "No changes to save.".to_owned()))
+                on_click=move || pane.save()
+            />
+            <Button label="Discard changes" testid="key-discard" hidden=is_clean on_click=move || work.edit(EditState::discard) />
+            <label class="button value-replace" hidden=move || work.denied().is_some()>
+                "Replace from file" <input type="file" data-testid="value-replace" on:change=choose />
+            </label>
+            <Button label="Download" testid="value-download" hidden=is_absent on_click=save_file />
+            <Button
+                class="danger-button"
+                label="Delete…"
+                testid="key-delete"
+                hidden=is_absent
+                writes=true
+                off=move || work.write_off()
+                on_click=move || pane.question.set(Some(PaneQuestion::Delete))
+            />
+        </div>
+    }
 }
 
-fn format(work: KeyEditor) {
-    let text = work
-        .state
-        .with_untracked(|state| state.text().map(str::to_owned));
-    match text.map(|text| json::format(&text)) {
-        Some(Ok(text)) => work.edit(|state| state.typed(&text)),
-        Some(Err(fault)) => toast(format!("Not formatted. {}", position(&fault))),
-        None => {}
+/// Asks once for the name under which changes appear. On a secured cluster, the token has a name.
+#[component]
+fn NameQuestion() -> impl IntoView {
+    let (name, is_asked) = (
+        RwSignal::new(String::new()),
+        RwSignal::new(stored(USER_NAME).is_none()),
+    );
+    let answer = move |name: &str| {
+        store(USER_NAME, name);
+        is_asked.set(false);
+    };
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        answer(name.get_untracked().trim());
+    };
+    view! {
+        <Show when=move || is_asked.get() && Login::of_tab().name().is_none()>
+            <form class="value-name" on:submit=submit>
+                <Field label="Your name, shown beside your changes" testid="user-name" value=name />
+                <Button label="Remember name" testid="user-name-save" />
+                <Button label="Skip" class="quiet-button" on_click=move || answer("") />
+            </form>
+        </Show>
     }
 }
 

@@ -1,162 +1,147 @@
 //! Editing state per key. Drafts and in-flight writes outlive the pane, so they survive a visit to
 //! another key or screen.
 
-use std::{cell::RefCell, collections::BTreeMap};
+use std::collections::BTreeMap;
 
-use leptos::prelude::{
-    GetUntracked, GetValue, Owner, RwSignal, StoredValue, Update, With, WithUntracked, document,
-    on_cleanup, window,
-};
+use conclave_shared::{ReadLevel, api::access::Permission};
+use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::BeforeUnloadEvent;
 
 use crate::{
-    api::{Live, values},
-    dom::{after, effect, listen, spawn},
+    api::{
+        Live, Login,
+        values::{self, ReadSource},
+    },
+    browser::{TaskScope, listen},
     model::{
         news::{KeyEvent, LiveEvent},
         value::editing::{EditState, KeyState, RemoteEdit},
     },
-    route::Route,
+    parts::UnsavedDrafts,
 };
 
-/// Prefix of the tab's title while there are unsaved changes.
-const DOT: &str = "● ";
-
-#[derive(Default)]
+/// The keys that are open or have unsaved state, each with the owner of its signals.
+#[derive(Clone, Copy)]
 struct OpenEditors {
-    kept: BTreeMap<String, (KeyEditor, Owner)>,
-    is_guarded: bool,
-}
-
-thread_local! {
-    static EDITORS: RefCell<OpenEditors> = RefCell::default();
+    kept: RwSignal<BTreeMap<String, (KeyEditor, Owner)>>,
+    app: TaskScope,
 }
 
 /// A handle to one key's editing state.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KeyEditor {
     key: StoredValue<String>,
+    /// The scope of tasks that live as long as the state, which is never dropped during a write.
+    scope: TaskScope,
     pub(super) state: RwSignal<EditState>,
+    /// The level that the user chose, and how the last read was served.
+    pub(super) level: StoredValue<Option<ReadLevel>>,
+    pub(super) source: RwSignal<Option<ReadSource>>,
+    /// Revision of the user's own last restore.
+    pub(super) restored: RwSignal<u64>,
     /// Holder and fencing token of the lock that has the same name as the key.
     pub(super) lock: RwSignal<Option<(String, u64)>>,
 }
 
-/// Opens a key. Its state is dropped with the current reactive scope, unless it has a draft, a
-/// write in flight or an undoable deletion.
-pub(super) fn open(key: String) -> KeyEditor {
-    guard();
-    clear(&key);
-    let known = EDITORS.with_borrow(|editors| editors.kept.get(&key).map(|(work, _)| *work));
-    let work = known.unwrap_or_else(|| begin(&key));
-    work.read();
-    on_cleanup(move || leave(&key));
-    work
+/// Provides the editors as context, and asks before the tab is closed with unsaved changes.
+pub(in crate::pages) fn start() {
+    let editors = OpenEditors {
+        kept: RwSignal::default(),
+        app: TaskScope::current(),
+    };
+    provide_context(editors);
+    let is_any = move |holds: fn(&EditState) -> bool| {
+        editors
+            .kept
+            .read()
+            .values()
+            .any(|(work, _)| holds(&work.state.read()))
+    };
+    let UnsavedDrafts(has_drafts) = expect_context();
+    Effect::new(move || has_drafts.set(is_any(|state| state.draft.is_some())));
+    let ask = move |event: web_sys::Event| {
+        if untrack(|| is_any(|state| state.draft.is_some() || state.is_writing())) {
+            event.prevent_default();
+            event
+                .unchecked_ref::<BeforeUnloadEvent>()
+                .set_return_value("unsaved");
+        }
+    };
+    listen(&window(), "beforeunload", Box::new(ask));
 }
 
-fn begin(key: &str) -> KeyEditor {
-    let owner = root().child();
-    let work = owner.with(|| {
-        let work = KeyEditor {
+/// Opens a key, and drops the state of earlier keys that have no draft, write in flight or undoable
+/// deletion.
+pub(super) fn open(key: &str) -> KeyEditor {
+    let editors: OpenEditors = expect_context();
+    editors.drop_unneeded();
+    let mut found = editors
+        .kept
+        .read_untracked()
+        .get(key)
+        .map(|(work, _)| *work);
+    editors.app.run(&mut || {
+        if found.is_none() {
+            let owner = Owner::new();
+            let work = *found.insert(owner.with(|| KeyEditor::new(key)));
+            editors.kept.write().insert(key.to_owned(), (work, owner));
+        }
+    });
+    found.expect("the app outlives its screens")
+}
+
+impl OpenEditors {
+    fn drop_unneeded(self) {
+        let mut ended = Vec::new();
+        self.kept.write().retain(|_, (work, owner)| {
+            let is_needed = work.state.read_untracked().is_needed();
+            ended.extend((!is_needed).then(|| owner.clone()));
+            is_needed
+        });
+        ended.iter().for_each(Owner::cleanup);
+    }
+}
+
+impl KeyEditor {
+    fn new(key: &str) -> Self {
+        let work = Self {
             key: StoredValue::new(key.to_owned()),
-            state: RwSignal::new(EditState::default()),
+            scope: TaskScope::current(),
+            state: RwSignal::default(),
+            level: StoredValue::new(None),
+            source: RwSignal::new(None),
+            restored: RwSignal::new(0),
             lock: RwSignal::new(None),
         };
         let live = Live::from_context();
         live.on_news(move |batch| work.news(batch));
-        let route = Route::from_context();
-        effect(move || {
-            work.state.with(|state| state.draft.is_some());
-            route.screen();
-            // Runs after the shell has set the tab's title.
-            after(0, mark_title);
-        });
         // Reload a value that was read without a leader once a leader is available.
-        effect(move || {
-            let is_led = live.writes_off.with(Option::is_none);
-            let is_poor = work.state.with_untracked(|state| match &state.found {
+        Effect::new(move || {
+            let is_led = live.writes_off.read().is_none();
+            let is_poor = match &work.state.read_untracked().found {
                 KeyState::Present(record) => record.copy_age.is_some(),
                 KeyState::Failed(_) => true,
                 KeyState::Loading | KeyState::Absent(_) => false,
-            });
+            };
             if is_led && is_poor {
                 work.read();
             }
         });
         work
-    });
-    EDITORS.with_borrow_mut(|editors| editors.kept.insert(key.to_owned(), (work, owner)));
-    work
-}
-
-/// Returns the root reactive owner, which lives as long as the page.
-fn root() -> Owner {
-    let mut owner = Owner::current().unwrap_or_default();
-    while let Some(parent) = owner.parent() {
-        owner = parent;
     }
-    owner
-}
 
-/// Drops the state of a key whose pane has closed, unless it is still needed.
-fn leave(key: &str) {
-    let is_needed =
-        |(work, _): &(KeyEditor, Owner)| work.state.with_untracked(EditState::is_needed);
-    let ended = EDITORS.with_borrow_mut(|editors| match editors.kept.get(key) {
-        Some(kept) if !is_needed(kept) => editors.kept.remove(key),
-        _ => None,
-    });
-    if let Some((_, owner)) = ended {
-        owner.cleanup();
+    /// Returns why the token may not write this key.
+    pub(super) fn denied(self) -> Option<String> {
+        Login::of_tab().lacks(Permission::Write(&self.key()))
     }
-}
 
-/// Drops the unneeded state of all keys except `but`.
-fn clear(but: &str) {
-    let others = EDITORS.with_borrow(|editors| editors.kept.keys().cloned().collect::<Vec<_>>());
-    for key in others.iter().filter(|key| *key != but) {
-        leave(key);
+    /// Returns why a write button is disabled, apart from the state of the node.
+    pub(super) fn write_off(self) -> Option<String> {
+        self.denied()
+            .or_else(|| self.state.read().is_writing().then(|| "Saving…".to_owned()))
     }
-}
 
-fn is_any(holds: impl Fn(&EditState) -> bool) -> bool {
-    EDITORS.with_borrow(|editors| {
-        let mut all = editors.kept.values();
-        all.any(|(work, _)| work.state.with_untracked(&holds))
-    })
-}
-
-fn mark_title() {
-    let title = document().title();
-    let bare = title.strip_prefix(DOT).unwrap_or(&title);
-    let dot = if is_any(|state| state.draft.is_some()) {
-        DOT
-    } else {
-        ""
-    };
-    let new_title = format!("{dot}{bare}");
-    if new_title != title {
-        document().set_title(&new_title);
-    }
-}
-
-/// Asks before the tab is closed while something is unsaved or in flight.
-fn guard() {
-    if EDITORS.with_borrow_mut(|editors| std::mem::replace(&mut editors.is_guarded, true)) {
-        return;
-    }
-    let ask = |event: web_sys::Event| {
-        if is_any(|state| state.draft.is_some() || state.is_writing()) {
-            event.prevent_default();
-            if let Some(event) = event.dyn_ref::<BeforeUnloadEvent>() {
-                event.set_return_value("unsaved");
-            }
-        }
-    };
-    root().with(|| listen(&window(), "beforeunload", Box::new(ask)));
-}
-
-impl KeyEditor {
     pub(super) fn key(self) -> String {
         self.key.get_value()
     }
@@ -174,29 +159,35 @@ impl KeyEditor {
         }
     }
 
-    /// Spawns a task that lives as long as the key's state, which is never dropped during a write.
     pub(super) fn spawn(self, task: impl Future<Output = ()> + 'static) {
-        let owner = EDITORS.with_borrow(|editors| {
-            let kept = editors.kept.get(&self.key());
-            kept.map(|(_, owner)| owner.clone())
-        });
-        if let Some(owner) = owner {
-            owner.with(|| spawn(task));
-        }
+        self.scope.spawn(task);
     }
 
     /// Reads the value and the lock's holder again.
     pub(super) fn read(self) {
         self.spawn(async move {
-            match values::value(&self.key()).await {
-                Ok(read) => {
+            let level = self.level.get_value();
+            match values::value_at(&self.key(), level).await {
+                // The user has chosen another level meanwhile.
+                _ if self.level.get_value() != level => return,
+                Ok((read, source)) => {
+                    self.source.set(Some(source));
                     let mut is_old = false;
                     self.update(|state| is_old = state.arrived_first(read));
                     if is_old {
                         self.read();
                     }
                 }
-                Err(why) => self.update(|state| state.failed(why.sentence())),
+                Err(why) => {
+                    self.source.set(None);
+                    self.update(|state| {
+                        // A value must not stay on the page as if the chosen level had returned it.
+                        if level.is_some() && !state.is_needed() {
+                            state.found = KeyState::Loading;
+                        }
+                        state.failed(why.sentence());
+                    });
+                }
             }
             self.read_lock().await;
         });
@@ -218,7 +209,7 @@ impl KeyEditor {
                     let change = RemoteEdit {
                         event: *event,
                         revision: change.revision,
-                        origin: change.origin.clone(),
+                        origin: change.client.as_ref().unwrap_or(&change.origin).clone(),
                         wall_time_ms: change.wall_time_ms,
                     };
                     let is_end = *event != KeyEvent::Put;

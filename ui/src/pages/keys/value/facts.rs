@@ -1,111 +1,190 @@
-//! A value's metadata.
+//! A value's metadata: who changed it, how fresh it is, and its size and revisions.
 
-use leptos::prelude::{Get, RwSignal, Set, With};
+use conclave_shared::{KeyVersion, ReadLevel};
+use leptos::prelude::*;
 
 use super::{editors::KeyEditor, write::clock};
 use crate::{
-    api::{Live, values},
-    dom::{El, View, el, spawn, switch, when},
+    api::{Health, Live, Login, values},
+    browser::node_url,
     model::{
-        address::{Address, Screen},
+        address::{Screen, escape},
+        events::row::author,
+        nodes::join::quoted,
         text::{age, grouped, size},
-        value::{
-            editing::EditState,
-            record::{CopyAge, KeyRecord, LineEndings},
-        },
+        value::record::{KeyRecord, LineEndings},
     },
-    route::link,
+    parts::{Button, CopyButton, Fact, Line, ViewState, link_to},
 };
 
-/// Shows the opened record's metadata.
-pub(super) fn facts(work: KeyEditor) -> View {
-    let of = move |say: fn(&KeyRecord) -> String| {
-        move || {
-            work.state.with(|state| {
-                state
-                    .opened()
-                    .map_or_else(String::new, |record| say(record))
-            })
+/// Looks up the change of a key at a revision. The history may no longer have it.
+fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LocalResource<Option<KeyVersion>> {
+    let revision = Memo::new(move |_| work.state.read().opened().map(|record| pick(record)));
+    LocalResource::new(move || {
+        let (key, revision) = (work.key(), revision.get());
+        async move {
+            let history = values::history(&key, Some(revision? + 1), 1).await.ok()?;
+            history
+                .versions
+                .into_iter()
+                .find(|version| Some(version.revision) == revision)
         }
+    })
+}
+
+/// The key's name, its last change, and the choice of the read level.
+#[component]
+pub(super) fn Head(work: KeyEditor) -> impl IntoView {
+    let (live, key) = (Live::from_context(), work.key());
+    let last = version_at(work, |record| record.revision);
+    let changed = move || {
+        let version = last
+            .get()
+            .flatten()
+            .filter(|it| it.revision == work.state.read().known_revision())?;
+        let ago = age(live.now.get().saturating_sub(version.wall_time_ms));
+        Some(format!(
+            "Changed {ago} ago by {}",
+            author(version.client.as_deref(), &version.origin)
+        ))
     };
-    let live = Live::from_context();
-    let left = move || {
-        live.now.get();
-        let left = work.state.with(|state| {
-            state
+    let url = quoted(&node_url(&format!("/api/keys?key={}", escape(&key))));
+    let link =
+        window().location().origin().unwrap_or_default() + &link_to(Screen::Keys, "key", &key);
+    let compare = link_to(Screen::Lab, "key", &key);
+    view! {
+        <div class="value-head">
+            <h2 class="value-key mono" id="value-key"><bdi>{key}</bdi></h2>
+            <Line class="quiet" testid="value-author" text=move || changed().unwrap_or_default() />
+            <div class="toolbar">
+                <LevelSwitch work />
+                <a class="hint" data-testid="value-compare-nodes" href=compare>"Compare on all nodes"</a>
+            </div>
+            <div class="toolbar value-copies" role="group" aria-label="Copy">
+                <Show when=move || work.state.read().opened().is_some_and(|it| it.text().is_some())>
+                    <CopyButton
+                        label="Copy value"
+                        testid="copy-value"
+                        text=move || work.state.read().opened().map(|it| String::from_utf8_lossy(&it.bytes).into_owned()).unwrap_or_default()
+                    />
+                </Show>
+                <CopyButton label="Copy link" testid="copy-link" text=link />
+                <CopyButton label="Copy curl" testid="copy-curl" text=move || format!("{} {url}", Login::of_tab().curl()) />
+            </div>
+        </div>
+    }
+}
+
+/// The read levels, and the source and age of the value that is shown.
+#[component]
+fn LevelSwitch(work: KeyEditor) -> impl IntoView {
+    let route = ViewState::from_context();
+    let chosen = route.param("level");
+    let choice = move |level: ReadLevel| {
+        let served = move || work.source.get().map(|source| source.level);
+        let pressed = move || chosen.get().or_else(served).as_deref() == Some(level.as_str());
+        let choose = move || match chosen.get_untracked().as_deref() == Some(level.as_str()) {
+            true => work.read(),
+            false => route.set("level", level.as_str()),
+        };
+        view! { <Button class="mono" label=level.as_str() pressed on_click=choose /> }
+    };
+    let health = Health::from_context();
+    let source = move || {
+        let source = work.source.get()?;
+        Some(
+            match (
+                source.level == "stale",
+                health.is_stale.get(),
+                source.age_ms,
+            ) {
+                (false, ..) => format!("Current when {} served it.", source.node),
+                (true, true, _) => {
+                    let old = health
+                        .age_ms
+                        .get()
+                        .map_or("of unknown age".to_owned(), |ms| age(ms) + " old");
+                    format!("Served by {}, {old}.", source.node)
+                }
+                (true, false, Some(ms)) => format!(
+                    "Served by {}, up to {} old when read.",
+                    source.node,
+                    age(ms)
+                ),
+                (true, false, None) => format!("Served by {}, of unknown age.", source.node),
+            },
+        )
+    };
+    view! {
+        <div class="segments" role="group" aria-label="Read level" data-testid="value-levels">
+            {ReadLevel::ALL.map(choice)}
+        </div>
+        <Line class="hint" testid="value-source" text=move || source().unwrap_or_default() />
+    }
+}
+
+/// The opened record's metadata.
+#[component]
+pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
+    let now = Live::from_context().now;
+    let of = move |text: fn(&KeyRecord) -> String| {
+        Signal::derive(move || {
+            work.state
+                .read()
                 .opened()
-                .and_then(|record| record.ttl_left_ms(clock()))
-        });
-        match left {
+                .map(|record| text(record))
+                .unwrap_or_default()
+        })
+    };
+    let left = move || {
+        now.track();
+        match work
+            .state
+            .read()
+            .opened()
+            .and_then(|record| record.ttl_left_ms(clock()))
+        {
             None => "never".to_owned(),
             Some(0) => "about now".to_owned(),
             Some(left) => format!("in {}", age(left)),
         }
     };
-    el("dl")
-        .class("value-facts")
-        .testid("value-facts")
-        .child(fact(
-            "Size",
-            "value-size",
-            of(|record| size(record.bytes.len() as u64)),
-        ))
-        .child(fact("Content", "value-guess", of(content)))
-        .child(fact(
-            "Revision",
-            "value-revision",
-            of(|record| grouped(record.revision)),
-        ))
-        .child(switch(
-            move || {
-                work.state
-                    .with(|state| state.opened().map_or(0, |record| record.create_revision))
-            },
-            move |revision| created(work, revision),
-        ))
-        .child(fact(
-            "Version",
-            "value-version",
-            of(|record| grouped(record.version)),
-        ))
-        .child(fact("Expires", "value-ttl", left))
-        .child(when(
-            move || work.lock.with(Option::is_some),
-            move || lock(work),
-        ))
-        .into()
-}
-
-fn fact(name: &str, testid: &str, value: impl Fn() -> String + 'static) -> El {
-    el("div")
-        .class("value-fact")
-        .child(el("dt").text(name))
-        .child(el("dd").class("mono").testid(testid).text_of(value))
-}
-
-/// Shows when the key was created. The time is left out if the history no longer has that revision.
-fn created(work: KeyEditor, revision: u64) -> View {
-    let (live, time_ms) = (Live::from_context(), RwSignal::new(None));
-    if revision > 0 {
-        spawn(async move {
-            if let Ok(history) = values::history(&work.key(), Some(revision + 1), 1).await {
-                let creation = history
-                    .versions
-                    .first()
-                    .filter(|version| version.revision == revision);
-                time_ms.set(creation.map(|version| version.wall_time_ms));
-            }
-        });
-    }
-    let text = move || match time_ms.get() {
-        Some(time_ms) => format!(
+    let (creation, created_at) = (
+        version_at(work, |it| it.create_revision),
+        of(|it| grouped(it.create_revision)),
+    );
+    let created = move || match creation.get().flatten() {
+        Some(version) => format!(
             "{} ago (revision {})",
-            age(live.now.get().saturating_sub(time_ms)),
-            grouped(revision)
+            age(now.get().saturating_sub(version.wall_time_ms)),
+            created_at.get()
         ),
-        None => format!("revision {}", grouped(revision)),
+        None => format!("revision {}", created_at.get()),
     };
-    fact("Created", "value-created", text).into()
+    let lock = move || {
+        let (owner, token) = work.lock.get()?;
+        let (href, holder) = (
+            link_to(Screen::Locks, "lock", &work.key()),
+            format!("{owner}, token {}", grouped(token)),
+        );
+        Some(view! {
+            <div>
+                <dt>"Lock (same name)"</dt>
+                <dd class="mono" data-testid="value-lock"><a href=href>{holder}</a></dd>
+            </div>
+        })
+    };
+    view! {
+        <dl class="value-facts" data-testid="value-facts">
+            <Fact class="mono" label="Size" testid="value-size" value=of(|it| size(it.bytes.len() as u64)) />
+            <Fact class="mono" label="Content" testid="value-guess" value=of(content) />
+            <Fact class="mono" label="Revision" testid="value-revision" value=of(|it| grouped(it.revision)) />
+            <Fact class="mono" label="Created" testid="value-created" value=created />
+            <Fact class="mono" label="Version" testid="value-version" value=of(|it| grouped(it.version)) />
+            <Fact class="mono" label="Expires" testid="value-ttl" value=left />
+            {lock}
+        </dl>
+    }
 }
 
 fn content(record: &KeyRecord) -> String {
@@ -119,33 +198,4 @@ fn content(record: &KeyRecord) -> String {
         "" => format!("{guess}{ends}"),
         declared => format!("{guess}{ends} ({declared})"),
     }
-}
-
-fn lock(work: KeyEditor) -> View {
-    let of = move || Address::of(Screen::Locks).with("lock", Some(&work.key()));
-    let holder = move || {
-        let holder = work.lock.get();
-        holder.map_or_else(String::new, |(owner, token)| {
-            format!("{owner}, token {}", grouped(token))
-        })
-    };
-    el("div")
-        .class("value-fact")
-        .child(el("dt").text("Lock (same name)"))
-        .child(
-            el("dd")
-                .class("mono")
-                .testid("value-lock")
-                .child(link(of).text_of(holder)),
-        )
-        .into()
-}
-
-/// How old the value may be, when no leader has confirmed it.
-pub(super) fn copy_age(state: &EditState) -> Option<String> {
-    let when_read = match state.opened()?.copy_age? {
-        CopyAge::Ms(ms) => format!("up to {} old when read", age(ms)),
-        CopyAge::Unknown => "age unknown".to_owned(),
-    };
-    Some(format!("Unconfirmed local copy, {when_read}."))
 }

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
-use leptos::prelude::{Get, GetUntracked, Memo, RwSignal, Set, With, WithUntracked};
+use leptos::prelude::*;
 
-use super::{action, editors::KeyEditor, write};
+use super::{editors::KeyEditor, write};
 use crate::{
     api::values,
-    dom::{El, View, button, effect, el, spawn, switch, when},
+    browser::spawn,
     model::text::{grouped, size},
-    parts::{age_of, diff},
-    route::Route,
+    parts::{Age, Button, Diff, Line, ViewState, aria},
 };
 
 /// Approximate limit on the value bytes in one page of history.
@@ -30,51 +29,162 @@ struct VersionList {
 }
 
 /// Shows the history behind a toggle.
-pub(super) fn version_history(work: KeyEditor) -> View {
-    let route = Route::from_context();
-    let requested = route.query("past");
-    let is_open = move || requested.with(Option::is_some);
-    let toggle = button("History")
-        .class("value-past-toggle")
-        .testid("value-history")
-        .attr_of("aria-expanded", move || Some(is_open().to_string()))
-        .on_click(move || {
-            let toggled = route.current().get("past").is_none().then_some("open");
-            route.replace(route.current().with("past", toggled));
-        });
-    el("div")
-        .class("value-past")
-        .child(toggle)
-        .child(when(is_open, move || opened(work)))
-        .into()
+#[component]
+pub(super) fn VersionHistory(work: KeyEditor) -> impl IntoView {
+    let route = ViewState::from_context();
+    let requested = route.param("past");
+    let is_open = move || requested.read().is_some();
+    view! {
+        <div class="value-past">
+            <button
+                type="button"
+                class="value-past-toggle"
+                data-testid="value-history"
+                aria-expanded=move || aria(is_open())
+                on:click=move |_| route.set("past", if is_open() { "" } else { "open" })
+            >
+                "History"
+            </button>
+            <Show when=is_open>
+                <Versions work />
+            </Show>
+        </div>
+    }
 }
 
-fn opened(work: KeyEditor) -> View {
-    let version_list = VersionList {
+#[component]
+fn Versions(work: KeyEditor) -> impl IntoView {
+    let list = VersionList {
         work,
         history: RwSignal::new(None),
         older: RwSignal::new(0),
         newer: RwSignal::new(0),
         oldest: RwSignal::new(0),
     };
-    // Reload whenever the key's revision changes.
-    let known_revision = Memo::new(move |_| work.state.with(|state| state.known_revision()));
-    effect(move || {
-        // Read the memo only to subscribe this effect to it.
-        known_revision.get();
-        version_list.load(None);
+    let known_revision = Memo::new(move |_| work.state.read().known_revision());
+    Effect::new(move || {
+        known_revision.with(|_| ());
+        list.load(None);
     });
-    switch(
-        move || {
-            version_list.history.with(|history| {
-                history.as_ref().map(|history| match history {
-                    Ok(history) => (history.revision, history.versions.len()),
-                    Err(_) => (0, 0),
-                })
-            })
+    let loaded = move || list.history.get().and_then(Result::ok);
+    let versions = move || {
+        loaded()
+            .map(|history| history.versions.clone())
+            .unwrap_or_default()
+    };
+    let has_more = move || loaded().is_some_and(|history| history.more);
+    let end = move || match list.history.get() {
+        None => "Loading history…".to_owned(),
+        Some(Ok(history)) if !history.more => match (history.complete, history.versions.is_empty())
+        {
+            (true, _) => "Complete history.".to_owned(),
+            (false, true) => list.nothing(),
+            (false, false) => list.start(),
         },
-        move |_| version_list.show(),
-    )
+        Some(_) => String::new(),
+    };
+    let older =
+        move || list.load(untrack(loaded).and_then(|it| Some(it.versions.last()?.revision)));
+    view! {
+        <div class="scroll" hidden=move || loaded().is_none_or(|it| it.versions.is_empty())>
+            <table class="table value-versions" aria-label="Versions">
+                <thead>
+                    <tr>
+                        <th scope="col">"From"</th>
+                        <th scope="col">"To"</th>
+                        <th scope="col">"Revision"</th>
+                        <th scope="col">"Change"</th>
+                        <th scope="col">"Size"</th>
+                        <th scope="col">"When"</th>
+                        <th scope="col">"By"</th>
+                        <td></td>
+                    </tr>
+                </thead>
+                <tbody>{move || versions().into_iter().map(|version| view! { <VersionRow list version /> }).collect_view()}</tbody>
+            </table>
+        </div>
+        <Button label="Load older versions" testid="history-more" hidden=move || !has_more() on_click=older />
+        <Line class="quiet" testid="history-end" text=end />
+        <Line class="quiet" testid="history-failed" text=move || list.history.get().and_then(Result::err).unwrap_or_default() />
+        {move || difference(&*loaded()?, list.older.get(), list.newer.get())}
+    }
+}
+
+#[component]
+fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
+    let (work, revision) = (list.work, version.revision);
+    let pick = move |chosen: RwSignal<u64>, name: &str| {
+        view! {
+            <td>
+                <input
+                    type="radio"
+                    name=format!("history-{name}")
+                    aria-label=format!("Compare {} as the {name} revision", grouped(revision))
+                    prop:checked=move || chosen.get() == revision
+                    on:change=move |_| chosen.set(revision)
+                />
+            </td>
+        }
+    };
+    let size = version.record.as_ref().map(|record| size(length(record)));
+    let by = match version.client {
+        Some(client) => format!("{client} ({})", version.origin),
+        None => version.origin,
+    };
+    let off = move || {
+        let is_current = work.state.read().known_revision() == revision;
+        work.write_off()
+            .or_else(|| is_current.then(|| "This is the current version.".to_owned()))
+    };
+    let restore = version.record.map(|_| {
+        view! {
+            <Button
+                label="Restore"
+                testid="history-restore"
+                name=format!("Restore {}", grouped(revision))
+                writes=true
+                off
+                on_click=move || write::restore(work, revision)
+            />
+        }
+    });
+    view! {
+        <tr data-testid="history-row" data-revision=revision.to_string()>
+            {pick(list.older, "older")}
+            {pick(list.newer, "newer")}
+            <th scope="row" class="mono">{grouped(revision)}</th>
+            <td>{version.change}</td>
+            <td class="mono">{size}</td>
+            <td><Age moment_ms=version.wall_time_ms /></td>
+            <td>{by}</td>
+            <td>{restore}</td>
+        </tr>
+    }
+}
+
+fn difference(history: &KeyHistory, older: u64, newer: u64) -> Option<impl IntoView + use<>> {
+    let find = |revision: u64| {
+        history
+            .versions
+            .iter()
+            .find(|version| version.revision == revision)
+    };
+    let (old, new) = (find(older)?, find(newer)?);
+    let body = match (text(old), text(new)) {
+        (Some(old), Some(new)) => view! { <Diff old new /> }.into_any(),
+        _ => {
+            let [old, new] =
+                [old, new].map(|version| size(version.record.as_ref().map_or(0, length)));
+            let text = format!("No diff for binary values. Sizes: {old} and {new}.");
+            view! { <Line class="quiet" text /> }.into_any()
+        }
+    };
+    Some(view! {
+        <div class="value-difference" data-testid="history-difference">
+            <h3>{format!("From {} to {}", grouped(older), grouped(newer))}</h3>
+            {body}
+        </div>
+    })
 }
 
 impl VersionList {
@@ -144,147 +254,6 @@ impl VersionList {
     /// The message for an empty history.
     fn nothing(self) -> String {
         format!("No versions of this key are kept. {}", self.start())
-    }
-
-    fn show(self) -> View {
-        match self.history.get_untracked() {
-            None => el("p").class("quiet").text("Loading history…").into(),
-            Some(Err(why)) => el("p")
-                .class("quiet")
-                .testid("history-failed")
-                .text(&why)
-                .into(),
-            Some(Ok(history)) => self.table(&history),
-        }
-    }
-
-    fn table(self, history: &KeyHistory) -> View {
-        let names = ["From", "To", "Revision", "Change", "Size", "When", "By", ""];
-        let heads = names.map(|name| match name {
-            "" => el("td"),
-            name => el("th").attr("scope", "col").text(name),
-        });
-        let rows = history.versions.iter().map(|version| self.row(version));
-        let table = el("table")
-            .class("table value-versions")
-            .attr("aria-label", "Versions")
-            .child(el("thead").child(el("tr").children(heads)))
-            .child(el("tbody").children(rows));
-        let table = (!history.versions.is_empty()).then(|| el("div").class("scroll").child(table));
-        let last = history
-            .versions
-            .last()
-            .map_or(0, |version| version.revision);
-        let end: View = if history.more {
-            button("Load older versions")
-                .testid("history-more")
-                .on_click(move || self.load(Some(last)))
-                .into()
-        } else {
-            let text = match (history.complete, history.versions.is_empty()) {
-                (true, _) => "Complete history.".to_owned(),
-                (false, true) => self.nothing(),
-                (false, false) => self.start(),
-            };
-            el("p")
-                .class("quiet")
-                .testid("history-end")
-                .text(&text)
-                .into()
-        };
-        View::from(vec![
-            View::from(table),
-            end,
-            switch(
-                move || (self.older.get(), self.newer.get()),
-                move |(older, newer)| self.difference(older, newer),
-            ),
-        ])
-    }
-
-    fn row(self, version: &KeyVersion) -> El {
-        let (work, revision, wall_time_ms) = (self.work, version.revision, version.wall_time_ms);
-        let pick = move |signal: RwSignal<u64>, name: &str| {
-            let radio = el("input")
-                .attr("type", "radio")
-                .attr("name", &format!("history-{name}"))
-                .attr(
-                    "aria-label",
-                    &format!("Compare {} as the {name} revision", grouped(revision)),
-                )
-                .prop_of("checked", move || (signal.get() == revision).into())
-                .on("change", move |_| signal.set(revision));
-            el("td").child(radio)
-        };
-        let size = version
-            .record
-            .as_ref()
-            .map_or_else(String::new, |record| size(length(record)));
-        let by = match version.client.as_deref() {
-            Some(client) => format!("{} ({client})", version.origin),
-            None => version.origin.clone(),
-        };
-        let current = move || {
-            let is_current = work.state.with(|state| state.known_revision() == revision);
-            is_current.then(|| "This is the current version.".to_owned())
-        };
-        let restore = version.record.is_some().then(|| {
-            action(work, button("Restore"), current, move || {
-                write::restore(work, revision)
-            })
-            .testid("history-restore")
-            .attr("aria-label", &format!("Restore {}", grouped(revision)))
-        });
-        el("tr")
-            .testid("history-row")
-            .attr("data-revision", &revision.to_string())
-            .child(pick(self.older, "older"))
-            .child(pick(self.newer, "newer"))
-            .child(
-                el("th")
-                    .attr("scope", "row")
-                    .class("mono")
-                    .text(&grouped(revision)),
-            )
-            .child(el("td").text(&version.change))
-            .child(el("td").class("mono").text(&size))
-            .child(el("td").child(age_of(move || Some(wall_time_ms))))
-            .child(el("td").text(&by))
-            .child(el("td").child(restore))
-    }
-
-    fn difference(self, older: u64, newer: u64) -> View {
-        let Some(Ok(history)) = self.history.get_untracked() else {
-            return View::none();
-        };
-        let find = |revision: u64| {
-            history
-                .versions
-                .iter()
-                .find(|version| version.revision == revision)
-        };
-        let (Some(old), Some(new)) = (find(older), find(newer)) else {
-            return View::none();
-        };
-        let head = format!("From {} to {}", grouped(older), grouped(newer));
-        let body = match (text(old), text(new)) {
-            (Some(old), Some(new)) => diff(old, new),
-            _ => {
-                let of = |version: &KeyVersion| version.record.as_ref().map_or(0, length);
-                let text = format!(
-                    "No diff for binary values. Sizes: {} and {}.",
-                    size(of(old)),
-                    size(of(new))
-                );
-                el("p").class("quiet").text(&text).into()
-            }
-        };
-        el("div")
-            .class("value-difference")
-            .testid("history-difference")
-            .child(el("h3").text(&head))
-            .child(body)
-            .into()
     }
 }
 

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use conclave_shared::{ErrorCode, limits};
-use gloo_net::http::Method;
-use leptos::prelude::WithUntracked;
+use leptos::prelude::*;
 
 use super::{editor::FILE_BYTES, editors::KeyEditor};
 use crate::{
@@ -14,9 +13,8 @@ use crate::{
         values,
         write::{ApiWrite, WritePhase},
     },
-    dom::{after, monotonic_ms},
+    browser::{after, monotonic_ms},
     model::{
-        address::escape,
         failure::ApiError,
         text::{above_limit, grouped, size},
         value::{
@@ -121,7 +119,10 @@ fn saved(
     content_type: String,
     ttl_ms: Option<u64>,
 ) -> KeyRecord {
-    let revision = values::etag(answer).or_else(|| answer.number("conclave-revision"));
+    let revision = answer
+        .revision()
+        .ok()
+        .or_else(|| answer.number("conclave-revision"));
     let revision = revision.unwrap_or(0);
     let stamps = RecordStamps {
         revision,
@@ -214,12 +215,13 @@ pub(super) fn undo(work: KeyEditor) {
 /// Restores the version at `revision`, unless the key has changed since it was opened.
 pub(super) fn restore(work: KeyEditor, revision: u64) {
     let known_revision = work.state.with_untracked(|state| state.known_revision());
-    let target = format!("/api/keys?key={}&restore={revision}", escape(&work.key()));
-    let write = ApiWrite::of(Method::POST, target).cas(known_revision);
+    let write = ApiWrite::restore(&work.key(), revision).cas(known_revision);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not restored").await {
-            SaveOutcome::Done(_) => {
+            SaveOutcome::Done(answer) => {
+                work.restored
+                    .set(answer.number("conclave-revision").unwrap_or_default());
                 work.update(|state| state.saving = SaveState::Idle);
                 toast(format!("Restored revision {}.", grouped(revision)));
                 work.read();

@@ -1,0 +1,30 @@
+// Works a page with the keyboard alone: a control that the Tab key does not reach fails the test.
+
+/** More stops than any screen has. */
+const MOST_STOPS = 300;
+
+/** Presses Tab until a control has the focus. */
+export async function tabTo(control) {
+  await control.waitFor();
+  for (let stop = 0; stop < MOST_STOPS; stop += 1) {
+    if (await control.evaluate((element) => element === document.activeElement)) return;
+    const isAbove = await control.evaluate((element) =>
+      Boolean(document.activeElement.compareDocumentPosition(element) & Node.DOCUMENT_POSITION_PRECEDING));
+    await control.page().keyboard.press(isAbove ? 'Shift+Tab' : 'Tab');
+  }
+  throw new Error(`Tab does not reach ${control}`);
+}
+
+/** Activates a control once it is enabled. */
+export async function press(control, key = 'Enter') {
+  await control.and(control.page().locator(':not(:disabled)')).waitFor();
+  await tabTo(control);
+  await control.page().keyboard.press(key);
+}
+
+/** Replaces the text of a field. */
+export async function type(field, text) {
+  await tabTo(field);
+  await field.page().keyboard.press('ControlOrMeta+a');
+  await field.page().keyboard.type(text);
+}

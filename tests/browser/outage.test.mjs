@@ -1,0 +1,118 @@
+// Job 4: in each outage, one screen says what is wrong, what works and what to do. The tests run in
+// order on one cluster, and leave pictures of both themes at 360 and 1,440 px.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { FAULTS, inspect, launch, open } from './browser.mjs';
+import { startCluster } from './cluster.mjs';
+import { fill, shows, siteOf } from './jobs.mjs';
+import { startNode } from './node.mjs';
+
+const OPTIONS = { allow: [...FAULTS, /CORS policy|ERR_FAILED/], bypassCSP: true };
+
+let cluster;
+let browser;
+
+const siteAt = (t, url) => siteOf(t, url, (address) => open(browser, address, OPTIONS));
+
+before(async (t) => {
+  [cluster, browser] = await Promise.all([startCluster(), launch()]);
+  await fill(siteAt(t, cluster.nodes[0].url));
+});
+
+after(async () => {
+  await browser?.close();
+  await cluster?.stop();
+});
+
+/** Returns the leader, then the followers. */
+async function roles() {
+  const leader = await cluster.waitForLeader();
+  return [leader, ...cluster.ids.filter((id) => id !== leader)];
+}
+
+async function overview(t, id) {
+  const page = await siteAt(t, cluster.node(id).url).visit('');
+  await shows(page, 'verdict', 'Healthy');
+  return page;
+}
+
+/** Checks that top line, panel, headline and tab title give one verdict. */
+async function says(page, name, { label, problem, works, advice }) {
+  await shows(page, 'bar-text', problem);
+  await shows(page, 'bar-advice', advice);
+  await shows(page, 'bar-works', works);
+  await shows(page, 'headline', problem);
+  assert.equal(await page.getByTestId('verdict').textContent(), label);
+  assert.ok((await page.title()).includes(label), await page.title());
+  await inspect(page, `outage-${name}`);
+}
+
+test('one node down, then the majority, then the node that serves the page', async (t) => {
+  const [leader, one, other] = await roles();
+  const page = await overview(t, leader);
+  await cluster.kill(one);
+  await says(page, 'one-down', {
+    label: `${one} is down`,
+    problem: 'One more failure stops all writes.',
+    works: 'Reads and writes work.',
+    advice: `Start ${one}, or check the network.`,
+  });
+  await cluster.kill(other);
+  await says(page, 'majority-down', {
+    label: 'No majority',
+    problem: `${leader} reaches 1 of 3 voters. Writes are refused.`,
+    works: 'only stale reads and multi-master keys work',
+    advice: `Start ${one} or ${other}. One is enough. If the other nodes are running, ${leader} is cut off`,
+  });
+  await page.getByText('The other disks are lost for good').click();
+  await shows(page, 'bar-recover', 'conclave recover --dry-run');
+  await Promise.all([cluster.start(one), cluster.start(other)]);
+  await cluster.kill(leader);
+  const next = await cluster.waitForLeader({ not: leader });
+  await says(page, 'serving-dead', {
+    label: 'Node unreachable',
+    problem: `${leader} is unreachable. ${next} is the leader, the cluster works.`,
+    works: 'This page shows the last known state',
+    advice: `Start ${leader}`,
+  });
+  await shows(page, 'go-on', `Continue on ${next}`);
+  await cluster.start(leader);
+});
+
+test('a leader that is cut off, and then removed', async (t) => {
+  const [leader] = await roles();
+  const page = await overview(t, leader);
+  cluster.cut(leader);
+  const next = await cluster.waitForLeader({ not: leader });
+  await says(page, 'cut-off', {
+    label: 'Cut off',
+    problem: `${leader} is cut off. ${next} is the leader, the cluster works.`,
+    works: 'only stale reads and multi-master keys work',
+    advice: 'Use another node',
+  });
+  assert.equal(await page.getByTestId('leader').textContent(), next);
+  await shows(page, 'seat', 'Former leader');
+  assert.equal(await page.getByText('Up to date').count(), 0);
+  cluster.heal();
+  await cluster.caughtUp(leader);
+  await cluster.api('DELETE', `/api/cluster/members/${leader}`, undefined, next);
+  await says(page, 'removed', {
+    label: 'Removed',
+    problem: `${leader} is no longer a member`,
+    works: 'Its data is no longer updated',
+    advice: 'Use another node',
+  });
+  await shows(page, 'go-on', `Continue on ${next}`);
+  assert.equal(await page.getByText(/no response/i).count(), 0);
+});
+
+test('a full disk', async (t) => {
+  const node = await startNode('node0', ['-disk-reserve-bytes', String(2 ** 50)]);
+  t.after(node.stop);
+  await says(await siteAt(t, node.url).visit(''), 'disk-full', {
+    label: 'Disk full',
+    problem: 'Writes are refused: no disk space on node0.',
+    works: 'Reads work.',
+    advice: 'Free disk space on node0',
+  });
+});

@@ -1,0 +1,157 @@
+//! A log of changes that begins with the node's history and follows the stream.
+
+use conclave_shared::api::history::ChangePage;
+use leptos::prelude::*;
+
+use super::{Live, Login, http::FetchRequest};
+use crate::{
+    browser::{TaskScope, after, iso_time},
+    model::{
+        address::escape,
+        events::{filter::RowFilter, log::ChangeLog},
+        failure::ApiError,
+        news::LiveEvent,
+    },
+};
+
+/// Minimum interval between updates of the page, milliseconds.
+const TOGETHER_MS: u32 = 100;
+/// Events of a first request, and of those that complete a large revision.
+const PAGE: usize = 200;
+const LARGE_PAGE: usize = 1_000;
+
+/// The changes that match a filter. Cheap to copy.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ChangeFeed {
+    pub(crate) log: RwSignal<ChangeLog>,
+    /// Time of the oldest change that the node keeps.
+    pub(crate) oldest_ms: RwSignal<Option<u64>>,
+    pub(crate) failure: RwSignal<Option<ApiError>>,
+    pub(crate) is_loading: RwSignal<bool>,
+    filter: Signal<RowFilter>,
+    /// Ends the requests for an earlier filter.
+    requests: StoredValue<Option<TaskScope>>,
+}
+
+impl ChangeFeed {
+    /// Follows the changes until the current owner is cleaned up, and keeps `capacity` events.
+    pub(crate) fn start(filter: Signal<RowFilter>, capacity: usize) -> Self {
+        let live = Live::from_context();
+        let feed = Self {
+            log: RwSignal::new(ChangeLog::new(capacity)),
+            oldest_ms: RwSignal::new(None),
+            failure: RwSignal::new(None),
+            is_loading: RwSignal::new(false),
+            filter,
+            requests: StoredValue::new(None),
+        };
+        let is_due = StoredValue::new(false);
+        live.on_news(move |batch| {
+            let (filter, now_ms) = (filter.get_untracked(), live.now.get_untracked());
+            let matching = batch.iter().filter(|event| filter.matches(event, now_ms));
+            feed.log
+                .write_untracked()
+                .append(matching.cloned().collect(), now_ms);
+            if !std::mem::replace(&mut *is_due.write_value(), true) {
+                after(TOGETHER_MS, move || {
+                    is_due.set_value(false);
+                    feed.log.notify();
+                });
+            }
+        });
+        Effect::new(move || live.want(filter.with(RowFilter::interest)));
+        // The history is read after the stream has got the filter, so no change falls between them.
+        Effect::new(move |earlier: Option<()>| {
+            live.subscription.track();
+            if earlier.is_some() {
+                feed.requests.set_value(Some(TaskScope::current()));
+                feed.log.set(ChangeLog::new(capacity));
+                feed.is_loading.set(false);
+                feed.load_older();
+            }
+        });
+        feed
+    }
+
+    /// Loads the next older revisions, if there are any and they fit.
+    pub(crate) fn load_older(self) {
+        let log = self.log.read_untracked();
+        let has_more = log.covered.is_none() || (log.next.is_some() && !log.is_full());
+        let Some(requests) = self.requests.get_value() else {
+            return;
+        };
+        if !has_more || self.is_loading.get_untracked() {
+            return;
+        }
+        self.is_loading.set(true);
+        self.failure.set(None);
+        let before = log.next.clone().filter(|_| log.covered.is_some());
+        requests.spawn(async move {
+            self.failure.set(self.load(before).await.err());
+            self.is_loading.set(false);
+        });
+    }
+
+    /// Reads pages until it has an event and its last revision is whole.
+    async fn load(self, first: Option<String>) -> Result<(), ApiError> {
+        let (mut events, mut revision, mut before) = (Vec::new(), None, first.clone());
+        loop {
+            let limit = if events.len() > PAGE {
+                LARGE_PAGE
+            } else {
+                PAGE
+            };
+            let page: ChangePage = FetchRequest::get(self.target(before.as_deref(), limit))
+                .json()
+                .await?;
+            revision.get_or_insert(page.revision);
+            events.extend(page.events.into_iter().map(LiveEvent::from));
+            self.oldest_ms.set(page.oldest_wall_time_ms);
+            before = page.next;
+            let (Some(next), Some(last)) = (&before, events.last().and_then(LiveEvent::revision))
+            else {
+                match before {
+                    Some(_) => continue,
+                    None => break,
+                }
+            };
+            if !next.starts_with(&format!("{last}.")) {
+                break;
+            }
+            // Leave a partial revision to the next call, unless it is the only one.
+            if events[0].revision() != Some(last) {
+                events.retain(|event| event.revision() != Some(last));
+                before = Some((last + 1).to_string());
+                break;
+            }
+        }
+        self.log.update(|log| {
+            // New events may have pushed the rows out that these revisions precede.
+            if log.covered.is_none() || log.next == first {
+                log.prepend(events, revision.unwrap_or_default(), before);
+            }
+        });
+        Ok(())
+    }
+
+    fn target(self, before: Option<&str>, limit: usize) -> String {
+        let filter = self.filter.get_untracked();
+        let interest = Login::of_tab().narrow(filter.interest());
+        let cursor = Live::from_context().subscription.get_untracked();
+        let mut target = format!("/api/history?limit={limit}&min_revision={cursor}");
+        let mut add = |name: &str, value: &str| {
+            if !value.is_empty() {
+                target += &format!("&{name}={}", escape(value));
+            }
+        };
+        for prefix in &interest.prefixes {
+            add("prefix", prefix);
+        }
+        add("types", &interest.types.join(","));
+        add("client", &filter.by);
+        add("from", &filter.from_ms.map(iso_time).unwrap_or_default());
+        add("to", &filter.to_ms.map(iso_time).unwrap_or_default());
+        add("before", before.unwrap_or_default());
+        target
+    }
+}

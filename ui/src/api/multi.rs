@@ -1,0 +1,60 @@
+//! Requests for multi-master keys. These have no request ids, so a write is sent only once.
+
+use conclave_shared::{ErrorCode, api::multi::MultiKey};
+use gloo_net::http::Method;
+
+use super::{Login, http::FetchRequest};
+use crate::model::{access::ListedNames, address::escape, failure::ApiError};
+
+/// Keys of one page.
+const PAGE: usize = 200;
+
+/// Reads the keys after the key `after`, and whether more follow.
+pub(crate) async fn page(
+    prefix: &str,
+    after: &str,
+    only_conflicts: bool,
+) -> Result<(Vec<MultiKey>, bool), ApiError> {
+    Login::of_tab().check_listing(ListedNames::Keys, prefix)?;
+    let (prefix, after) = (escape(prefix), escape(after));
+    let target = format!(
+        "/api/multi/keys?prefix={prefix}&after={after}&limit={PAGE}&conflicts={only_conflicts}"
+    );
+    let answer = FetchRequest::get(target).send().await?;
+    Ok((answer.json()?, answer.header("link").is_some()))
+}
+
+fn target(key: &str) -> String {
+    format!("/api/multi/keys?key={}", escape(key))
+}
+
+/// Reads all values of a key. An absent key has none.
+pub(crate) async fn key(key: &str) -> Result<MultiKey, ApiError> {
+    match FetchRequest::get(target(key) + "&format=json").json().await {
+        Err(why) if why.code() == Some(ErrorCode::KeyNotFound) => Ok(MultiKey {
+            key: key.to_owned(),
+            context: "none".to_owned(),
+            values: Vec::new(),
+        }),
+        other => other,
+    }
+}
+
+/// Replaces the values that `context` names by a value and its content type, or deletes them.
+pub(crate) async fn write(
+    key: &str,
+    context: String,
+    content: Option<(Vec<u8>, String)>,
+) -> Result<(), ApiError> {
+    let request = match content {
+        Some((bytes, content_type)) => FetchRequest::new(Method::PUT, target(key))
+            .header("content-type", content_type)
+            .body(js_sys::Uint8Array::from(&bytes[..]).into()),
+        None => FetchRequest::new(Method::DELETE, target(key)),
+    };
+    request
+        .header("conclave-context", context)
+        .send()
+        .await
+        .map(drop)
+}

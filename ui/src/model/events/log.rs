@@ -1,0 +1,183 @@
+//! The log of changes: pages of the node's history, followed by the events of the stream.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use super::row::EventRow;
+use crate::model::news::LiveEvent;
+
+/// Id of the first row from the stream. Rows from the history count down from here.
+const FIRST_LIVE: u64 = 1 << 40;
+/// Rows that are kept however many events they have.
+pub const FEWEST_ROWS: usize = 8;
+/// Averaging window of the rate, milliseconds.
+const RATE_MS: u64 = 5_000;
+
+/// The rows, oldest first. Their ids rise.
+#[derive(Debug, Clone, Default)]
+pub struct ChangeLog {
+    pub rows: VecDeque<Arc<EventRow>>,
+    /// Number of events in all rows, and the number from which the oldest rows are dropped.
+    pub events: usize,
+    capacity: usize,
+    /// Numbers of the rows that have come from the stream, and from the history.
+    live: u64,
+    earlier: u64,
+    /// The history has supplied the changes up to this revision; `None` before its first page.
+    pub covered: Option<u64>,
+    /// Cursor of the next older page; `None` at the start of the history.
+    pub next: Option<String>,
+}
+
+impl ChangeLog {
+    /// Creates an empty log for `capacity` events.
+    #[must_use]
+    pub fn new(capacity: usize) -> Self {
+        Self {
+            capacity,
+            ..Self::default()
+        }
+    }
+
+    /// Appends events of the stream. A batch has whole revisions.
+    pub fn append(&mut self, batch: Vec<LiveEvent>, now_ms: u64) {
+        for events in revisions(batch) {
+            let revision = events[0].revision();
+            if revision.is_some() && revision <= self.covered {
+                continue;
+            }
+            if let LiveEvent::Gap { after: 0, .. } = events[0] {
+                // The node belongs to another cluster now, whose revisions may be lower.
+                self.covered = Some(0);
+            }
+            self.events += events.len();
+            self.rows
+                .push_back(EventRow::new(FIRST_LIVE + self.live, events, now_ms));
+            self.live += 1;
+        }
+        while self.events > self.capacity && self.rows.len() > FEWEST_ROWS {
+            let Some(dropped) = self.rows.pop_front() else {
+                break;
+            };
+            self.events -= dropped.events.len();
+            if let Some(revision) = dropped.revision() {
+                self.next = Some((revision + 1).to_string());
+            }
+        }
+    }
+
+    /// Puts whole revisions of the history, newest first, before the rows. `revision` is that of
+    /// the node at the first page.
+    pub fn prepend(&mut self, events: Vec<LiveEvent>, revision: u64, next: Option<String>) {
+        if self.covered.is_none() {
+            self.covered = Some(revision);
+            self.rows
+                .retain(|row| row.revision().is_none_or(|live| live > revision));
+            self.events = self.rows.iter().map(|row| row.events.len()).sum();
+        }
+        for mut events in revisions(events) {
+            events.reverse();
+            self.earlier += 1;
+            self.events += events.len();
+            self.rows
+                .push_front(EventRow::new(FIRST_LIVE - self.earlier, events, 0));
+        }
+        self.next = next;
+    }
+
+    /// Returns true when no older page fits.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.events >= self.capacity
+    }
+
+    /// Returns an id that is at least that of every row, and below that of every later row.
+    #[must_use]
+    pub const fn newest(&self) -> u64 {
+        FIRST_LIVE + self.live - 1
+    }
+
+    /// Returns the number of rows with an id up to `id`.
+    #[must_use]
+    pub fn rows_until(&self, id: u64) -> usize {
+        self.rows.partition_point(|row| row.id <= id)
+    }
+
+    /// Returns the number of revisions per second over the last seconds.
+    #[must_use]
+    pub fn rate(&self, now_ms: u64) -> f64 {
+        let is_recent = |row: &&Arc<EventRow>| row.time_ms + RATE_MS > now_ms;
+        let recent = self.rows.iter().rev().take_while(is_recent);
+        let count = recent.filter(|row| row.revision().is_some()).count();
+        // At a high rate, the rows cover less than the window.
+        let span = match (self.rows.front(), self.rows.back()) {
+            (Some(first), Some(last)) if self.next.is_some() && is_recent(&first) => last
+                .time_ms
+                .max(now_ms)
+                .saturating_sub(first.time_ms)
+                .max(100),
+            _ => RATE_MS,
+        };
+        count as f64 * 1_000.0 / span as f64
+    }
+}
+
+/// Groups neighbours of the same revision.
+fn revisions(events: Vec<LiveEvent>) -> Vec<Vec<LiveEvent>> {
+    let mut groups: Vec<Vec<LiveEvent>> = Vec::new();
+    for event in events {
+        match groups.last_mut() {
+            Some(group)
+                if event.revision().is_some() && group[0].revision() == event.revision() =>
+            {
+                group.push(event);
+            }
+            _ => groups.push(vec![event]),
+        }
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::events::row::tests::put;
+
+    fn puts(revisions: impl IntoIterator<Item = u64>) -> Vec<LiveEvent> {
+        revisions
+            .into_iter()
+            .map(|revision| put(revision, "a"))
+            .collect()
+    }
+
+    fn shown(log: &ChangeLog) -> Vec<u64> {
+        assert!(log.rows.iter().is_sorted_by_key(|row| row.id));
+        log.rows.iter().filter_map(|row| row.revision()).collect()
+    }
+
+    #[test]
+    fn history_and_stream_overlap_and_each_revision_is_one_row() {
+        let mut log = ChangeLog::new(100);
+        log.append(puts([5]), 0);
+        log.prepend(puts([6, 5, 4, 4]), 6, Some("4".to_owned()));
+        log.append(puts([6, 7, 7, 8]), 0);
+        log.prepend(puts([2]), 8, None);
+        assert_eq!(shown(&log), [2, 4, 5, 6, 7, 8]);
+        assert_eq!((log.events, log.rows_until(log.newest())), (8, 6));
+    }
+
+    #[test]
+    fn dropped_rows_can_be_loaded_again() {
+        let mut log = ChangeLog::new(10);
+        log.prepend(Vec::new(), 0, None);
+        log.append(puts(1..=12), 0);
+        assert_eq!((shown(&log)[0], log.next.as_deref()), (3, Some("3")));
+        assert!(log.is_full());
+    }
+
+    #[test]
+    fn the_rate_counts_the_revisions_of_the_last_seconds() {
+        let mut log = ChangeLog::new(100);
+        log.append(puts([1, 8, 9, 9]), 0);
+        assert_eq!((log.rate(10_000), log.rate(20_000)), (0.4, 0.0));
+    }
+}

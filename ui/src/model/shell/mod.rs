@@ -1,3 +1,0 @@
-//! Search logic of the command palette.
-
-pub mod fuzzy;

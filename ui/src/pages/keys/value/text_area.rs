@@ -1,0 +1,89 @@
+//! The text field of a value, with line numbers and colours for JSON.
+//!
+//! The colours are a second layer behind a field whose own text is transparent. That layer has only
+//! the lines that are visible.
+
+use leptos::{html, prelude::*};
+
+use super::editors::KeyEditor;
+use crate::{
+    model::value::{highlight::pieces, json::JsonError},
+    parts::aria,
+};
+
+/// Largest text that gets colours, bytes.
+const COLOURED_BYTES: usize = 64 << 10;
+/// Height of a line in pixels, as in the style sheet, and the lines that fill any screen.
+const LINE_PX: usize = 20;
+const LINES: usize = 150;
+
+#[component]
+pub(super) fn TextArea(
+    work: KeyEditor,
+    text: Memo<String>,
+    is_json: Memo<bool>,
+    /// The text is only the beginning of the value, and cannot be edited.
+    is_part: Memo<bool>,
+    fault: Memo<Option<JsonError>>,
+) -> impl IntoView {
+    let field = NodeRef::<html::Textarea>::new();
+    // The scroll offset from the left and from the top, pixels.
+    let scrolled = RwSignal::new((0, 0));
+    let first = Memo::new(move |_| usize::try_from(scrolled.get().1).unwrap_or(0) / LINE_PX);
+    let count = Memo::new(move |_| text.read().bytes().filter(|byte| *byte == b'\n').count() + 1);
+    let numbers = move || {
+        let visible = (first.get() + 1..=count.get()).take(LINES);
+        visible.fold(String::new(), |all, line| all + &line.to_string() + "\n")
+    };
+    let is_coloured = Memo::new(move |_| is_json.get() && text.read().len() <= COLOURED_BYTES);
+    let colours = move || {
+        let text = text.read();
+        let lines = text.split_inclusive('\n').skip(first.get());
+        let visible: String = lines
+            .take(if is_coloured.get() { LINES } else { 0 })
+            .collect();
+        let piece = |(class, text): (&'static str, &str)| view! { <span class=class>{text.to_owned()}</span> };
+        pieces(&visible).into_iter().map(piece).collect_view()
+    };
+    Effect::new(move || {
+        // Setting the same text again would move the cursor, and end an input method's composition.
+        if let Some(field) = field.get().filter(|field| field.value() != *text.read()) {
+            field.set_value(&text.read());
+        }
+    });
+    view! {
+        <div
+            class="value-text"
+            data-coloured=move || is_coloured.get()
+            style=("--digits", move || count.get().to_string().len().to_string())
+            style=("--first", move || first.get().to_string())
+            style=("--left", move || format!("{}px", scrolled.get().0))
+            style=("--scrolled", move || format!("{}px", scrolled.get().1))
+        >
+            <div
+                class="value-numbers"
+                aria-hidden="true"
+                data-fault=move || fault.read().is_some()
+                style=("--fault", move || fault.get().map_or(0, |fault| fault.line).to_string())
+            >
+                <pre>{numbers}</pre>
+            </div>
+            <div class="value-colours" data-testid="value-colours" aria-hidden="true"><pre>{colours}</pre></div>
+            <textarea
+                node_ref=field
+                class="value-field mono"
+                data-testid="value-editor"
+                aria-label=format!("Value of {}", work.key())
+                aria-describedby="value-fault"
+                aria-invalid=move || aria(fault.read().is_some())
+                spellcheck="false"
+                autocapitalize="off"
+                autocomplete="off"
+                wrap="off"
+                readonly=move || is_part.get() || work.denied().is_some()
+                on:scroll=move |_| scrolled.set(field.get_untracked().map_or((0, 0), |it| (it.scroll_left(), it.scroll_top())))
+                on:input=move |event| work.edit(|state| state.typed(&event_target_value(&event)))
+            ></textarea>
+        </div>
+    }
+}

@@ -1,0 +1,71 @@
+//! The dialog that shows the command for one more node, and waits for that node.
+
+use leptos::prelude::*;
+
+use crate::{
+    api::Live,
+    model::nodes::join::command,
+    parts::{Button, Command, Dialog, Line, ViewState},
+};
+
+#[component]
+pub(super) fn AddDialog() -> impl IntoView {
+    let (live, route) = (Live::from_context(), ViewState::from_context());
+    let members = move || {
+        live.status
+            .get()
+            .map(|status| status.members.clone())
+            .unwrap_or_default()
+    };
+    let newest_id = members().iter().map(|member| member.id).max();
+    let text = Memo::new(move |_| {
+        live.status
+            .get()
+            .map(|status| command(&status))
+            .unwrap_or_default()
+    });
+    let about = move || {
+        let host = "Replace HOST by the new machine's name or address. ";
+        let secret = "FILE is a copy of the cluster's secret, DIR/secret on a member. ";
+        let explained = [("HOST:", host), ("FILE", secret)].into_iter();
+        let used = explained
+            .filter(|(word, _)| text.read().contains(word))
+            .map(|it| it.1);
+        String::from_iter(used) + "The last word is the node's data directory."
+    };
+    let progress = move || {
+        let joined = members()
+            .into_iter()
+            .filter(|member| Some(member.id) > newest_id);
+        let sentences = joined.map(|member| match member.voter {
+            true => format!("{} has joined, and is a voter. ", member.node),
+            false => format!("{} has joined, and is catching up. ", member.node),
+        });
+        Some(String::from_iter(sentences))
+            .filter(|it| !it.is_empty())
+            .unwrap_or("Waiting for the node to join…".to_owned())
+    };
+    let advice = move || match members().iter().filter(|member| member.voter).count() {
+        1 => "With two voters, any failure stops writes. Add two nodes: of three, one may fail."
+            .to_owned(),
+        2 => "With a third voter, any one node may fail.".to_owned(),
+        3 => "A fourth voter tolerates no further failure. With five, two may fail.".to_owned(),
+        voters if voters % 2 == 1 => format!(
+            "{} voters tolerate no more failures than {voters}.",
+            voters + 1
+        ),
+        _ => String::new(),
+    };
+    let close = move || route.set("add", "");
+    view! {
+        <Dialog label="Add a node" on_close=close>
+            <h2>"Add a node"</h2>
+            <p>"Run this command. The node joins as a learner, and becomes a voter once it has caught up."</p>
+            <Command testid="join-command" text />
+            <Line class="hint" text=about />
+            <Line class="hint" testid="join-advice" text=advice />
+            <Line role="status" testid="join-progress" text=progress />
+            <div class="dialog-actions"><Button label="Close" testid="cancel" on_click=close /></div>
+        </Dialog>
+    }
+}

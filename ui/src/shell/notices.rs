@@ -1,0 +1,154 @@
+//! Notices above every screen, other than the verdict.
+
+use leptos::prelude::*;
+
+use crate::{
+    api::{Claims, Health, Live, http::unanswered},
+    browser::after,
+    model::{
+        access::is_loopback,
+        locks::{
+            hold::{HoldState, TabClaim},
+            words,
+        },
+        text::age,
+    },
+    parts::{Button, Icon, Line, Rows, Span},
+};
+
+/// How long the recovery notice is shown, milliseconds.
+const NOTICE_MS: u32 = 8_000;
+
+/// The red bar of a node that other machines can reach without a token.
+#[component]
+pub(super) fn Exposed() -> impl IntoView {
+    let live = Live::from_context();
+    let address = Memo::new(move |_| {
+        let status = live.status.get().filter(|status| status.exposed)?;
+        let own = status
+            .members
+            .iter()
+            .find(|member| member.node == status.node);
+        let mut addresses = own
+            .into_iter()
+            .flat_map(|member| [&member.http, &member.raft]);
+        // The status does not have the addresses of -hlisten and -rlisten.
+        let reachable = addresses.find(|address| !is_loopback(address));
+        Some(reachable.map_or("this node", String::as_str).to_owned())
+    });
+    move || {
+        let warning = format!(
+            "Anyone who reaches {} can read, change and delete everything.",
+            address.get()?
+        );
+        Some(view! {
+            <section class="bar exposed" data-testid="exposed" aria-label="Security warning">
+                <Icon name="warn" />
+                <p class="bar-text">
+                    <strong>{warning}</strong>
+                    <span>
+                        " Start with " <code>"-secure"</code> " to close the node, or with "
+                        <code>"-insecure"</code> " if it is meant to be open."
+                    </span>
+                </p>
+            </section>
+        })
+    }
+}
+
+#[component]
+pub(super) fn Notices() -> impl IntoView {
+    let (live, health) = (Live::from_context(), Health::from_context());
+    Effect::new(move || {
+        if !health.recovered.read().is_empty() {
+            after(NOTICE_MS, move || health.recovered.set(String::new()));
+        }
+    });
+    let recovered = move || {
+        if health.is_stale.get() {
+            String::new()
+        } else {
+            health.recovered.get()
+        }
+    };
+    // Over HTTP/1.1, each visible window takes one of a browser's six connections for its stream.
+    let starved = move || match unanswered().get()
+        && live.silence.get() == 0
+        && live.writes_off.read().is_none()
+    {
+        true => {
+            "Requests get no response, although the node is live. A browser opens at most six \
+                 connections to a node: close another window of this dashboard."
+        }
+        false => "",
+    };
+    // The build that served this page, and the node if it now has another.
+    let builds = Memo::new(move |last: Option<&Option<(String, Option<String>)>>| {
+        let status = live.status.get()?;
+        let first = last
+            .cloned()
+            .flatten()
+            .map_or_else(|| status.ui_build.clone(), |it| it.0);
+        let node = (first != status.ui_build).then(|| status.node.clone());
+        Some((first, node))
+    });
+    let newer = move || builds.get().and_then(|(_, node)| node);
+    let offer = move || {
+        format!(
+            "{} now serves a different version of the dashboard.",
+            newer().unwrap_or_default()
+        )
+    };
+    view! {
+        <Line class="bar quiet-bar" testid="caught-up" role="status" text=recovered />
+        <Line class="bar quiet-bar" testid="starved" role="status" text=starved />
+        <div class="bar quiet-bar" data-testid="newer" hidden=move || newer().is_none()>
+            <Icon name="info" />
+            <Line class="bar-text" text=offer />
+            <Button label="Reload" on_click=|| drop(window().location().reload()) />
+        </div>
+        <LostClaims />
+    }
+}
+
+/// Shows each lock that this tab has lost, until the user dismisses it.
+#[component]
+fn LostClaims() -> impl IntoView {
+    let claims = Claims::from_context();
+    let lost = move || {
+        let mut all = claims.all.get();
+        all.retain(|claim| matches!(claim.state, HoldState::Lost(_)));
+        all
+    };
+    let row = move |claim: Memo<TabClaim>| {
+        let TabClaim {
+            number,
+            name,
+            owner,
+            ttl_ms,
+            state,
+            ..
+        } = claim.get();
+        let HoldState::Lost(lost) = state else {
+            return None;
+        };
+        let ((before, after), lock, at) = (words::lost(&name, &lost), name.clone(), lost.at);
+        Some(view! {
+            <div class="lk-lost" data-testid="lock-lost" data-lock=name>
+                <Icon name="warn" />
+                <p>
+                    <Span text=before />
+                    <Span ticks=true text=move || age(claims.now.get().saturating_sub(at)) />
+                    <Span text=after />
+                </p>
+                <Button label="Acquire again" on_click=move || claims.take(&lock, owner.clone(), ttl_ms) />
+                <Button label="Close" class="quiet-button" on_click=move || claims.dismiss(number) />
+            </div>
+        })
+    };
+    view! {
+        <div class="lk-lost-all" role="alert">
+            <Rows each=lost key=|claim| claim.number.to_string() children=row />
+        </div>
+    }
+}
