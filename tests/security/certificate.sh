@@ -1,4 +1,6 @@
+#!/usr/bin/env bash
 # A certificate of a company: shown by a node, renewed without a restart, and shown by a proxy.
+# shellcheck source=tests/security/common.sh
 source "$(dirname "$0")/common.sh"
 
 issue() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$1.key" -out "$1.pem" -subj "/CN=$1" "${@:2}" 2>/dev/null; }
@@ -10,7 +12,8 @@ done
 shows() { [[ $(curl --silent --verbose --cacert company.pem "https://$IP:11000/livez" 2>&1) == *"subject: CN=$1"* ]]; }
 conclave secret create secret >/dev/null
 conclave secret certificate secret >ca.pem
-conclave token create me admin -secret secret >token
+token=$(conclave token create me admin -secret secret)
+echo "$token" >token
 node=(-haddr "$IP:11000" -raddr "$IP:12000" -secret secret -tls-cert cert.pem -tls-key key.pem)
 
 exits 64 'needs -tls-key' conclave -secure -tls-cert first.pem a

@@ -1,8 +1,10 @@
+#!/usr/bin/env bash
 # The drill of docs/backup.md, "Containers": three secured nodes lose all disks, and come back from a backup.
 # It needs root: CONCLAVE=/path/to/conclave unshare -mn bash SCRIPT
 #
 # A container is a network namespace and a read-only root with the program, its libraries and a volume.
 # The user and the variables are those of packaging/Containerfile.
+# shellcheck source=tests/security/common.sh
 source "$(dirname "$0")/common.sh"
 repository=$(dirname "$0")/../..
 mount -t tmpfs none /run
@@ -24,11 +26,11 @@ for n in 0 1 2; do
 done
 
 new_volume() {
-  mount -t tmpfs -o "uid=${user%:*},gid=${user#*:},mode=755" none root$1/data
-  mkdir -m 700 root$1/data/lost+found
+  mount -t tmpfs -o "uid=${user%:*},gid=${user#*:},mode=755" none "root$1/data"
+  mkdir -m 700 "root$1/data/lost+found"
 }
 # inside N COMMAND...: replaces this shell with a command in a container.
-inside() { exec ip netns exec node$1 env -i PATH=/usr/bin "${variables[@]}" "$(type -P chroot)" --userspec="$user" root$1 "${@:2}"; }
+inside() { exec ip netns exec "node$1" env -i PATH=/usr/bin "${variables[@]}" "$(type -P chroot)" --userspec="$user" "root$1" "${@:2}"; }
 # Stands in for the two docker commands of the manual. `docker run` makes the program process 1.
 docker() {
   case "$*" in
@@ -42,13 +44,13 @@ manual() { eval "$(grep -m 1 "^$*" "$repository/docs/backup.md")"; }
 start_all() {
   for n in 0 1 2; do
     inside $n conclave -id node$n -haddr "${hosts[n]}:11000" -raddr "${hosts[n]}:12000" -secret /etc/secret \
-      -cluster "${hosts[0]}:11000,${hosts[1]}:11000,${hosts[2]}:11000" >node$n.log 2>&1 & pids[$n]=$!
+      -cluster "${hosts[0]}:11000,${hosts[1]}:11000,${hosts[2]}:11000" >node$n.log 2>&1 & pids[n]=$!
   done
   for n in 0 1 2; do ready "${hosts[n]}:11000"; done
 }
 api() { curl --silent --show-error --fail --globoff "${auth[@]}" "https://${hosts[$1]}:11000/api/$2" "${@:3}"; }
 number() { grep -o "\"$1\":[0-9]*" | head -1 | cut -d: -f2; }
-keys() { { api $1 'keys?limit=1000'; api $1 'multi/keys?limit=1000'; } | grep -o '"key":"[^"]*"' | sort; }
+keys() { { api "$1" 'keys?limit=1000'; api "$1" 'multi/keys?limit=1000'; } | grep -o '"key":"[^"]*"' | sort; }
 
 # The first cluster uses IPv4.
 hosts=(10.98.0.{1,2,3})
@@ -63,7 +65,7 @@ keys 0 >before
 [ "$(stat -c %a conclave.backup)" = 600 ] || fail "the backup is not private"
 api 0 "locks/job?token=$token" -XDELETE >/dev/null
 lost_token=$(api 0 locks/job -d '{"ttl_ms": 600000}' | number token)
-kill -9 $(jobs -p); wait 2>/dev/null || true
+jobs -p | xargs kill -9; wait 2>/dev/null || true
 
 # All disks are lost. The restored cluster has only IPv6.
 hosts=(\[fd00::{1,2,3}\])
@@ -80,7 +82,7 @@ exits 1 'unfinished restore' in_node0 -id node0
 manual docker run
 start_all
 
-has_all() { [ -z "$(keys $1 | comm -23 before -)" ]; }
+has_all() { [ -z "$(keys "$1" | comm -23 before -)" ]; }
 for n in 0 1 2; do
   eventually has_all $n
   answers 410 revision_gone --globoff "${auth[@]}" "https://${hosts[n]}:11000/api/events?since=$lost_token"
@@ -99,6 +101,6 @@ in_node0 backup --data-dir /data --out - >stopped.backup
 mkdir -m 750 owned && chown "$user" owned && ln -s owned link
 conclave restore --in <(cat stopped.backup) --out link >out
 grep -q 'multi-master keys' out || fail "no multi-master keys: $(<out)"
-[ -z "$(find owned ! -uid "${user%:*}")" ] && [ "$(stat -c %a owned)" = 750 ] || fail "$(ls -laR owned)"
+[[ -z "$(find owned ! -uid "${user%:*}")" && "$(stat -c %a owned)" = 750 ]] || fail "$(ls -laR owned)"
 exits 78 --keep-revisions env LD_PRELOAD="$(ls /usr/lib/*/faketime/libfaketime.so.1)" FAKETIME=-30y \
   "$CONCLAVE" restore --in stopped.backup --out early
