@@ -7,7 +7,7 @@ use std::{env, fs};
 use anyhow::{Context, Result};
 use clap_complete::{Shell, generate_to};
 use clap_mangen::Man;
-use conclave_server::config::command_lines;
+use conclave_server::cli::command_lines;
 
 fn main() -> Result<()> {
     let folder = env::args_os().nth(1).context("the folder is missing")?;

@@ -14,7 +14,7 @@ mod tests {
     use std::path::{Path, PathBuf};
 
     use super::*;
-    use crate::testing::Xorshift;
+    use crate::util::testing::Xorshift;
     use crate::{network, storage};
 
     type Target = fn(&[u8]);

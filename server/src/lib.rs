@@ -4,6 +4,8 @@
 //! client ─ HTTP ─► http/                listener, limits, extractors, request id
 //!                   └► http/api, compat wire shape ⇄ domain request; translates, never decides
 //!                          ▼
+//!                  gateway/             permissions · read-only · shutdown
+//!                          ▼
 //!                  node/                validate · read level · local or forward
 //!                   ├ read  ──────────► wait until the level's promise holds ──► frozen state
 //!                   ├ write ─► Command ─► raft ─┐ replicated, durable on a quorum
@@ -20,21 +22,22 @@
 #[cfg(not(feature = "simulation"))]
 pub mod app;
 #[cfg(not(feature = "simulation"))]
+pub mod cli;
+#[cfg(not(feature = "simulation"))]
 mod client;
 pub mod clock;
 #[cfg(not(feature = "simulation"))]
 pub mod config;
 #[cfg(not(feature = "simulation"))]
 pub mod discovery;
-mod encoding;
 pub mod events;
 pub mod formation;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 #[cfg(not(feature = "simulation"))]
-pub mod history;
+pub mod gateway;
 #[cfg(not(feature = "simulation"))]
-pub mod hosts;
+pub mod history;
 #[cfg(not(feature = "simulation"))]
 pub mod http;
 #[cfg(not(feature = "simulation"))]
@@ -56,11 +59,4 @@ pub mod state;
 pub mod storage;
 #[cfg(not(feature = "simulation"))]
 pub mod telemetry;
-#[cfg(test)]
-mod testing;
-#[cfg(not(feature = "simulation"))]
-pub mod text;
-#[cfg(not(feature = "simulation"))]
-pub mod tools;
-#[cfg(not(feature = "simulation"))]
-mod units;
+mod util;

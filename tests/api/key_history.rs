@@ -115,20 +115,8 @@ async fn wall_time(node: &TestNode, key: &str) -> u64 {
 
 /// Formats Unix milliseconds as RFC 3339.
 fn rfc3339(ms: u64) -> String {
-    let (days, of_day) = (ms / 86_400_000, ms % 86_400_000);
-    // Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", civil_from_days.
-    let z = days + 719_468;
-    let era = z / 146_097;
-    let of_era = z % 146_097;
-    let year = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let mp = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * mp + 2) / 5 + 1;
-    let month = if mp < 10 { mp + 3 } else { mp - 9 };
-    let year = year + era * 400 + u64::from(month <= 2);
-    let (hour, minute) = (of_day / 3_600_000, of_day / 60_000 % 60);
-    let seconds = (of_day % 60_000) as f64 / 1_000.0;
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{seconds:06.3}Z")
+    let time = jiff::Timestamp::from_millisecond(ms.try_into().expect("a time"));
+    time.expect("a time").to_string()
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use tables::{EVERYTHING, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
 
 mod flags;
+mod gateway;
 mod links;
 mod modules;
 mod names;
@@ -53,7 +54,7 @@ impl SourceFile {
         }
     }
 
-    /// Returns the path below `server/src` without the extension, such as `node/status`.
+    /// Returns the path below `server/src` without the extension, such as `node/error`.
     fn server_module(&self) -> Option<String> {
         let inside = self.path.strip_prefix("server/src").ok()?;
         let inside = inside.with_extension("");
@@ -115,7 +116,7 @@ fn read_source(root: &Path, path: &Path) -> Option<SourceFile> {
     Some(SourceFile { path, text })
 }
 
-/// Returns whether a file such as `node/status` is `owner` or below it.
+/// Returns whether a file such as `node/error` is `owner` or below it.
 fn is_within(module: &str, owner: &str) -> bool {
     module
         .strip_prefix(owner)

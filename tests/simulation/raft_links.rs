@@ -139,7 +139,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
                 .is_ok_and(|reply| !matches!(reply, AppendEntriesResponse::HigherVote(_)))
             {
                 contact.record_contact(arrived, commit);
-                receiver.received(beat, &contact);
+                receiver.received(beat, contact);
             }
             receiver.replying();
             reply.map(|reply| (reply, process.reported.own, syncs.slowest()))

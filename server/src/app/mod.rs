@@ -1,22 +1,16 @@
 //! The composition root: builds every component and controls the startup and shutdown order. No
 //! other module depends on all components.
 
-mod candidates;
+mod bootstrap;
 mod certificate;
-mod copied;
 mod disk;
-mod find;
-mod form;
-mod gather;
-mod join;
 mod listen;
-mod moving;
-mod older_copy;
-mod presence;
+mod locate;
+mod parts;
 mod quorum;
+mod rejoin;
+mod running;
 mod secure;
-mod start;
-mod strangers;
 mod systemd;
 
 use std::sync::Arc;
@@ -29,24 +23,25 @@ use tokio_util::task::TaskTracker;
 
 use crate::config::{Config, FormationMode};
 use crate::discovery::{Advert, Discovery};
-use crate::http::{Edge, HostCheck, HttpOptions, Move, Threads, Whoami};
+use crate::gateway::{Gateway, Move, Whoami};
+use crate::http::{Edge, HostCheck, HttpOptions, Threads};
 use crate::memory::MemoryLimit;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
 use crate::node::MissingEntries;
 use crate::runtime;
-use crate::storage::DataDirectory;
-use crate::storage::IDENTITY_FILE;
+use crate::storage::{DataDirectory, IDENTITY_FILE};
 use crate::telemetry;
-use form::NodeParts;
-use presence::Presence;
-use start::RunningNode;
+use bootstrap::presence::Presence;
+use parts::{NodeParts, member};
+use rejoin::{moving, older_copy};
+use running::RunningNode;
 
 /// Grace period for in-flight requests on shutdown.
-const FINISH: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Grace period after a fatal error: a node whose disk has failed must exit within a second.
-const FINISH_BROKEN: Duration = Duration::from_millis(100);
+const FAILURE_GRACE: Duration = Duration::from_millis(100);
 /// Timeout for leaving the cluster.
 const LEAVE: Duration = Duration::from_secs(10);
 /// Interval for checking that Raft is still running.
@@ -67,7 +62,7 @@ pub async fn run(
     let directory = open_directory(&config)?;
     let metrics = Metrics::default();
     metrics.count_lost_lines(telemetry::lost_lines);
-    let found = form::find(&config, directory.as_ref(), &metrics).await?;
+    let found = bootstrap::load(&config, directory.as_ref(), &metrics).await?;
     if let Some(identity) = &found.identity {
         // Without -id, the name comes from the data directory.
         config.name.clone_from(&identity.name);
@@ -79,28 +74,29 @@ pub async fn run(
         () = stop.cancelled() => return Ok(()),
     };
 
-    let edge = edge(&config, &metrics);
+    let gateway = &Gateway::new(config.security.is_some(), config.read_only);
+    let edge = edge(&config, gateway, &metrics);
     let multi = multi(&config, &metrics)?;
-    edge.set_multi(multi.clone());
+    gateway.set_multi(multi.clone());
     let http_stop = CancellationToken::new();
     let http_tasks = TaskTracker::new();
     for listener in listeners.http {
         let serve = crate::http::serve(listener, edge.clone(), clients.clone(), http_stop.clone());
         http_tasks.spawn_on(serve, clients.accepting());
     }
-    let _status = systemd::tell(edge.clone(), stop.clone());
+    let _status = systemd::tell(gateway.clone(), stop.clone());
     let peers = PeerServer::start(
         listeners.raft,
         &config.http.to_string(),
         config.security.clone(),
     );
-    let presence = Presence::start(form::member(&config), &config.env, &peers);
+    let presence = Presence::start(member(&config), &config.env, &peers);
     let discovery = discover(&config)?;
     let parts = NodeParts {
         config: &config,
         directory: directory.as_ref(),
         peers: &peers,
-        edge: &edge,
+        gateway,
         metrics: &metrics,
         multi: &multi,
         presence: &presence,
@@ -117,9 +113,9 @@ pub async fn run(
         peers.stop().await;
     };
     let finish = if result.is_ok() {
-        FINISH
+        SHUTDOWN_GRACE
     } else {
-        FINISH_BROKEN
+        FAILURE_GRACE
     };
     let finished = futures::future::join(http_tasks.wait(), leave);
     if tokio::time::timeout(finish, finished).await.is_err() {
@@ -143,7 +139,7 @@ fn open_directory(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
     Ok(Some(directory))
 }
 
-fn edge(config: &Config, metrics: &Metrics) -> Edge {
+fn edge(config: &Config, gateway: &Gateway, metrics: &Metrics) -> Edge {
     let defaults = HttpOptions::default();
     let options = HttpOptions {
         read_only: config.read_only,
@@ -156,12 +152,16 @@ fn edge(config: &Config, metrics: &Metrics) -> Edge {
         request_bytes: config.memory_limit.map(MemoryLimit::request_bytes),
         ..defaults
     };
-    let edge = Edge::measured(options, config.http.to_string(), metrics.clone());
-    edge.set_whoami(Whoami {
+    gateway.set_whoami(Whoami {
         name: config.name.clone(),
         raft: config.raft.to_string(),
     });
-    edge
+    Edge::measured(
+        gateway.clone(),
+        options,
+        config.http.to_string(),
+        metrics.clone(),
+    )
 }
 
 /// Opens the multi-master keys. They are kept when the node rejoins or moves to another cluster.
@@ -184,15 +184,15 @@ enum AppEvent {
 /// Runs the node until shutdown, restarting it whenever it rejoins or moves to another cluster.
 async fn live(
     parts: &NodeParts<'_>,
-    found: form::StartupData,
+    found: bootstrap::StartupData,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let mut started = tokio::select! {
-        started = form::form(parts, found) => started?,
+        started = bootstrap::run(parts, found) => started?,
         () = stop.cancelled() => return Ok(()),
     };
     let (mover, mut moves) = mpsc::channel(1);
-    parts.edge.set_mover(mover);
+    parts.gateway.set_mover(mover);
     let mut has_failed = false;
     loop {
         let event = tokio::select! {
@@ -206,7 +206,7 @@ async fn live(
                     moved = moved => moved?,
                     () = stop.cancelled() => return Ok(()),
                 };
-                parts.edge.attach(next.node.clone());
+                parts.gateway.attach(next.node.clone());
                 drop(request.reply.send(answer));
                 started = next;
                 continue;
@@ -216,7 +216,7 @@ async fn live(
                     joined = older_copy::rejoin(parts, started, missing) => joined?,
                     () = stop.cancelled() => return Ok(()),
                 };
-                parts.edge.attach(next.node.clone());
+                parts.gateway.attach(next.node.clone());
                 has_failed = !has_joined;
                 started = next;
                 continue;
@@ -224,7 +224,7 @@ async fn live(
             AppEvent::Stop => Ok(()),
             AppEvent::Fatal(reason) => Err(anyhow::anyhow!("this node cannot continue: {reason}")),
         };
-        parts.edge.drain();
+        parts.gateway.drain();
         if result.is_ok() && parts.config.leave_on_stop && !started.node.is_removed() {
             leave(&started).await;
         }
@@ -233,12 +233,12 @@ async fn live(
         }
         if result.is_ok() {
             started.stop(parts.peers, "it is stopping").await;
-        } else if tokio::time::timeout(FINISH_BROKEN, started.abandon())
+        } else if tokio::time::timeout(FAILURE_GRACE, started.abandon())
             .await
             .is_err()
         {
             // Unsaved history is rebuilt from the log.
-            tracing::warn!("history was not closed within {FINISH_BROKEN:?}");
+            tracing::warn!("history was not closed within {FAILURE_GRACE:?}");
         }
         return result;
     }
@@ -251,7 +251,7 @@ async fn serve(
     moves: &mut mpsc::Receiver<Move>,
     stop: &CancellationToken,
 ) -> AppEvent {
-    parts.edge.attach(started.node.clone());
+    parts.gateway.attach(started.node.clone());
     let url = &parts.config.http;
     let scheme = if parts.config.security.is_some() {
         "https"
@@ -276,7 +276,7 @@ async fn serve(
     }
     let watch = quorum::watch(
         started.node.clone(),
-        parts.edge.clone(),
+        parts.gateway.clone(),
         parts.config.clone(),
     );
     let _watch = runtime::spawn(watch);

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use crate::clock;
 use crate::config::Config;
 use crate::formation::{FormRequest, FormationState};
-use crate::http::Edge;
+use crate::gateway::Gateway;
 use crate::network::ask_forming;
 use crate::node::Node;
 
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const ANSWER: Duration = Duration::from_secs(1);
 
 /// Reports the missing voters in the log and over HTTP. Runs until dropped.
-pub(super) async fn watch(node: Node, edge: Edge, config: Config) {
+pub(super) async fn watch(node: Node, gateway: Gateway, config: Config) {
     let mut since: Option<Instant> = None;
     let mut last = String::new();
     loop {
@@ -28,7 +28,7 @@ pub(super) async fn watch(node: Node, edge: Edge, config: Config) {
         if status.leader.is_some() {
             since = None;
             last.clear();
-            edge.set_waiting(None);
+            gateway.set_waiting(None);
             continue;
         }
         if clock::since(*since.get_or_insert_with(clock::now)) < PATIENCE {
@@ -43,7 +43,7 @@ pub(super) async fn watch(node: Node, edge: Edge, config: Config) {
         let voters = others.len() + 1;
         let away: Vec<String> = join_all(others).await.into_iter().flatten().collect();
         if away.is_empty() {
-            edge.set_waiting(None);
+            gateway.set_waiting(None);
             continue;
         }
         let text = format!(
@@ -56,13 +56,13 @@ pub(super) async fn watch(node: Node, edge: Edge, config: Config) {
             tracing::warn!("no leader: {text}");
             last.clone_from(&text);
         }
-        edge.set_waiting(Some(text));
+        gateway.set_waiting(Some(text));
     }
 }
 
 /// Returns why a member is unavailable, or `None` if it is available.
 async fn ask(config: &Config, name: &str, raft: &str, cluster: &str) -> Option<String> {
-    let question = FormRequest::who(super::form::member(config));
+    let question = FormRequest::who(crate::app::parts::member(config));
     match ask_forming(raft, &question, ANSWER, config.security.as_ref()).await {
         Err(error) => Some(format!("`{name}` at {raft} (unreachable: {error})")),
         Ok(reply) => match reply.state {

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::http::Edge;
+use crate::gateway::Gateway;
 use crate::platform;
 
 /// The environment variable with the socket's path; a leading `@` means an abstract socket.
@@ -21,7 +21,7 @@ const POLL: Duration = Duration::from_secs(1);
 /// Notifies the service manager, if any, of readiness, status and shutdown. The node is ready once
 /// it serves HTTP, even without a cluster: otherwise the first of three nodes would block its
 /// machine's boot.
-pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHandle<()>> {
+pub(super) fn tell(gateway: Gateway, stop: CancellationToken) -> Option<AbortOnDropHandle<()>> {
     let socket = manager()?;
     let send = move |state: &str| {
         if let Err(error) = socket.send(state.as_bytes()) {
@@ -32,7 +32,7 @@ pub(super) fn tell(edge: Edge, stop: CancellationToken) -> Option<AbortOnDropHan
     let tell = async move {
         let mut last = String::new();
         while !stop.is_cancelled() {
-            let state = edge.waits_for().unwrap_or_else(|| "running".to_owned());
+            let state = gateway.waits_for().unwrap_or_else(|| "running".to_owned());
             if state != last {
                 // systemd would parse text after a newline as a separate assignment.
                 send(&format!("STATUS={}", state.replace('\n', " ")));

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use crate::hosts;
-use crate::text::escape_controls;
+use crate::util::hosts;
+use crate::util::text::escape_controls;
 
 /// `host:port`; an empty host means `localhost`, as in `-join :11000`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -11,7 +11,7 @@ use conclave_shared::limits;
 
 use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
-    dead_after, duration, host_name, memory_limit, refuse_secret_text, round_trip, size,
+    address, dead_after, duration, host_name, memory_limit, refuse_secret_text, round_trip, size,
 };
 use super::{Config, ConfigError, HistoryOptions, HostPort, LogFormat};
 use crate::memory::MemoryLimit;
@@ -27,7 +27,7 @@ use crate::storage::IDENTITY_FILE;
 #[derive(Debug, Parser)]
 #[command(name = "conclave", version, max_term_width = 100, after_help = AFTER_HELP,
           override_usage = "conclave [FLAGS] [DATA_DIR]\n       conclave COMMAND …")]
-pub(super) struct Flags {
+pub(crate) struct Flags {
     /// Read settings from this TOML file; its keys are the flag names. Flags override environment
     /// variables, which override the file.
     #[arg(short = 'c', long, env = "CONCLAVE_CONFIG", value_name = "FILE")]
@@ -151,7 +151,7 @@ pub(super) struct Flags {
           value_parser = round_trip)]
     round_trip: Duration,
 
-    /// Start a snapshot after this many log bytes.
+    /// Start a snapshot after this many log bytes, or twice the last snapshot's size if that is more.
     #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_BYTES", value_name = "BYTES", value_parser = size,
           default_value_t = RaftOptions::default().snapshot_log_bytes)]
     snapshot_log_bytes: u64,
@@ -222,7 +222,7 @@ pub(super) struct Flags {
 
     /// Data directory.
     #[arg(value_name = "DATA_DIR")]
-    pub(super) directory: Option<PathBuf>,
+    pub(crate) directory: Option<PathBuf>,
 }
 
 /// Help text printed after the flags.
@@ -256,18 +256,18 @@ enum Discover {
 }
 
 impl Flags {
-    pub(super) fn data_directory(&self, default: Option<PathBuf>) -> Option<PathBuf> {
+    pub(crate) fn data_directory(&self, default: Option<PathBuf>) -> Option<PathBuf> {
         let given = self.directory.as_ref().or(self.data_dir.as_ref());
         given.cloned().or(default)
     }
 }
 
-pub(super) fn default_directory(name: &str) -> PathBuf {
+pub(crate) fn default_directory(name: &str) -> PathBuf {
     PathBuf::from("data").join(file_name(name))
 }
 
 /// Validates the flags and builds the configuration.
-pub(super) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Config, ConfigError> {
+pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Config, ConfigError> {
     let (http, raft) = advertised(&flags, compat_env)?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
@@ -412,7 +412,7 @@ fn advertised(
 }
 
 /// Checks a node's name.
-pub(super) fn node_name(name: String) -> Result<String, ConfigError> {
+pub(crate) fn node_name(name: String) -> Result<String, ConfigError> {
     match is_name(&name) {
         true => Ok(name),
         false => Err(ConfigError::Name),
@@ -440,12 +440,7 @@ const fn consens_raft_port(http: u16) -> u16 {
     }
 }
 
-pub(super) fn address(flag: &'static str, text: &str) -> Result<HostPort, ConfigError> {
-    text.parse()
-        .map_err(|source| ConfigError::Address { flag, source })
-}
-
-pub(super) fn listen(
+pub(crate) fn listen(
     flag: &'static str,
     listen: &'static str,
     advertised: &HostPort,

@@ -16,7 +16,7 @@ const FILE_BYTES: u64 = 1 << 20;
 
 /// Where a value is written: `conclave.toml:3`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct FileLine {
+pub(crate) struct FileLine {
     file: String,
     line: usize,
 }
@@ -110,7 +110,7 @@ pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> 
         ));
     }
     let bytes = std::fs::read(path).map_err(cannot)?;
-    let text = crate::text::decode(&bytes)
+    let text = crate::util::text::decode(&bytes)
         .ok_or_else(|| format!("`{shown}` is neither UTF-8 nor UTF-16; save it as UTF-8"))?;
     match yzma::is_it(&text) {
         true => yzma::parse(&shown.to_string(), &text),

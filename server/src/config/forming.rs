@@ -1,7 +1,7 @@
 //! Selects the bootstrap method: `-join`, `-cluster`, `-discover`, or the variables `CLUSTER` and
 //! `JOIN`, which exist for compatibility with the consens key-value store.
 
-use super::cli::address;
+use super::values::address;
 use super::{ConfigError, HostPort};
 
 /// The default port of consens.

@@ -16,14 +16,14 @@ use toml::Value;
 use super::ConfigError;
 use super::file::{self, FileLine, Setting, SettingType};
 use super::forming::CompatEnvironment;
-use crate::text::escape_controls;
+use crate::util::text::escape_controls;
 
 /// Flags that are not node settings and so cannot appear in a file.
 const NO_KEYS: [&str; 4] = ["config", "json", "help", "version"];
 
 /// Where a value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     Default,
     File(FileLine),
     Environment(String),
@@ -43,7 +43,7 @@ impl fmt::Display for Source {
 
 /// Why parsing produced no configuration.
 #[derive(Debug)]
-pub(super) enum EarlyExit {
+pub(crate) enum EarlyExit {
     /// Help was requested.
     Show(String),
     Wrong(ConfigError),
@@ -66,7 +66,7 @@ impl From<ConfigError> for EarlyExit {
 
 /// The command line, environment and file, merged.
 #[derive(Debug)]
-pub(super) struct Layers {
+pub(crate) struct Layers {
     command: Command,
     matches: ArgMatches,
     /// The file's settings, including overridden ones.
@@ -82,7 +82,7 @@ impl Layers {
     /// # Errors
     ///
     /// Help was requested, or a setting is invalid.
-    pub(super) fn new(
+    pub(crate) fn new(
         command: Command,
         arguments: &[OsString],
         compat_env: &CompatEnvironment,
@@ -120,17 +120,17 @@ impl Layers {
         Ok(layers)
     }
 
-    pub(super) const fn matches(&self) -> &ArgMatches {
+    pub(crate) const fn matches(&self) -> &ArgMatches {
         &self.matches
     }
 
     /// Returns whether a value is on the command line.
-    pub(super) fn is_flag(&self, id: &str) -> bool {
+    pub(crate) fn is_flag(&self, id: &str) -> bool {
         self.matches.value_source(id) == Some(ValueSource::CommandLine)
     }
 
     /// Returns where the value of a flag such as `-haddr` comes from.
-    pub(super) fn source(&self, flag: &str) -> Source {
+    pub(crate) fn source(&self, flag: &str) -> Source {
         let name = flag.trim_start_matches('-');
         match self
             .command
@@ -168,7 +168,7 @@ impl Layers {
 
     /// Formats all settings as a configuration file. `derived` holds values computed from other
     /// settings; `name` is the node's name.
-    pub(super) fn effective(&self, name: &str, derived: &[(&str, String)]) -> String {
+    pub(crate) fn effective(&self, name: &str, derived: &[(&str, String)]) -> String {
         let mut out = String::from(
             "# Effective configuration. Flags override the environment, which overrides the file.\n\
              # Start a node with it: conclave -c FILE\n",
@@ -228,7 +228,7 @@ fn variable_of(flag: &Arg) -> Option<OsString> {
 
 /// Treats an empty environment variable as unset. Compose and Helm set a variable to the empty
 /// string when a template has no value for it.
-pub(super) fn without_empty_variable(flag: Arg) -> Arg {
+pub(crate) fn without_empty_variable(flag: Arg) -> Arg {
     match variable_of(&flag).is_some_and(|value| value.is_empty()) {
         true => flag.env(Resettable::Reset),
         false => flag,

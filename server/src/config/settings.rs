@@ -145,7 +145,7 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// Returns the flag that caused the error.
-    pub(super) const fn flag(&self) -> Option<&'static str> {
+    pub(crate) const fn flag(&self) -> Option<&'static str> {
         match self {
             Self::Address { flag, .. } | Self::Unspecified { flag, .. } => Some(flag),
             Self::Name => Some("-id"),

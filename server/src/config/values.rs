@@ -3,12 +3,12 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
-use super::ConfigError;
+use super::{ConfigError, HostPort};
 use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
-use crate::units;
+use crate::util::units;
 
-pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
     units::duration_or_seconds(text).ok_or("expected a duration such as 500ms, 30s, 1h30m or 7d")
 }
 
@@ -58,9 +58,14 @@ pub(super) fn host_name(text: &str) -> Result<String, &'static str> {
         )
 }
 
+pub(super) fn address(flag: &'static str, text: &str) -> Result<HostPort, ConfigError> {
+    text.parse()
+        .map_err(|source| ConfigError::Address { flag, source })
+}
+
 /// Refuses a secret or a token that was given in place of a file name. Later error messages would
 /// print it.
-pub(super) fn refuse_secret_text(
+pub(crate) fn refuse_secret_text(
     values: impl IntoIterator<Item: AsRef<OsStr>>,
 ) -> Result<(), ConfigError> {
     // The start of a private key, of a PEM file in Base64 (as Kubernetes stores it), and of a

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::*;
 use crate::clock;
-use crate::testing::Xorshift;
+use crate::util::testing::Xorshift;
 
 /// Environment variable that sets the random seed, to reproduce an earlier run.
 const SEED: &str = "CONCLAVE_FORMATION_SEED";

@@ -19,8 +19,8 @@ use std::io;
 use super::index::Index;
 use super::segments::{EndOffset, SegmentOffset};
 use super::store::Store;
-use crate::encoding;
 use crate::state::{Change, ChangeSet};
+use crate::util::encoding;
 
 /// The store's format. A store of any other format is replaced at startup.
 pub(super) const FORMAT: u8 = 2;

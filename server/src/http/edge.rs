@@ -1,81 +1,36 @@
-//! `Edge`: the state shared by all HTTP handlers, and their only access to the node.
-//!
-//! HTTP is served as soon as the listener is bound. Before [`Edge::attach`], requests that need the
-//! node fail with `starting`. After [`Edge::drain`], new writes fail with `draining`.
+//! `Edge`: the state shared by all HTTP handlers. It is the gateway, with what only HTTP needs.
 
-mod guarded;
+use std::ops::Deref;
+use std::sync::Arc;
 
-use std::fmt;
-use std::sync::{Arc, OnceLock};
-
-use arc_swap::{ArcSwap, ArcSwapOption};
-use conclave_shared::{NodeStatus, Role};
-use tokio::sync::{Notify, mpsc, oneshot};
-use tokio_util::sync::CancellationToken;
-
-use super::access::{Caller, RefusalLog};
+use super::access::RefusalLog;
 use super::budget::RequestBudget;
 use super::connection::options::HttpOptions;
-use crate::clock;
+use crate::gateway::{Caller, Gateway};
 use crate::metrics::Metrics;
-use crate::multi::Multi;
-use crate::node::listing::Pins;
-use crate::node::{JoinOutcome, Node, ServiceError};
-
-/// A request to move this node into another cluster.
-#[derive(Debug)]
-pub struct Move {
-    /// Members of that cluster, `host:port`.
-    pub peers: Vec<String>,
-    /// Receives the outcome. After an error, the node is unchanged.
-    pub reply: oneshot::Sender<Result<JoinOutcome, ServiceError>>,
-}
-
-/// This node's identity, available even before it has a cluster.
-#[derive(Debug, Clone, Default)]
-pub struct Whoami {
-    pub name: String,
-    /// `host:port` of the peer protocol.
-    pub raft: String,
-}
 
 /// Shared by all handlers; cheap to clone.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Edge {
+    gateway: Gateway,
     shared: Arc<EdgeInner>,
-    /// The sender of the current request. `None` on an open node, and outside a request.
-    caller: Option<Arc<Caller>>,
 }
 
+#[derive(Debug)]
 struct EdgeInner {
     options: HttpOptions,
     /// The advertised HTTP address, `host:port`.
     http_address: String,
-    node: ArcSwapOption<Node>,
-    /// Wakes the streams that wait for the node to be attached.
-    attached: Notify,
-    starting: ArcSwap<String>,
-    /// Cancelled to end the streams when the node is detached.
-    attachment: ArcSwap<CancellationToken>,
-    whoami: ArcSwap<Whoami>,
-    /// What the node is waiting for while it has no leader.
-    waiting: ArcSwapOption<String>,
-    mover: ArcSwapOption<mpsc::Sender<Move>>,
-    multi: OnceLock<Multi>,
-    draining: CancellationToken,
     metrics: Metrics,
     budget: RequestBudget,
-    pins: Pins,
     refusals: RefusalLog,
 }
 
-impl fmt::Debug for Edge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Edge")
-            .field("http_address", &self.shared.http_address)
-            .field("attached", &self.is_attached())
-            .field("draining", &self.is_draining())
-            .finish_non_exhaustive()
+impl Deref for Edge {
+    type Target = Gateway;
+
+    fn deref(&self) -> &Gateway {
+        &self.gateway
     }
 }
 
@@ -83,202 +38,42 @@ impl Edge {
     /// Returns an edge without a node. `http_address` is the advertised `host:port`.
     #[must_use]
     pub fn new(options: HttpOptions, http_address: impl Into<String>) -> Self {
-        Self::measured(options, http_address, Metrics::default())
+        let gateway = Gateway::new(options.security.is_some(), options.read_only);
+        Self::measured(gateway, options, http_address.into(), Metrics::default())
     }
 
-    /// As [`Self::new`], and counts requests in `metrics`.
+    /// Returns an edge in front of `gateway` that counts requests in `metrics`.
     #[must_use]
     pub fn measured(
+        gateway: Gateway,
         options: HttpOptions,
-        http_address: impl Into<String>,
+        http_address: String,
         metrics: Metrics,
     ) -> Self {
         let shared = Arc::new(EdgeInner {
             budget: RequestBudget::new(options.request_bytes),
             options,
-            http_address: http_address.into(),
-            node: ArcSwapOption::empty(),
-            attached: Notify::new(),
-            starting: ArcSwap::from_pointee("the node is not up yet".to_owned()),
-            attachment: ArcSwap::default(),
-            whoami: ArcSwap::default(),
-            waiting: ArcSwapOption::empty(),
-            mover: ArcSwapOption::empty(),
-            multi: OnceLock::new(),
-            draining: CancellationToken::new(),
+            http_address,
             metrics,
-            pins: Pins::default(),
             refusals: RefusalLog::default(),
         });
+        Self { gateway, shared }
+    }
+
+    /// Returns a clone that carries the caller of one request to a secured node.
+    pub(crate) fn with_caller(&self, caller: Caller) -> Self {
         Self {
-            shared,
-            caller: None,
+            gateway: self.gateway.with_caller(caller),
+            shared: self.shared.clone(),
         }
     }
 
-    /// Sets the reason that clients see until the node is attached.
-    pub fn set_starting(&self, reason: impl Into<String>) {
-        self.shared.starting.store(Arc::new(reason.into()));
-    }
-
-    /// Sets this node's identity. Other nodes read its Raft address from here.
-    pub fn set_whoami(&self, whoami: Whoami) {
-        self.shared.whoami.store(Arc::new(whoami));
-    }
-
-    /// Sets what a running node is waiting for while it has no leader.
-    pub fn set_waiting(&self, reason: Option<String>) {
-        self.shared.waiting.store(reason.map(Arc::new));
-    }
-
-    /// Sets the channel that receives requests to move this node to another cluster.
-    pub fn set_mover(&self, mover: mpsc::Sender<Move>) {
-        self.shared.mover.store(Some(Arc::new(mover)));
-    }
-
-    /// Attaches the multi-master store. Later calls are ignored.
-    pub fn set_multi(&self, multi: Multi) {
-        drop(self.shared.multi.set(multi));
-    }
-
-    /// Moves this node to another cluster.
-    ///
-    /// # Errors
-    ///
-    /// The move was refused or failed; the node is unchanged.
-    async fn request_move(&self, peers: Vec<String>) -> Result<JoinOutcome, ServiceError> {
-        let mover = self.shared.mover.load_full();
-        let mover = mover.ok_or_else(|| {
-            ServiceError::Internal("no handler for cluster moves is set".to_owned())
-        })?;
-        let (reply, replied) = oneshot::channel();
-        let busy = "this node is already joining another cluster".to_owned();
-        mover
-            .try_send(Move { peers, reply })
-            .map_err(|_full| ServiceError::MembershipConflict(busy))?;
-        replied.await.map_err(|_stopped| ServiceError::Draining)?
-    }
-
-    pub(crate) fn whoami(&self) -> Arc<Whoami> {
-        self.shared.whoami.load_full()
-    }
-
-    /// Returns what the node is waiting for while it is starting or has no leader.
-    pub(crate) fn waiting(&self, status: Option<&NodeStatus>) -> Option<String> {
-        match status {
-            None => Some(self.shared.starting.load().to_string()),
-            Some(status) if status.role == Role::Leader => (!status.has_quorum())
-                .then(|| "this leader is waiting for a majority to respond".to_owned()),
-            Some(status) if status.leader.is_some() => None,
-            Some(_) => Some(self.shared.waiting.load().as_deref().map_or_else(
-                || "no leader is known".to_owned(),
-                |reason| format!("no leader is known: {reason}"),
-            )),
+    /// Returns the URL scheme of the current request.
+    pub(crate) fn scheme(&self) -> &'static str {
+        match self.caller().is_some_and(|caller| caller.is_tls) {
+            true => "https",
+            false => "http",
         }
-    }
-
-    /// Detaches the node: streams end, and requests fail with `starting` and `reason`.
-    pub fn detach(&self, reason: impl Into<String>) {
-        self.set_starting(reason);
-        self.shared.node.store(None);
-        self.shared.attachment.swap(Arc::default()).cancel();
-    }
-
-    /// Makes the node available to all routes.
-    pub fn attach(&self, node: Node) {
-        self.shared.node.store(Some(Arc::new(node)));
-        self.shared.attached.notify_waiters();
-    }
-
-    /// Begins the shutdown: `/readyz` fails, new writes are refused and streams end. Reads and
-    /// running requests continue.
-    pub fn drain(&self) {
-        self.shared.draining.cancel();
-    }
-
-    /// Waits until the node stops or is detached, which ends all streams. Cancel safe.
-    pub(crate) async fn draining(&self) {
-        let attachment = self.shared.attachment.load_full();
-        tokio::select! {
-            () = self.shared.draining.cancelled() => {}
-            () = attachment.cancelled() => {}
-        }
-    }
-
-    /// Returns true once [`drain`](Self::drain) was called.
-    #[must_use]
-    pub fn is_draining(&self) -> bool {
-        self.shared.draining.is_cancelled()
-    }
-
-    /// Returns the node without a permission check. Handlers get it through `guarded`.
-    ///
-    /// # Errors
-    ///
-    /// `Starting` with its reason before a node is attached.
-    fn unchecked_node(&self) -> Result<Arc<Node>, ServiceError> {
-        self.shared
-            .node
-            .load_full()
-            .ok_or_else(|| ServiceError::Starting(self.shared.starting.load().to_string()))
-    }
-
-    /// Waits until a node is attached. Cancel safe.
-    async fn attached(&self) -> Arc<Node> {
-        loop {
-            let next = self.shared.attached.notified();
-            if let Some(node) = self.shared.node.load_full() {
-                return node;
-            }
-            next.await;
-        }
-    }
-
-    /// Returns why a request that needs a leader must wait; `None` if there is a leader.
-    pub(crate) fn waits_for(&self) -> Option<String> {
-        self.waiting(self.status().ok().as_ref())
-    }
-
-    /// Returns the node's status for probes and browser checks, which need no token.
-    pub(crate) fn status(&self) -> Result<NodeStatus, ServiceError> {
-        Ok(self.unchecked_node()?.status())
-    }
-
-    /// Returns true once the node's state has been current since it started.
-    pub(crate) fn has_caught_up(&self) -> bool {
-        self.unchecked_node().is_ok_and(|node| node.has_caught_up())
-    }
-
-    /// Returns the two numbers of `Conclave-Peers`: the members whose multi-master changes this
-    /// node is up to date with, and all other members.
-    pub(crate) fn multi_peers(&self) -> (usize, usize) {
-        let status = self
-            .shared
-            .multi
-            .get()
-            .map(Multi::sync_status)
-            .unwrap_or_default();
-        (status.covered, status.members)
-    }
-
-    pub(crate) fn is_attached(&self) -> bool {
-        self.shared.node.load().is_some()
-    }
-
-    pub(crate) fn refusals(&self) -> &RefusalLog {
-        &self.shared.refusals
-    }
-
-    /// Checks whether this node accepts client writes.
-    ///
-    /// # Errors
-    ///
-    /// `ReadOnly`.
-    pub(crate) fn check_changes(&self) -> Result<(), ServiceError> {
-        if self.shared.options.read_only {
-            return Err(ServiceError::ReadOnly);
-        }
-        Ok(())
     }
 
     pub(crate) fn options(&self) -> &HttpOptions {
@@ -297,13 +92,7 @@ impl Edge {
         &self.shared.budget
     }
 
-    pub(crate) fn pins(&self) -> &Pins {
-        &self.shared.pins
-    }
-
-    /// Releases the state views kept for abandoned paged listings. The listener calls this
-    /// periodically. Blocks.
-    pub(crate) fn sweep(&self) {
-        self.shared.pins.sweep(clock::now());
+    pub(crate) fn refusals(&self) -> &RefusalLog {
+        &self.shared.refusals
     }
 }

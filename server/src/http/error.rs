@@ -11,8 +11,8 @@ use conclave_shared::{Envelope, ErrorCode, LockProblem, MemberAddress, Problem};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 
-use super::access::AccessRefused;
 use super::headers::{self, NO_STORE};
+use crate::gateway::GatewayError;
 use crate::metrics::ACCESS_REFUSALS;
 use crate::node::{AnswerMeta, ServiceError};
 use crate::state::RequestId;
@@ -43,6 +43,10 @@ struct ErrorFields {
     meta: Option<AnswerMeta>,
     redirect: Option<MemberAddress>,
 }
+
+/// Marks a response that denies access.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AccessRefused(pub(crate) ErrorCode);
 
 /// The leader's HTTP address for a 307 redirect. `http::service` adds the scheme, path and query.
 #[derive(Debug, Clone)]
@@ -164,6 +168,24 @@ impl From<ServiceError> for Failure {
                 failure
             }
             _ => Self::new(code, error.to_string()),
+        }
+    }
+}
+
+impl From<GatewayError> for Failure {
+    fn from(error: GatewayError) -> Self {
+        match error {
+            GatewayError::NoToken => {
+                let how =
+                    "send `Authorization: Bearer TOKEN` with a token from conclave token create";
+                Self::new(ErrorCode::Unauthenticated, format!("{error}; {how}"))
+            }
+            GatewayError::Expired { .. } | GatewayError::Revoked(_) => {
+                Self::new(ErrorCode::Unauthenticated, error.to_string())
+            }
+            GatewayError::Forbidden(detail) => Self::new(ErrorCode::Forbidden, detail),
+            GatewayError::Service(error) => error.into(),
+            GatewayError::Multi(error) => error.into(),
         }
     }
 }

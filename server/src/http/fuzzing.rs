@@ -14,7 +14,7 @@ use tower::ServiceExt as _;
 use super::request::params::{Params, decode_path};
 use super::request::{conditions, extract, form, json};
 use super::{Edge, HttpOptions, RequestService, service};
-use crate::node::listing::Cursor;
+use crate::node::read::listing::Cursor;
 
 /// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the
 /// body.

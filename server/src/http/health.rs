@@ -8,12 +8,12 @@ use conclave_shared::{NodeStatus, ReadLevel, Role};
 use http::header::{ACCEPT, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 
-use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
+use super::render;
 use super::request::extract::read_level;
 use super::request::params::Params;
-use super::wire;
+use crate::gateway::Need;
 use crate::metrics::{CONTENT_TYPE, old_text};
 
 /// Returns 200 whenever the process can respond, even during startup or without a quorum.
@@ -64,11 +64,11 @@ pub(crate) async fn metrics(
         let mut lines = headers.get_all(ACCEPT).iter();
         lines.any(|line| line.to_str().is_ok_and(|line| line.contains(kind)))
     };
-    let (text, format) = match accepts(wire::PLAIN) && !accepts("openmetrics") {
+    let (text, format) = match accepts(render::PLAIN) && !accepts("openmetrics") {
         true => (old_text::convert(&text), old_text::CONTENT_TYPE),
         false => (text, CONTENT_TYPE),
     };
-    let mut response = wire::text(StatusCode::OK, text);
+    let mut response = render::text(StatusCode::OK, text);
     let format = HeaderValue::from_static(format);
     response
         .headers_mut()
@@ -126,7 +126,7 @@ fn answer(edge: &Edge, uri: &Uri, checks: &[HealthCheck]) -> Result<Response, Fa
         edge.authorize(Need::Status).is_ok() && Params::parse(uri.query())?.is_on("verbose")?;
     let is_fine = checks.iter().all(|check| check.failure.is_none());
     if is_fine && !is_verbose {
-        return Ok(wire::text(StatusCode::OK, "ok\n"));
+        return Ok(render::text(StatusCode::OK, "ok\n"));
     }
     let mut text = String::new();
     for check in checks {
@@ -137,9 +137,9 @@ fn answer(edge: &Edge, uri: &Uri, checks: &[HealthCheck]) -> Result<Response, Fa
         debug_assert!(line.is_ok(), "writing to a String cannot fail");
     }
     if is_fine {
-        return Ok(wire::text(StatusCode::OK, text));
+        return Ok(render::text(StatusCode::OK, text));
     }
-    let mut response = wire::text(StatusCode::SERVICE_UNAVAILABLE, text);
+    let mut response = render::text(StatusCode::SERVICE_UNAVAILABLE, text);
     response
         .headers_mut()
         .insert(RETRY_AFTER, HeaderValue::from_static("1"));

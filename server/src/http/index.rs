@@ -6,9 +6,9 @@ use axum::response::{IntoResponse as _, Response};
 use http::header::{ACCEPT, LOCATION, VARY};
 use http::{HeaderMap, HeaderValue, StatusCode};
 
+use super::render;
 use super::routes::ROUTER;
 use super::routing::openapi;
-use super::wire;
 
 /// Lists every route with its summary.
 fn route_list() -> String {
@@ -32,7 +32,7 @@ pub(crate) async fn openapi() -> Response {
         let document = openapi::document(ROUTER.routes());
         serde_json::to_vec(&openapi::BinaryFirst(&document)).unwrap_or_default()
     });
-    wire::json_bytes(DOCUMENT.clone())
+    render::json_bytes(DOCUMENT.clone())
 }
 
 /// `GET /`: browsers are sent to the dashboard.
@@ -45,7 +45,7 @@ pub(crate) async fn index(headers: HeaderMap) -> Response {
         let location = [(LOCATION, HeaderValue::from_static("ui/"))];
         (StatusCode::TEMPORARY_REDIRECT, location).into_response()
     } else {
-        wire::text(StatusCode::OK, route_list())
+        render::text(StatusCode::OK, route_list())
     };
     response
         .headers_mut()

@@ -2,7 +2,7 @@
 //!
 //! A request passes `connection` (TLS, limits, timers), `service` (panics, tokens, browser checks,
 //! redirects, log) and the table in `routes`. Its handler, in `api` or `compat`, makes one call on
-//! the node.
+//! the gateway.
 
 mod access;
 mod api;
@@ -22,13 +22,13 @@ mod json_text;
 mod measure;
 mod members;
 mod multi;
+mod render;
 mod request;
 mod routes;
 mod routing;
 mod service;
 mod sse;
 mod waiting;
-mod wire;
 
 #[cfg(test)]
 mod random_input;
@@ -40,5 +40,5 @@ pub use connection::listener::serve;
 pub use connection::options::HttpOptions;
 pub use connection::threads::Threads;
 pub(crate) use dashboard::UI_BUILD;
-pub use edge::{Edge, Move, Whoami};
+pub use edge::Edge;
 pub use service::{RequestService, service};

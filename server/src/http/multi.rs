@@ -4,13 +4,13 @@ use conclave_shared::ErrorCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Response};
 
-use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
 use super::headers::{self, IDEMPOTENCY_KEY, LOCK, TTL};
+use super::render;
 use super::request::extract;
 use super::request::params::Params;
-use super::wire;
+use crate::gateway::Need;
 use crate::multi::{
     self, ChangeId, Content, Error, MultiOutcome, MultiState, MultiWrite, Sibling, distinct,
 };
@@ -148,7 +148,7 @@ pub(crate) fn raw(
     shown: &Sibling,
 ) -> axum::response::Response {
     let content = &shown.content;
-    let response = wire::sandboxed(content.bytes.clone(), &content.content_type);
+    let response = render::sandboxed(content.bytes.clone(), &content.content_type);
     let count = distinct(values).count();
     put_headers(edge, response, &context_of(key, values), count)
 }

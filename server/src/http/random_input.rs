@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 
 use super::fuzzing::{answer, parse, starting};
-use crate::testing::Xorshift;
+use crate::util::testing::Xorshift;
 
 const PIECES: [&str; 60] = [
     "/",

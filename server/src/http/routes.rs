@@ -18,13 +18,13 @@ use super::compat::{consens, raftdb, tansu, yzma};
 use super::routing::{
     Media, Needs, RouteRow, Router, delete, get, json, options, parameters as p, post, put,
 };
-use super::{api, dashboard, health, index, wire};
+use super::{api, dashboard, health, index, render};
 use crate::metrics::Route::{
     Cluster, Consens, Dashboard, Events, Keys, Locks, Other, Probes, Raftdb, Requests, Txn,
 };
 
-const TEXT: Media = Media::Other(wire::PLAIN);
-const FILE: Media = Media::Other(wire::BINARY);
+const TEXT: Media = Media::Other(render::PLAIN);
+const FILE: Media = Media::Other(render::BINARY);
 const ANY: Media = Media::Other("*/*");
 const PAIRS: Media = json::<BTreeMap<String, String>>();
 
@@ -62,17 +62,17 @@ fn key_routes() -> Vec<RouteRow> {
             .returns(200, Media::lines::<keys::Envelope>())
             .returns(200, ANY)
             .errors(&[Listing]),
-        writing_a_key(put("/api/keys/{*key}", api::write::put).about(
+        writing_a_key(put("/api/keys/{*key}", api::keys::put).about(
             Keys,
             Needs::Write,
             "Write a key",
         )),
-        writing_a_key(post("/api/keys/{*key}", api::write::put).about(
+        writing_a_key(post("/api/keys/{*key}", api::keys::put).about(
             Keys,
             Needs::Write,
             "Write a key, as PUT does",
         )),
-        delete("/api/keys/{*key}", api::write::delete)
+        delete("/api/keys/{*key}", api::keys::delete)
             .about(Keys, Needs::Write, "Delete a key or a prefix")
             .or_by_query()
             .takes(&[

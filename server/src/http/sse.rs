@@ -15,7 +15,6 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
 
-use super::access::Need;
 use super::edge::Edge;
 use super::error::Failure;
 use super::json_text;
@@ -23,6 +22,7 @@ use super::request::extract;
 use super::request::params::number;
 use super::waiting::WaitPolicy;
 use crate::events::{Filter, Rendering, RingEntry, Selection};
+use crate::gateway::Need;
 use crate::mutants::{self, Mutant};
 use crate::node::watch::{Watch, WatchEvent, WatchRequest};
 use crate::state::{Change, ChangeSet};
@@ -118,7 +118,7 @@ pub(crate) async fn open(
     shape: impl EventFormat,
 ) -> Result<Response, Failure> {
     let node = edge
-        .node_for_stream(Need::Watch(&request.filter), patience)
+        .node_for_stream(Need::Watch(&request.filter), patience.limit(&edge))
         .await?;
     let watch = node.watch(request).await?;
     Ok(changes(edge, watch, shape))

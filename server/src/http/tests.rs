@@ -86,7 +86,7 @@ async fn a_starting_node_is_alive_not_ready_and_says_why() {
         let text = String::from_utf8(answer.body).unwrap();
         assert!(text.contains("waiting for node1"), "{text}");
     }
-    edge.set_whoami(crate::http::Whoami {
+    edge.set_whoami(crate::gateway::Whoami {
         name: "node2".to_owned(),
         raft: "h:2".to_owned(),
     });

@@ -35,6 +35,11 @@ pub(crate) enum WaitPolicy {
 }
 
 impl WaitPolicy {
+    /// Returns how long a stream waits for a node that is starting; `None` is without a limit.
+    pub(crate) fn limit(self, edge: &Edge) -> Option<Duration> {
+        (self == Self::Short).then(|| edge.options().starting_wait)
+    }
+
     pub(crate) fn of(headers: &HeaderMap) -> Self {
         if names_event_stream(headers) {
             Self::Long

@@ -11,7 +11,7 @@ use std::path::Path;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::encoding;
+use crate::util::encoding;
 
 const FORMAT: u8 = 1;
 const HEADER: usize = 12;

@@ -16,7 +16,7 @@ use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, State
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::state::{Key, shared};
-use crate::testing::Xorshift;
+use crate::util::testing::Xorshift;
 
 const SCHEDULES: u64 = 2_000;
 /// Number of schedules when `CONCLAVE_TEST_FULL` is set.

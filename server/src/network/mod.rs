@@ -15,38 +15,22 @@
 //! - *multi*: multi-master key changes in one direction, progress reports in the other;
 //! - *form*: one bootstrap request and its reply, served in every phase of the node.
 
-mod addresses;
-mod admission;
-mod append_session;
-mod callbacks;
-mod calls;
-mod confirmed;
-mod connect;
-mod control_link;
-mod form;
+mod accept;
+mod dial;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
-mod join;
-mod movement;
 mod multi;
-mod names;
-mod raft_client;
-mod raft_messages;
-mod raft_sessions;
-mod server;
-mod sessions;
-mod snapshot_transfer;
-mod stray_http;
-mod unanswered;
+mod raft;
+mod rpc;
 mod wire;
 
-pub use addresses::Addresses;
-pub use callbacks::{Callbacks, offer_callbacks};
-pub use calls::Peers;
-pub use form::{FormHandler, ask_forming};
-pub use join::{AskError, ask_to_join};
+pub use accept::server::{InviteHandler, PeerServer, PeerServices};
+pub use dial::addresses::Addresses;
+pub use dial::dns::connect;
 pub use multi::share;
-pub use names::connect;
-pub use raft_client::NetworkFactory;
-pub use server::{InviteHandler, PeerServer, PeerServices};
+pub use raft::client::NetworkFactory;
+pub use rpc::calls::Peers;
+pub use rpc::form::{FormHandler, ask_forming};
+pub use rpc::join::{AskError, ask_to_join};
+pub use rpc::reverse::{Callbacks, offer_callbacks};
 pub use wire::LocalNode;

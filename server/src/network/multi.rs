@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::Addresses;
-use super::connect::Dialler;
+use super::dial::connect::Dialler;
 use super::wire::{Connection, LocalNode, Purpose, decode, encode};
 use crate::clock;
 use crate::multi::Multi;

@@ -17,14 +17,15 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use crate::encoding;
 use crate::memory::MemoryLimit;
 use crate::node::{
     Beat, Invitation, JoinOutcome, JoinRequest, MemoryLimits, PeerReply, PeerRequest, ServiceError,
 };
-use crate::raft::encoded;
-use crate::raft::{ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote};
+use crate::raft::{
+    ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote, encoded,
+};
 use crate::security::{MaybeTls, NodeSecurity};
+use crate::util::encoding;
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
 pub(super) const PROTOCOL: u16 = 3;

@@ -8,8 +8,8 @@ use conclave_shared::MarkKind;
 
 use super::Node;
 use super::consensus::Facts;
-use super::log_reach::LogReach;
-use super::member_tasks::LoggedMembers;
+use super::consensus::log_retention::LogReach;
+use super::members::tasks::LoggedMembers;
 use crate::clock;
 use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
 use crate::runtime::{self, Task};
@@ -42,7 +42,7 @@ impl BackgroundTasks {
         Self {
             _facts: runtime::spawn(facts),
             _duties: runtime::spawn(duties(node.clone())),
-            _ticks: runtime::spawn(super::ticks::keep_ticking(node.clone())),
+            _ticks: runtime::spawn(super::leader::expiry::keep_ticking(node.clone())),
             _beats: runtime::spawn(keep_beating(node.clone())),
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),
@@ -86,22 +86,11 @@ async fn follow_facts(node: Node, members_changed: impl Fn(BTreeMap<NodeId, Memb
             members_changed(now.members.clone());
         }
         node.note_election(&now);
-        node.0.facts_changed.notify_waiters();
+        node.0.watches.wake();
         report(&node, &before, &now);
         before = now;
         if !goes_on {
             return;
-        }
-    }
-}
-
-impl Node {
-    fn note_election(&self, facts: &Facts) {
-        let mut elected = self.0.elected.lock();
-        match (self.is_leader(facts), *elected) {
-            (true, Some((term, _))) if term == facts.term => {}
-            (true, _) => *elected = Some((facts.term, clock::now())),
-            (false, _) => *elected = None,
         }
     }
 }
@@ -182,7 +171,7 @@ async fn duties(node: Node) {
             node.report_quorum(&mut logged);
             node.report_members(&facts, &mut logged.members);
             node.make_way(&facts).await;
-            if node.check_room(&facts).is_ok() {
+            if node.check_disk_space(&facts).is_ok() {
                 node.keep_membership().await;
             }
         } else {
@@ -226,11 +215,11 @@ impl Node {
             );
         }
         if logged.leader != hears {
-            self.0.facts_changed.notify_waiters();
+            self.0.watches.wake();
         }
         logged.leader = hears;
         let applied = self.0.consensus.published().position().applied_index;
-        match self.0.contact.leaders_commit().filter(|_| hears) {
+        match self.contact().leaders_commit().filter(|_| hears) {
             Some(commit) if applied >= commit && !logged.caught_up => {
                 logged.caught_up = true;
                 tracing::info!("caught up with the leader at log index {applied}");

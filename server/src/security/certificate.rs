@@ -18,7 +18,7 @@ use rustls::sign::CertifiedKey;
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::files::{self, KeyAndCertificate};
-use super::{Secret, tls};
+use super::{Secret, crypto};
 
 /// The name in every node's certificate. Nodes verify this name, so their addresses can change
 /// freely.
@@ -88,10 +88,10 @@ pub(super) fn verified(
     secret: &Secret,
     pair: &KeyAndCertificate,
 ) -> Result<CertifiedKey, rustls::Error> {
-    let provider = tls::provider();
+    let provider = crypto::provider();
     verify_server_cert_signed_by_trust_anchor(
         &ParsedCertificate::try_from(&pair.certificate)?,
-        &tls::trusting([secret.certificate().clone()]),
+        &crypto::trusting([secret.certificate().clone()]),
         &[],
         UnixTime::now(),
         provider.signature_verification_algorithms.all,

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use super::files::{invalid, read_text};
 use super::tls::{self, MaybeTls};
-use super::{Secret, TokenText};
+use super::{Secret, TokenText, crypto};
 
 /// A token, and the CAs that a server's certificate must be signed by.
 #[derive(Debug, Clone)]
@@ -38,7 +38,7 @@ impl Credentials {
     /// secret, for error messages.
     #[must_use]
     pub fn root(secret: &Secret, holder: &str) -> Self {
-        let roots = tls::trusting([secret.certificate().clone()]);
+        let roots = crypto::trusting([secret.certificate().clone()]);
         let source = format!("{holder}, which has {}", secret.id());
         Self {
             token: secret.token_key().root(),
@@ -63,7 +63,7 @@ impl Credentials {
     ///
     /// The file cannot be read or contains no certificate.
     pub fn with_token(token: TokenText, ca_file: &Path) -> io::Result<Self> {
-        let all = tls::trusting(
+        let all = crypto::trusting(
             CertificateDer::pem_slice_iter(read_text(ca_file)?.as_bytes()).map_while(Result::ok),
         );
         let (secrets, others): (Vec<_>, Vec<_>) = all

@@ -13,7 +13,7 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 
 use super::certificate::INTERNAL_NAME;
-use super::{files, tls};
+use super::{crypto, files};
 
 /// The time before the end of a certificate from which there is a warning, in seconds.
 const WARNING_S: u64 = 14 * DAY_S;
@@ -57,7 +57,7 @@ impl CustomCertificate {
         let private = PrivateKeyDer::from_pem_slice(key_text.as_bytes()).map_err(|_error| {
             format!("`{key}` contains no complete private key as PEM without a password")
         })?;
-        let pair = CertifiedKey::from_der(chain, private, &tls::provider()).map_err(|error| {
+        let pair = CertifiedKey::from_der(chain, private, &crypto::provider()).map_err(|error| {
             format!(
                 "the key in `{key}` does not fit the first certificate in `{certificate}`: {error}"
             )

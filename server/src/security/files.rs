@@ -26,7 +26,7 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
     if bytes.len() as u64 > FILE_BYTES {
         return Err(invalid("the file is larger than 1 MiB"));
     }
-    let text = crate::text::decode(&bytes).ok_or_else(|| invalid("the file is not text"))?;
+    let text = crate::util::text::decode(&bytes).ok_or_else(|| invalid("the file is not text"))?;
     Ok(text
         .split(['\r', '\n'])
         .flat_map(|line| [line.trim(), "\n"])

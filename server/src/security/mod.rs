@@ -6,6 +6,7 @@
 
 mod certificate;
 mod credentials;
+mod crypto;
 mod custom;
 mod files;
 mod secret;

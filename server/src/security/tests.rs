@@ -188,7 +188,7 @@ async fn the_raft_port_needs_a_certificate_of_the_same_secret() {
         ),
         (None, false),
     ] {
-        let builder = tls::client(tls::trusting([secret.certificate().clone()]));
+        let builder = tls::client(crypto::trusting([secret.certificate().clone()]));
         let config = std::sync::Arc::new(match pair {
             Some(pair) => builder
                 .with_client_auth_cert(vec![pair.certificate], pair.key.into())

@@ -9,8 +9,6 @@ use std::{fmt, io};
 
 use parking_lot::Mutex;
 use rustls::client::{Resumption, WantsClientCert};
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::server::{Acceptor, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
@@ -24,6 +22,7 @@ use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
 
 use super::certificate::{self, INTERNAL_NAME};
+use super::crypto::{provider, trusting};
 use super::custom::CertificateChoice;
 use super::{Credentials, CustomCertificate, Secret, TokenKey};
 
@@ -233,27 +232,6 @@ impl LoggedOnce {
             logged.insert(text);
         }
     }
-}
-
-#[expect(
-    deprecated,
-    reason = "ring has no post-quantum key exchange, but builds much faster than aws-lc"
-)]
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
-        // P-384 is left out, because a rustls server picks it regardless of this order. It is slow
-        // and costs most clients an extra round trip, and every election waits for new connections.
-        kx_groups: vec![X25519, SECP256R1],
-        ..ring::default_provider()
-    })
-}
-
-pub(super) fn trusting(
-    certificates: impl IntoIterator<Item = CertificateDer<'static>>,
-) -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates);
-    roots
 }
 
 pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {

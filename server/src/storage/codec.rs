@@ -10,8 +10,8 @@ use raft_log::codeq;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::encoding;
 use crate::raft::encoded::Encodable;
+use crate::util::encoding;
 
 /// Format of all records written by this version.
 pub(super) const FORMAT: u8 = 3;

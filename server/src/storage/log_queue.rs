@@ -17,7 +17,7 @@ use raft_log::api::raft_log_writer::RaftLogWriter;
 
 use super::codec::WalField;
 use super::group_commit::{SyncWaiter, Syncs};
-use super::log_store::LogBounds;
+use super::log_facts::LogBounds;
 use super::wal::{CHUNK_BYTES, CHUNK_RECORDS, WalTypes};
 use crate::clock;
 use crate::raft::encoded::Encodable as _;

@@ -7,6 +7,7 @@ use std::ops::{Bound, RangeBounds};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
+use super::log_facts::LogBounds;
 use super::memory_log::MemoryLog;
 use super::sync_monitor::SyncMonitor;
 use super::wal::Wal;
@@ -15,45 +16,6 @@ use crate::raft::{Entry, LogId, NodeId, Payload, TypeConfig, Vote};
 /// Size limits of one `AppendEntries` request.
 const REPLICATE_ENTRIES: u64 = 512;
 const REPLICATE_BYTES: usize = 1 << 20;
-
-/// The ids of a log's last purged, last appended and last committed entries.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct LogBounds {
-    pub(super) purged: Option<LogId>,
-    pub(super) last: Option<LogId>,
-    pub(super) committed: Option<LogId>,
-}
-
-impl LogBounds {
-    pub(super) fn first(&self) -> u64 {
-        self.purged.map_or(0, |id| id.index() + 1)
-    }
-
-    pub(super) fn next(&self) -> u64 {
-        self.last.map_or(self.first(), |id| id.index() + 1)
-    }
-
-    /// Returns the index of the first entry that is not marked as committed.
-    pub(super) fn uncommitted(&self) -> u64 {
-        self.committed.map_or(0, |id| id.index() + 1)
-    }
-}
-
-/// Returns whether Raft must wait until `vote` is durable. Learning who won the stored term needs
-/// no sync: a node that forgets it still knows the term, and its own vote in that term.
-#[must_use]
-pub fn must_sync_vote(stored: Option<Vote>, vote: &Vote) -> bool {
-    !vote.committed || stored.is_none_or(|stored| stored.leader_id.term != vote.leader_id.term)
-}
-
-/// Estimates the size of an entry's payload in bytes, without encoding it.
-pub fn approximate_size(payload: &Payload) -> usize {
-    const FIXED: usize = 32;
-    let Payload::Normal(command) = payload else {
-        return FIXED;
-    };
-    FIXED + command.op.bytes()
-}
 
 /// The log, vote and committed index of one node; clones share it.
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::log_store::{LogBounds, approximate_size};
+use super::log_facts::{LogBounds, approximate_size};
 use crate::raft::{Entry, LogId, Vote};
 
 #[derive(Debug, Default)]

@@ -23,6 +23,7 @@ pub(crate) mod fuzzing;
 mod group_commit;
 mod heartbeat;
 mod layout;
+mod log_facts;
 mod log_queue;
 mod log_store;
 mod memory_log;
@@ -55,7 +56,8 @@ pub use directory::{
 pub use disk_space::{DiskSpace, Reservation, WriterRole};
 pub use heartbeat::take_heartbeat;
 pub use layout::{SYSTEM_ENTRIES, UNFINISHED_RESTORE};
-pub use log_store::{LogStore, approximate_size, must_sync_vote};
+pub use log_facts::{approximate_size, must_sync_vote};
+pub use log_store::LogStore;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use offline::copy_with_holes;
 #[cfg(not(feature = "simulation"))]

@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn the_manual_lists_every_code() {
         const HEAD: &str = "| code | status | meaning | |\n|---|---|---|---|\n";
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/http-api.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/errors.md");
         let page = std::fs::read_to_string(path).unwrap();
         let (before, table) = page.split_once(HEAD).unwrap();
         let row = |code: &ErrorCode| {

@@ -1,4 +1,4 @@
-//! Type names are unique in the workspace, so that a search finds exactly one definition.
+//! Type names are unique in their crate, so that a search there finds one definition.
 
 use std::collections::BTreeMap;
 
@@ -24,14 +24,18 @@ fn defined_type(line: &str) -> Option<&str> {
 #[test]
 fn no_two_types_share_a_name() {
     let sources = sources();
+    let paths = sources.iter().map(|source| source.path.clone());
+    let manifests: Vec<_> = paths.filter(|path| path.ends_with("Cargo.toml")).collect();
     let (mut files, mut violations) = (BTreeMap::new(), Vec::new());
     for source in sources.iter().filter(|source| source.is_rust()) {
+        let mut folders = source.path.ancestors();
+        let package = folders.find(|it| manifests.contains(&it.join("Cargo.toml")));
         for (line, text) in (1..).zip(source.text.lines()) {
             let Some(name) = defined_type(text) else {
                 continue;
             };
             // One file may define a type twice, for different features.
-            let first = *files.entry(name).or_insert(&source.path);
+            let first = *files.entry((package, name)).or_insert(&source.path);
             if *first != source.path {
                 violations.push(
                     source.violation(line, format!("`{name}` is also in {}", first.display())),

@@ -7,16 +7,12 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("mutants", &[]),
     ("state", &[]),
     ("clock", &[]),
-    ("encoding", &[]),
-    ("hosts", &[]),
+    ("util", &[]),
     ("listener", &[]),
     ("memory", &[]),
     ("platform", &[]),
-    ("signals", &["platform"]),
-    ("text", &[]),
-    ("security", &["text"]),
+    ("security", &["util"]),
     ("client", &["config", "network", "security"]),
-    ("units", &[]),
     // Only records metrics, so any module may use it.
     ("metrics", &["clock", "platform"]),
     // The runtime abstraction for the modules that also run in the simulation.
@@ -26,10 +22,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("formation", &["raft"]),
     ("discovery", &[]),
     ("events", &["state", "runtime", "clock"]),
-    (
-        "history",
-        &["events", "state", "clock", "runtime", "encoding"],
-    ),
+    ("history", &["events", "state", "clock", "runtime", "util"]),
     (
         "storage",
         &[
@@ -40,15 +33,13 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "metrics",
             "events",
             "formation",
-            "encoding",
+            "util",
             "platform",
         ],
     ),
     (
         "multi",
-        &[
-            "state", "storage", "clock", "runtime", "encoding", "metrics",
-        ],
+        &["state", "storage", "clock", "runtime", "util", "metrics"],
     ),
     // `network` carries requests between nodes' services, so it needs their types.
     (
@@ -60,8 +51,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "node",
             "clock",
             "formation",
-            "encoding",
-            "hosts",
+            "util",
             "memory",
             "multi",
             "security",
@@ -76,9 +66,9 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "raft", "state", "clock", "runtime", "metrics", "events", "memory",
         ],
     ),
-    ("node/history", &["state", "runtime", "history"]),
-    ("node/backup", &["clock", "runtime", "storage"]),
-    // The only file of `node` that holds the Raft handle and the published state.
+    ("node/read/history", &["state", "runtime", "history"]),
+    ("node/read/backup", &["clock", "runtime", "storage"]),
+    // The only folder of `node` that holds the Raft handle and the published state.
     (
         "node/consensus",
         &[
@@ -86,8 +76,13 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "gateway",
+        &["node", "events", "state", "clock", "multi", "security"],
+    ),
+    (
         "http",
         &[
+            "gateway",
             "node",
             "events",
             "state",
@@ -96,46 +91,38 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "telemetry",
             "multi",
             "security",
-            "text",
-            "units",
+            "util",
             "platform",
         ],
     ),
     (
         "config",
-        &[
-            "raft", "hosts", "text", "units", "storage", "security", "memory", "platform",
-        ],
+        &["raft", "util", "storage", "security", "memory", "platform"],
     ),
     ("telemetry", &["config"]),
     (
-        "tools",
+        "cli",
         &[
             "config", "storage", "raft", "clock", "multi", "security", "client", "platform",
-            "listener", "memory",
+            "listener", "memory", "util",
         ],
     ),
-    ("testing", &[]),
     ("fuzzing", &["http", "network", "storage"]),
     ("app", EVERYTHING),
-    ("process", EVERYTHING),
-    ("main", &["process"]),
+    ("cli/mod", EVERYTHING),
+    ("main", &["cli"]),
     ("lib", EVERYTHING),
 ];
 
 pub(super) const EVERYTHING: &[&str] = &[
     "state",
     "clock",
-    "encoding",
-    "hosts",
+    "util",
     "listener",
     "memory",
     "platform",
-    "signals",
     "security",
     "client",
-    "text",
-    "units",
     "runtime",
     "metrics",
     "raft",
@@ -147,10 +134,11 @@ pub(super) const EVERYTHING: &[&str] = &[
     "multi",
     "network",
     "node",
+    "gateway",
     "http",
     "config",
     "telemetry",
-    "tools",
+    "cli",
     "app",
 ];
 
@@ -181,11 +169,11 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("prometheus_client", &["metrics"]),
     ("sled", &["history"]),
     ("jiff", &["http"]),
-    ("clap", &["config"]),
+    ("clap", &["config", "cli"]),
     ("toml", &["config"]),
     ("tracing_subscriber", &["telemetry"]),
     ("tracing_appender", &["telemetry"]),
-    ("anyhow", &["app", "process"]),
+    ("anyhow", &["app", "cli/mod"]),
     ("reqwest", &[]),
 ];
 
@@ -203,6 +191,21 @@ pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[(
         "HashSet",
     ],
 )];
+
+/// The modules that serve clients.
+pub(super) const APIS: &[&str] = &["http"];
+
+/// What an API would have to name to reach keys or locks without `gateway`: the types that hold
+/// them, and the calls that hand them to the gateway.
+pub(super) const BEHIND_THE_GATEWAY: &[&str] = &[
+    "Node",
+    "Consensus",
+    "PeerClient",
+    "PeerHandler",
+    "multi::Multi",
+    "attach",
+    "set_multi",
+];
 
 /// Calls and files that only Linux has.
 pub(super) const LINUX_ONLY: &[&str] = &[

@@ -22,7 +22,7 @@ const NO_SERVICE: &str = "#!/bin/sh\nexit 101\n";
 /// # Errors
 ///
 /// When the system is not Debian, the user is not root, or apt-get fails.
-pub(crate) fn install(workspace: &Workspace, package: &str) -> Result<()> {
+pub fn install(workspace: &Workspace, package: &str) -> Result<()> {
     check_may_install(workspace, package)?;
     println!("==> installing Debian's {package} (once)");
     let install = format!("install -y -qq --no-install-recommends {package}");
@@ -49,7 +49,7 @@ fn check_may_install(workspace: &Workspace, package: &str) -> Result<()> {
 /// # Errors
 ///
 /// As [`install`], and when `policy-rc.d` cannot be written.
-pub(crate) fn install_without_services(workspace: &Workspace, package: &str) -> Result<()> {
+pub fn install_without_services(workspace: &Workspace, package: &str) -> Result<()> {
     check_may_install(workspace, package)?;
     let _policy = NoServices::set()?;
     install(workspace, package)

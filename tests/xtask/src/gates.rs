@@ -209,7 +209,7 @@ fn tests(workspace: &Workspace) -> Command {
 
 /// Cargo arguments for the simulation. Its feature needs a separate server build, but dependencies
 /// are shared with the workspace. The server is optimised because that makes the runs much faster.
-pub(crate) const SIMULATION: [&str; 8] = [
+pub const SIMULATION: [&str; 8] = [
     "--config",
     "profile.dev.package.conclave-server.opt-level=1",
     "--locked",

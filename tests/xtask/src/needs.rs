@@ -38,7 +38,7 @@ const NEEDS: [(&str, &str, &[&str]); 17] = [
 ];
 
 /// Names what the wanted steps lack, and installs it as root on Debian.
-pub(crate) fn install(workspace: &Workspace, is_wanted: impl Fn(&str) -> bool) {
+pub fn install(workspace: &Workspace, is_wanted: impl Fn(&str) -> bool) {
     println!("==> missing Rust, npm and Python tools will be installed below ~/.cache/conclave");
     let lacks = |(need, _, steps): &&(&str, &str, &[&str])| {
         steps.iter().any(|step| is_wanted(step)) && !is_there(need)

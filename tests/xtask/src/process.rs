@@ -22,7 +22,7 @@ const LOOK: Duration = Duration::from_millis(50);
 /// # Errors
 ///
 /// When the program cannot be started or fails.
-pub(crate) fn run(command: Command) -> Result<()> {
+pub fn run(command: Command) -> Result<()> {
     run_reading(command, |_| ())
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn run(command: Command) -> Result<()> {
 /// # Errors
 ///
 /// When the program cannot be started or fails.
-pub(crate) fn run_reading(command: Command, mut reader: impl FnMut(&str)) -> Result<()> {
+pub fn run_reading(command: Command, mut reader: impl FnMut(&str)) -> Result<()> {
     read_lines(command, |line| {
         println!("{line}");
         reader(line);
@@ -64,7 +64,7 @@ pub(crate) fn read_lines(mut command: Command, mut reader: impl FnMut(&str)) -> 
 
 /// The outcome of a program run with a timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ExitKind {
+pub enum ExitKind {
     Well,
     Badly,
     /// The program timed out and was killed along with its children.
@@ -76,7 +76,7 @@ pub(crate) enum ExitKind {
 /// # Errors
 ///
 /// When the program cannot be started or waited for, or the file cannot be created.
-pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -> Result<ExitKind> {
+pub fn run_within(mut command: Command, output: &Path, limit: Duration) -> Result<ExitKind> {
     println!("    $ {} > {}", shown(&command), output.display());
     let file = File::create(output).with_context(|| output.display().to_string())?;
     let copy = file
@@ -111,7 +111,7 @@ pub(crate) fn run_within(mut command: Command, output: &Path, limit: Duration) -
 }
 
 /// Returns a program's trimmed stdout, or `None` if the program cannot be started or fails.
-pub(crate) fn output_of(mut command: Command) -> Option<String> {
+pub fn output_of(mut command: Command) -> Option<String> {
     let output = command
         .stdin(Stdio::null())
         .stderr(Stdio::null())
@@ -131,7 +131,7 @@ pub(crate) fn become_it(mut command: Command) -> Error {
 }
 
 /// Finds a program on PATH.
-pub(crate) fn which(program: &str) -> Option<PathBuf> {
+pub fn which(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH")?;
     env::split_paths(&path)
         .map(|folder| folder.join(program))

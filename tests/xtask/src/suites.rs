@@ -9,9 +9,9 @@ use crate::{process::run_reading, report::Tally};
 
 /// Tests that skip themselves unless `CONCLAVE_TEST_FULL=1` is set. They are not counted.
 const LONG_ONLY: [&str; 3] = [
-    "etcd::etcd_is_judged_as_its_documents_say",
-    "power::power_cuts_find_acknowledgements_before_the_sync",
-    "watch_gaps::a_watcher_that_does_not_read_for_half_a_minute_is_closed",
+    "guarantees::etcd::etcd_is_judged_as_its_documents_say",
+    "disk::power::power_cuts_find_acknowledgements_before_the_sync",
+    "guarantees::watch_gaps::a_watcher_that_does_not_read_for_half_a_minute_is_closed",
 ];
 
 /// Returns whether this is a CI run, which must have everything that the tests need.
@@ -32,7 +32,7 @@ pub(crate) fn fail_on_skips(mut tally: Tally, is_ci: bool) -> Tally {
 }
 
 /// Makes a long command's tests draw new random seeds, unless the user has named one.
-pub(crate) fn draw_seeds(tests: &mut Command) {
+pub fn draw_seeds(tests: &mut Command) {
     const SEED: &str = "CONCLAVE_TEST_SEED";
     if env::var_os(SEED).is_none() {
         tests.env(SEED, "new");

@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 
 /// The repository that this program was built from.
 #[derive(Debug)]
-pub(crate) struct Workspace {
+pub struct Workspace {
     root: PathBuf,
     target: PathBuf,
 }
@@ -23,7 +23,7 @@ impl Workspace {
     /// # Errors
     ///
     /// When this executable is not in a target directory.
-    pub(crate) fn here() -> Result<Self> {
+    pub fn here() -> Result<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let root = root
             .canonicalize()
@@ -42,28 +42,28 @@ impl Workspace {
     }
 
     /// Returns the repository's root.
-    pub(crate) fn root(&self) -> &Path {
+    pub fn root(&self) -> &Path {
         &self.root
     }
 
     /// Returns the target directory of this build.
-    pub(crate) fn target(&self) -> &Path {
+    pub fn target(&self) -> &Path {
         &self.target
     }
 
     /// Returns the server binary that `cargo xtask run` and the tests use.
-    pub(crate) fn dev_server(&self) -> PathBuf {
+    pub fn dev_server(&self) -> PathBuf {
         self.target.join("debug/conclave")
     }
 
     /// Returns where the server's release build is.
-    pub(crate) fn release_server(&self) -> PathBuf {
+    pub fn release_server(&self) -> PathBuf {
         self.target.join("release/conclave")
     }
 
     /// Returns a command that runs in the repository's root, without the package variables set by
     /// `cargo run`.
-    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command
             .current_dir(&self.root)
@@ -78,7 +78,7 @@ impl Workspace {
     }
 
     /// Returns a cargo command of the toolchain that built this program.
-    pub(crate) fn cargo(&self, arguments: &[&str]) -> Command {
+    pub fn cargo(&self, arguments: &[&str]) -> Command {
         let mut command = self.command(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args(arguments);
         command

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use super::{History, HistoryError, Limits, Version};
 use crate::events::{Archive, ChangeKind, EventBatch, Events};
 use crate::state::ChangeSet;
-use crate::testing::Xorshift;
+use crate::util::testing::Xorshift;
 use world::HistoryModel;
 
 const OWNER: &str = "cluster";

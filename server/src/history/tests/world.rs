@@ -9,7 +9,7 @@ use conclave_shared::MemberAddress;
 use crate::events::{ChangeKind, RingEntry};
 use crate::history::Version;
 use crate::state::{Change, ChangeSet, ClaimChange, Key, LockChangeKind, LockName, Record};
-use crate::testing::Xorshift;
+use crate::util::testing::Xorshift;
 
 /// Every change that a state machine would have produced, from the first revision.
 #[derive(Default)]

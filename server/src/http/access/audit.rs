@@ -13,10 +13,11 @@ use conclave_shared::ErrorCode;
 use http::{HeaderName, HeaderValue, Method, Uri};
 use parking_lot::Mutex;
 
-use super::Caller;
 use crate::clock;
+use crate::gateway::Caller;
 use crate::http::edge::Edge;
-use crate::text::escape_controls;
+use crate::http::error::AccessRefused;
+use crate::util::text::escape_controls;
 
 static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 /// Minimum time between two log lines for the same token name, address and error code.
@@ -24,10 +25,6 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 /// Maximum number of different refusals logged within [`REPEAT_AFTER`]. The metric counts all
 /// refusals.
 const REFUSALS: usize = 1_024;
-
-/// Marks a response that denies access.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct AccessRefused(pub(crate) ErrorCode);
 
 /// When each refusal was last logged.
 #[derive(Debug, Default)]

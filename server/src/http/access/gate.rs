@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use axum::extract::Request;
@@ -13,14 +13,13 @@ use http::uri::Authority;
 use http::{HeaderMap, Method, StatusCode};
 use parking_lot::Mutex;
 
-use super::Need;
-use crate::clock;
+use crate::gateway::{Caller, GatewayError};
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
 use crate::metrics::Route;
 use crate::mutants::{self, Mutant};
-use crate::security::{NodeSecurity, TokenCache, VerifiedToken};
+use crate::security::{NodeSecurity, TokenCache};
 
 /// How often an open connection checks that its token is still valid.
 const RECHECK: Duration = Duration::from_secs(1);
@@ -33,20 +32,6 @@ pub(crate) struct SecuredClient {
     is_tls: bool,
     /// Holds the token of the latest request, if that token was accepted.
     token: Mutex<TokenCache>,
-}
-
-/// The sender of one request to a secured node.
-#[derive(Debug)]
-pub(crate) struct Caller {
-    pub(super) address: IpAddr,
-    pub(crate) is_tls: bool,
-    /// A token with a valid signature. [`Self::authorize`] checks expiry and revocation.
-    pub(crate) token: Option<Arc<VerifiedToken>>,
-    /// The action to record in the audit log when the request ends.
-    pub(super) audited: Mutex<Option<String>>,
-    /// True until the first permission check of a GET whose token was just checked. Such a request
-    /// has not waited for a body or for the node, so the token needs no second check.
-    is_just_checked: AtomicBool,
 }
 
 impl SecuredClient {
@@ -79,7 +64,7 @@ impl SecuredClient {
         };
         let (token, refusal) = match verified {
             Ok(token) => {
-                let refusal = check_still_valid(edge, &token).err();
+                let refusal = edge.check_still_valid(&token).err().map(Failure::from);
                 (Some(token), refusal)
             }
             Err(refusal) => (None, Some(refusal)),
@@ -115,7 +100,7 @@ impl SecuredClient {
         loop {
             tokio::time::sleep(RECHECK).await;
             let token = self.token.lock().last();
-            if token.is_some_and(|token| check_still_valid(edge, &token).is_err())
+            if token.is_some_and(|token| edge.check_still_valid(&token).is_err())
                 && !mutants::is(Mutant::StreamOutlivesToken)
             {
                 return;
@@ -124,24 +109,9 @@ impl SecuredClient {
     }
 }
 
-impl Caller {
-    /// Checks a permission. Expiry and revocation are checked again, because the request may have
-    /// waited a long time for its body or for the node to start.
-    pub(crate) fn authorize(&self, edge: &Edge, need: Need<'_>) -> Result<(), Failure> {
-        let token = self.token.as_ref().ok_or_else(no_token)?;
-        if !self.is_just_checked.swap(false, Ordering::Relaxed) {
-            check_still_valid(edge, token)?;
-        }
-        if let Some(action) = need.check(&token.claims)? {
-            *self.audited.lock() = Some(action);
-        }
-        Ok(())
-    }
-}
-
 fn bearer(headers: &HeaderMap) -> Result<&str, Failure> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
-    let value = values.next().ok_or_else(no_token)?;
+    let value = values.next().ok_or(GatewayError::NoToken)?;
     match value.to_str().unwrap_or_default().split_once(' ') {
         Some((scheme, token))
             if scheme.eq_ignore_ascii_case("bearer") && values.next().is_none() =>
@@ -154,36 +124,7 @@ fn bearer(headers: &HeaderMap) -> Result<&str, Failure> {
     }
 }
 
-fn check_still_valid(edge: &Edge, token: &VerifiedToken) -> Result<(), Failure> {
-    if let Some(expires) = token.claims.expires
-        && let Some(ago) = (clock::wall_ms() / 1_000).checked_sub(expires)
-    {
-        let name = &token.claims.name;
-        let detail =
-            format!("token {name} expired {ago} s ago by this node's clock; create a new token");
-        return Err(Failure::new(ErrorCode::Unauthenticated, detail));
-    }
-    match edge.is_revoked_locally(token) {
-        true => Err(revoked(token)),
-        false => Ok(()),
-    }
-}
-
 fn unauthenticated(detail: &'static str) -> Failure {
-    Failure::new(ErrorCode::Unauthenticated, detail)
-}
-
-pub(crate) fn no_token() -> Failure {
-    unauthenticated(
-        "no token: this node is secured; send `Authorization: Bearer TOKEN` with a token from conclave token create",
-    )
-}
-
-pub(crate) fn revoked(token: &VerifiedToken) -> Failure {
-    let detail = format!(
-        "token {} was revoked; create a token with another name",
-        token.claims.name
-    );
     Failure::new(ErrorCode::Unauthenticated, detail)
 }
 

@@ -8,14 +8,14 @@ use futures::stream;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderValue, Method};
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::browser::cross_site;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::headers;
 use crate::http::request::params::Params;
 use crate::multi::state_file;
-use crate::node::backup::Backup;
+use crate::node::read::backup::Backup;
 use crate::node::{Answer, ReadOptions};
 
 /// `GET /api/cluster/snapshot?level=`: builds and streams a snapshot as fresh as a read at that
@@ -81,7 +81,7 @@ fn attachment(body: Body, disposition: &'static str) -> Response {
     head.insert(CACHE_CONTROL, headers::NO_STORE);
     head.insert(
         CONTENT_TYPE,
-        HeaderValue::from_static(crate::http::wire::BINARY),
+        HeaderValue::from_static(crate::http::render::BINARY),
     );
     head.insert(CONTENT_DISPOSITION, HeaderValue::from_static(disposition));
     response

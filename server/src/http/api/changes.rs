@@ -9,14 +9,14 @@ use http::{StatusCode, Uri};
 use super::events::{key_event, lock_event, member_event, prefixes, types};
 use super::history::wall_time;
 use crate::events::Filter;
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
-use crate::http::wire;
 use crate::node::ReadOptions;
-use crate::node::history::{ChangeCursor, ChangeQuery};
+use crate::node::read::history::{ChangeCursor, ChangeQuery};
 use crate::state::{Change, ChangeSet};
 
 /// `GET /api/history?before=&from=&to=&prefix=&types=&client=&limit=&min_revision=`.
@@ -42,7 +42,7 @@ pub(crate) async fn changes(State(edge): State<Edge>, uri: Uri) -> Result<Respon
         oldest: end.oldest,
         oldest_wall_time_ms: end.oldest_wall_ms,
     };
-    let render = move || wire::json_with_meta(StatusCode::OK, &page, &answer.meta);
+    let render = move || render::json_with_meta(StatusCode::OK, &page, &answer.meta);
     turn.render(render).await
 }
 

@@ -2,19 +2,18 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
-use conclave_shared::api::cluster::MemberAction;
 use conclave_shared::api::cluster::{
-    NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
+    MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
 };
 use conclave_shared::limits;
 use http::{StatusCode, Uri};
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::body;
 use crate::http::request::params::{Params, decode_path};
-use crate::http::{members, wire};
+use crate::http::{members, render};
 use crate::node::{ChangeRequest, JoinRequest, MemberRef};
 
 /// Prefix of the routes that have a member's name in the path.
@@ -22,12 +21,12 @@ const MEMBERS: &str = "/api/cluster/members/";
 
 /// `GET /api/status`: this node's status, without contacting other nodes.
 pub(crate) async fn status(State(edge): State<Edge>) -> Result<Response, Failure> {
-    wire::json(StatusCode::OK, &edge.node(Need::Status)?.status())
+    render::json(StatusCode::OK, &edge.node(Need::Status)?.status())
 }
 
 /// `GET /api/cluster`: every member as this node sees it.
 pub(crate) async fn cluster(State(edge): State<Edge>) -> Result<Response, Failure> {
-    wire::json(StatusCode::OK, &edge.node(Need::Status)?.cluster().await)
+    render::json(StatusCode::OK, &edge.node(Need::Status)?.cluster().await)
 }
 
 /// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup.
@@ -42,7 +41,7 @@ pub(crate) async fn here(State(edge): State<Edge>) -> Result<Response, Failure> 
         waiting_for: edge.waiting(status.as_ref()),
         cluster_id: status.map(|status| status.cluster_id),
     };
-    wire::json(StatusCode::OK, &here)
+    render::json(StatusCode::OK, &here)
 }
 
 /// `POST /api/cluster/members {"name","http","raft"}`.
@@ -68,7 +67,7 @@ pub(crate) async fn add_member(
         .await?
         .add_member(join)
         .await?;
-    wire::json(StatusCode::CREATED, &members::join_result(joined))
+    render::json(StatusCode::CREATED, &members::join_result(joined))
 }
 
 /// `DELETE /api/cluster/members/{name}`.
@@ -99,7 +98,7 @@ async fn change(edge: &Edge, uri: &Uri, action: MemberAction) -> Result<Response
         false => edge.node_for_write(Need::Admin).await?,
     };
     let plan = node.change_member(request).await?;
-    wire::json(StatusCode::OK, &plan)
+    render::json(StatusCode::OK, &plan)
 }
 
 fn member_name(path: &str) -> Result<String, Failure> {
@@ -134,14 +133,14 @@ pub(crate) async fn transfer(
         .await?
         .transfer_leader(transfer.to)
         .await?;
-    wire::json(StatusCode::OK, &TransferResult { leader })
+    render::json(StatusCode::OK, &TransferResult { leader })
 }
 
 /// `POST /api/cluster/snapshot`: builds a snapshot of this node's state now.
 pub(crate) async fn snapshot(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     Params::parse(uri.query())?.finish()?;
     let snapshot_index = edge.node(Need::Admin)?.snapshot().await?;
-    wire::json(StatusCode::OK, &SnapshotResult { snapshot_index })
+    render::json(StatusCode::OK, &SnapshotResult { snapshot_index })
 }
 
 #[cfg(test)]

@@ -12,12 +12,12 @@ use conclave_shared::{MemberAddress, limits};
 use crate::events::{ChangeKind, Filter, Rendering};
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render::{ListDetail, envelope_ref};
 use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::sse;
 use crate::http::waiting::WaitPolicy;
-use crate::http::wire::{ListDetail, envelope_ref};
-use crate::node::heartbeat::HEARTBEAT;
+use crate::node::watch::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
 use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockName, Record};
 

@@ -5,14 +5,14 @@ use conclave_shared::{ErrorCode, KeyHistory, KeyVersion, ReadLevel, limits};
 use http::StatusCode;
 use jiff::Timestamp;
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
-use crate::http::wire;
 use crate::node::ReadOptions;
-use crate::node::history::HistoryPoint;
+use crate::node::read::history::HistoryPoint;
 use crate::state::{Key, Put};
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
@@ -29,7 +29,7 @@ pub(super) async fn history(
     let turn = edge.budget().page_turn().await?;
     let answer = node.versions(&options, key, before, limit).await?;
     let Some(versions) = &answer.value else {
-        return Err(wire::key_not_found(key, answer.meta));
+        return Err(render::key_not_found(key, answer.meta));
     };
     let shown = versions.versions.iter().map(|version| KeyVersion {
         revision: version.revision,
@@ -40,7 +40,7 @@ pub(super) async fn history(
         record: version
             .record
             .as_ref()
-            .map(|record| wire::envelope(key, record, version.log_time_ms)),
+            .map(|record| render::envelope(key, record, version.log_time_ms)),
     });
     let history = KeyHistory {
         key: key.to_string(),
@@ -49,7 +49,7 @@ pub(super) async fn history(
         more: versions.more,
         complete: versions.complete,
     };
-    let render = move || wire::json_with_meta(StatusCode::OK, &history, &answer.meta);
+    let render = move || render::json_with_meta(StatusCode::OK, &history, &answer.meta);
     turn.render(render).await
 }
 

@@ -20,14 +20,14 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::search::NameSearch;
 use crate::clock;
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::http::wire::{self, ListDetail, envelope_ref};
 use crate::http::{headers, json_text};
-use crate::node::listing::Cursor;
+use crate::node::read::listing::Cursor;
 use crate::node::{Answer, ReadOptions, ServiceError, StateView};
 use crate::state::Key;
 use crate::state::listing::{self, ListEntry, Listing, Page};
@@ -60,7 +60,11 @@ pub(crate) async fn list(
     let shared = edge.clone();
     let render = move || {
         if let Some(search) = query.search() {
-            return wire::json_with_meta(StatusCode::OK, &search.page(&answer.value), &answer.meta);
+            return render::json_with_meta(
+                StatusCode::OK,
+                &search.page(&answer.value),
+                &answer.meta,
+            );
         }
         let page = query.page(&answer.value);
         let body = page_body(&answer.value, &page, &query);
@@ -99,7 +103,7 @@ pub(crate) async fn children(
         let page = query.page(&view);
         let record = view.state.get(&key);
         if record.is_none() && page.entries.is_empty() {
-            return Err(wire::key_not_found(&key, answer.meta));
+            return Err(render::key_not_found(&key, answer.meta));
         }
         let mut body = page_body(&view, &page, &query);
         body.record = Some(record.map(|record| {
@@ -347,7 +351,7 @@ fn page_response(
     query: &Query,
     (answer, requested_at): (&Answer<Arc<StateView>>, Instant),
 ) -> Result<Response, Failure> {
-    let mut response = wire::json_with_meta(StatusCode::OK, body, &answer.meta)?;
+    let mut response = render::json_with_meta(StatusCode::OK, body, &answer.meta)?;
     if let Some(cursor) = &body.next {
         edge.pins().keep(answer, requested_at);
         if let Ok(link) = format!("<{}>; rel=\"next\"", query.link(cursor)).parse() {
@@ -409,7 +413,7 @@ mod tests {
     use conclave_shared::{Folder, KeyPage};
 
     use super::*;
-    use crate::http::wire::tests::{meta, record};
+    use crate::http::render::tests::{meta, record};
     use crate::state::State;
 
     fn render_page(

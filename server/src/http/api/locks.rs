@@ -6,8 +6,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
-use conclave_shared::api::lock::DEFAULT_TTL_MS;
-use conclave_shared::api::lock::{HoldGranted, HoldLost, HoldPing, HoldQueued};
+use conclave_shared::api::lock::{DEFAULT_TTL_MS, HoldGranted, HoldLost, HoldPing, HoldQueued};
 use conclave_shared::{
     AcquireLock, LockGrant, LockInfo, LockList, LockReleased, LockWaiter, RenewLock, limits,
 };
@@ -16,7 +15,7 @@ use http::header::ACCEPT;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::browser::cross_site;
 use crate::http::browser::origin::is_from_a_browser;
 use crate::http::connection::stream::ConnectionFlags;
@@ -26,7 +25,7 @@ use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path, number};
 use crate::http::waiting::{self, WaitPolicy};
-use crate::http::{headers, sse, wire};
+use crate::http::{headers, render, sse};
 use crate::node::locks::{ClaimRequest, ClaimState, Hold};
 use crate::node::{Answer, ServiceError};
 use crate::state::{HolderInfo, Lock, LockName, Op, Outcome, Release, SessionId, StateView};
@@ -92,7 +91,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
             next: Vec::new(),
         },
     };
-    wire::json_with_meta(StatusCode::OK, &shown, &answer.meta)
+    render::json_with_meta(StatusCode::OK, &shown, &answer.meta)
 }
 
 /// Returns whether a GET acquires the lock instead of reading it. That is the case if it asks for
@@ -124,7 +123,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     // Each lock may have many waiters: keep rendering off the connection thread.
     let render = move || {
         let list = page(&answer.value, &prefix, &start, limit);
-        wire::json_with_meta(StatusCode::OK, &list, &answer.meta)
+        render::json_with_meta(StatusCode::OK, &list, &answer.meta)
     };
     edge.budget().page_turn().await?.render(render).await
 }
@@ -162,7 +161,7 @@ fn info(name: &LockName, lock: &Lock, now_ms: u64) -> LockInfo {
         token: Some(lock.token),
         held_ms: Some(now_ms.saturating_sub(lock.holder.since_ms)),
         ttl_ms: Some(holder.ttl_ms),
-        holder: Some(wire::held_by(&holder)),
+        holder: Some(render::held_by(&holder)),
         next: lock.waiters.iter().enumerate().map(waiter).collect(),
     }
 }
@@ -236,7 +235,7 @@ fn checked_owner(owner: Option<&str>) -> Result<Arc<str>, Failure> {
 
 /// Responds with the grant, or with an error that names the holder.
 fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure> {
-    let Answer { value, meta } = wire::applied(lock, answer)?;
+    let Answer { value, meta } = render::applied(lock, answer)?;
     match value {
         Outcome::LockGranted {
             session,
@@ -249,7 +248,7 @@ fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure
                 token,
                 ttl_ms,
             };
-            wire::json_with_meta(StatusCode::OK, &grant, &meta)
+            render::json_with_meta(StatusCode::OK, &grant, &meta)
         }
         Outcome::LockQueued {
             session,
@@ -257,9 +256,9 @@ fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure
             holder,
         } => {
             let queued = (Some(session), position);
-            Err(wire::lock_held(lock, holder.as_ref(), queued, meta))
+            Err(render::lock_held(lock, holder.as_ref(), queued, meta))
         }
-        other => Err(wire::unexpected(&other)),
+        other => Err(render::unexpected(&other)),
     }
 }
 
@@ -313,15 +312,15 @@ pub(crate) async fn release(
         by,
     };
     let answer = edge.write(frame.request(op), None).await?;
-    let Answer { value, meta } = wire::applied(&lock, answer)?;
+    let Answer { value, meta } = render::applied(&lock, answer)?;
     let Outcome::LockReleased { revision } = value else {
-        return Err(wire::unexpected(&value));
+        return Err(render::unexpected(&value));
     };
     let released = LockReleased {
         name: lock.to_string(),
         revision,
     };
-    wire::json_with_meta(StatusCode::OK, &released, &meta)
+    render::json_with_meta(StatusCode::OK, &released, &meta)
 }
 
 /// Acquires or queues for a lock, and keeps the session alive while the connection is open.
@@ -358,7 +357,7 @@ async fn open(
     owner: Arc<str>,
 ) -> Result<Response, Failure> {
     let need = Need::Lock(&name);
-    edge.node_for_stream(need, patience).await?;
+    edge.node_for_stream(need, patience.limit(&edge)).await?;
     let hold = match patience {
         WaitPolicy::Short => {
             edge.node_for_write(need)

@@ -13,7 +13,6 @@ pub(super) mod requests;
 mod search;
 pub(super) mod series;
 pub(super) mod txn;
-pub(super) mod write;
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/api/keys/";

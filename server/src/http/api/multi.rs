@@ -16,12 +16,12 @@ use http::{HeaderValue, StatusCode, Uri};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::clock;
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form};
-use crate::http::{multi, wire};
+use crate::http::{multi, render};
 use crate::multi::{Content, PeerContact, Sibling, context, distinct};
 
 /// Prefix of the routes that have their key in the path.
@@ -73,7 +73,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
         return Ok(multi::raw(edge, &key, values, shown));
     }
     let envelope = envelope(&key, values);
-    let response = wire::json(StatusCode::OK, &envelope)?;
+    let response = render::json(StatusCode::OK, &envelope)?;
     let (context, count) = (&envelope.context, envelope.values.len());
     Ok(multi::put_headers(edge, response, context, count))
 }
@@ -143,7 +143,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     let state = multi::state(edge, &listing.prefix).await?;
     let render = move || {
         let (body, last) = listing.page(&state)?;
-        let mut response = wire::json_bytes(body);
+        let mut response = render::json_bytes(body);
         if let Some(last) = last {
             let next = HeaderValue::try_from(listing.link(&last));
             let next = next.map_err(|error| Failure::internal(&error))?;
@@ -180,7 +180,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         key: &*key,
         context: &*context,
     };
-    let response = wire::json(status, &put)?;
+    let response = render::json(status, &put)?;
     Ok(multi::put_headers(
         &edge,
         response,
@@ -202,7 +202,7 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> 
     let names = multi::context(&headers, &key)?;
     multi::finish(params)?;
     let written = multi::write(edge, &key, names, None).await?;
-    let response = wire::json(StatusCode::OK, &MultiDeleted { key: &*key })?;
+    let response = render::json(StatusCode::OK, &MultiDeleted { key: &*key })?;
     Ok(multi::put_headers(edge, response, "none", written.values))
 }
 
@@ -226,7 +226,7 @@ pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Respons
         unsent: summary.unsent,
         members: multi.contacts().into_iter().map(member).collect(),
     };
-    wire::json(StatusCode::OK, &status)
+    render::json(StatusCode::OK, &status)
 }
 
 #[cfg(test)]

@@ -5,12 +5,12 @@ use axum::response::Response;
 use conclave_shared::{FirstOutcome, RequestOutcome, RequestStatus};
 use http::StatusCode;
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, decode_path};
-use crate::http::wire;
 use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
 const REQUESTS: &str = "/api/requests/";
@@ -30,7 +30,7 @@ pub(crate) async fn look_up(
             outcome: None,
         },
     };
-    wire::json_with_meta(StatusCode::OK, &body, &answer.meta)
+    render::json_with_meta(StatusCode::OK, &body, &answer.meta)
 }
 
 /// `DELETE /api/requests/{id}`: withdraws a write. Afterwards the write either has been applied or
@@ -50,7 +50,7 @@ pub(crate) async fn settle(
             .await?
             .settle(id, routing)
             .await?;
-        wire::json_with_meta(StatusCode::OK, &render(&answer.value), &answer.meta)
+        render::json_with_meta(StatusCode::OK, &render(&answer.value), &answer.meta)
     };
     settled.await
 }

@@ -2,7 +2,7 @@
 
 use conclave_shared::KeyPage;
 
-use crate::http::wire::{ListDetail, envelope_ref};
+use crate::http::render::{ListDetail, envelope_ref};
 use crate::state::StateView;
 
 /// Maximum number of names that one request compares.
@@ -71,7 +71,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::http::wire::tests::record;
+    use crate::http::render::tests::record;
     use crate::state::{Key, State};
 
     #[test]

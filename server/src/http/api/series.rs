@@ -7,12 +7,12 @@ use axum::response::Response;
 use conclave_shared::api::metrics::{RANGE_S, STEP_S};
 use http::{StatusCode, Uri};
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::http::wire;
 
 /// `GET /api/metrics/series?range=15m&step=1s`.
 pub(crate) async fn series(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
@@ -20,7 +20,7 @@ pub(crate) async fn series(State(edge): State<Edge>, uri: Uri) -> Result<Respons
     let (range_s, step_s) = window(&mut params)?;
     let status = edge.node(Need::Status)?.status();
     let series = edge.metrics().series(&status, range_s, step_s);
-    wire::json(StatusCode::OK, &series)
+    render::json(StatusCode::OK, &series)
 }
 
 fn window(params: &mut Params<'_>) -> Result<(u64, u64), Failure> {

@@ -10,14 +10,14 @@ use conclave_shared::limits;
 use http::StatusCode;
 use http::request::Parts;
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render;
+use crate::http::render::{BINARY, PLAIN};
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
-use crate::http::wire;
-use crate::http::wire::{BINARY, PLAIN};
 use crate::node::{Answer, AnswerMeta};
 use crate::state::{KeyCondition, Op, Outcome, Put, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
@@ -52,14 +52,14 @@ pub(crate) async fn transact(
         }
         false => edge.write(request, None).await?,
     };
-    let Answer { value, meta } = wire::applied("", answer)?;
+    let Answer { value, meta } = render::applied("", answer)?;
     let Outcome::Transaction {
         succeeded,
         revision,
         results,
     } = value
     else {
-        return Err(wire::unexpected(&value));
+        return Err(render::unexpected(&value));
     };
     let bytes: usize = results.iter().map(returned_bytes).sum();
     let render = move || {
@@ -74,7 +74,7 @@ pub(crate) async fn transact(
             results: results.map(|(op, it)| show(op, it, &meta)).collect(),
             dry_run: is_dry_run.then_some(true),
         };
-        wire::json_with_meta(StatusCode::OK, &shown, &meta)
+        render::json_with_meta(StatusCode::OK, &shown, &meta)
     };
     if bytes <= SHORT {
         return render();
@@ -280,7 +280,7 @@ fn show(op: &Operation, result: &TxnResult, meta: &AnswerMeta) -> OperationResul
         Operation::DeletePrefix { prefix } => prefix,
     };
     let envelope = |record: &std::sync::Arc<crate::state::Record>| {
-        wire::envelope(name, record, meta.log_time_ms)
+        render::envelope(name, record, meta.log_time_ms)
     };
     match result {
         TxnResult::Got(record) => OperationResult::Get {

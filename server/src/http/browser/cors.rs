@@ -3,6 +3,8 @@
 //! The dashboard queries each member directly, so it can show members that its own node cannot
 //! reach. Only reads of a few routes are allowed, and only from members' origins. `cross_site`
 //! checks cross-origin writes.
+//!
+//! tower-http's layer is not used: it answers every `OPTIONS` itself, which breaks `OPTIONS /readyz`.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -48,7 +50,8 @@ impl MemberOrigin {
         if !is_read || !ROUTER.allows_cors(request.uri().path()) {
             return None;
         }
-        origin::is_ours(edge, headers, origin.to_str().ok()?).then(|| Self(origin.clone()))
+        origin::is_ours(edge, edge.http_address(), headers, origin.to_str().ok()?)
+            .then(|| Self(origin.clone()))
     }
 
     /// Responds to a preflight request. `takes_tokens` allows the `Authorization` header; otherwise

@@ -44,7 +44,7 @@ pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failur
         return Ok(());
     };
     let page = page.to_str().unwrap_or_default();
-    if origin::is_ours(edge, headers, page) {
+    if origin::is_ours(edge, edge.http_address(), headers, page) {
         return Ok(());
     }
     let host = origin::host(headers);

@@ -3,7 +3,7 @@
 use http::header::{HOST, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::http::edge::Edge;
+use crate::gateway::Gateway;
 
 /// Loopback host names. A browser treats each as a separate origin.
 const OWN_MACHINE: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
@@ -28,7 +28,12 @@ pub(super) fn host(headers: &HeaderMap) -> &str {
 }
 
 /// Returns true when `origin` is the address that the request was sent to, or a member's address.
-pub(super) fn is_ours(edge: &Edge, headers: &HeaderMap, origin: &str) -> bool {
+pub(super) fn is_ours(
+    gateway: &Gateway,
+    own_address: &str,
+    headers: &HeaderMap,
+    origin: &str,
+) -> bool {
     let Some(page) = Authority::of_origin(origin) else {
         return false;
     };
@@ -37,8 +42,8 @@ pub(super) fn is_ours(edge: &Edge, headers: &HeaderMap, origin: &str) -> bool {
         Authority::of(address, default_port(origin)).is_some_and(|at| at.is_same(page))
     };
     serves_page(host(headers))
-        || serves_page(edge.http_address())
-        || edge.status().is_ok_and(|status| {
+        || serves_page(own_address)
+        || gateway.status().is_ok_and(|status| {
             status
                 .members
                 .iter()

@@ -16,13 +16,13 @@ use axum::response::Response;
 use http::request::Parts;
 use http::{StatusCode, Uri};
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path};
 use crate::http::request::{body, conditions, form};
-use crate::http::{headers, wire};
+use crate::http::{headers, render};
 use crate::state::{Key, Op, Outcome, Put};
 
 /// Returns the key that a path names.
@@ -41,9 +41,9 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
         .get(&options, key)
         .await?;
     match answer.value {
-        Some(record) => wire::unmet(headers, key, &record, &answer.meta)
-            .unwrap_or_else(|| Ok(wire::raw_value(&record, &answer.meta))),
-        None => Err(wire::key_not_found(key, answer.meta)),
+        Some(record) => render::unmet(headers, key, &record, &answer.meta)
+            .unwrap_or_else(|| Ok(render::raw_value(&record, &answer.meta))),
+        None => Err(render::key_not_found(key, answer.meta)),
     }
 }
 
@@ -75,11 +75,11 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     });
     let written = async {
         let answer = edge.write(request, revisions).await?;
-        let answer = wire::applied(&key, answer)?;
+        let answer = render::applied(&key, answer)?;
         let Outcome::Put { stamps, .. } = &answer.value else {
-            return Err(wire::unexpected(&answer.value));
+            return Err(render::unexpected(&answer.value));
         };
-        let mut response = wire::text(StatusCode::CREATED, "created\n");
+        let mut response = render::text(StatusCode::CREATED, "created\n");
         headers::put_with_stamps(response.headers_mut(), &answer.meta, *stamps);
         Ok(response)
     };

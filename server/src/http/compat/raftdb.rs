@@ -20,13 +20,13 @@ use http::StatusCode;
 use http::request::Parts;
 use serde_json::{Map, Value};
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::http::render::{self, PLAIN};
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
-use crate::http::wire::{self, PLAIN};
 use crate::http::{headers, members};
 use crate::node::{AnswerMeta, JoinRequest};
 use crate::state::{Key, Op, Outcome, Put, Rejection};
@@ -52,11 +52,11 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     let request = frame.request(op);
     let written = async {
         let answer = edge.write(request, None).await?;
-        let answer = wire::applied("", answer)?;
+        let answer = render::applied("", answer)?;
         let Outcome::PutMany { revision, .. } = answer.value else {
-            return Err(wire::unexpected(&answer.value));
+            return Err(render::unexpected(&answer.value));
         };
-        wire::json_with_meta(StatusCode::OK, &RaftdbWritten { revision }, &answer.meta)
+        render::json_with_meta(StatusCode::OK, &RaftdbWritten { revision }, &answer.meta)
     };
     written.await
 }
@@ -110,7 +110,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let Some(record) = answer.value else {
         return absent(&key, &answer.meta);
     };
-    if let Some(unmet) = wire::unmet(request.headers(), &key, &record, &answer.meta) {
+    if let Some(unmet) = render::unmet(request.headers(), &key, &record, &answer.meta) {
         return unmet;
     }
     let Ok(text) = std::str::from_utf8(&record.value) else {
@@ -118,7 +118,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
         return Err(Failure::new(ErrorCode::NotAcceptable, detail).with_meta(answer.meta));
     };
     let body = pair(&key, text);
-    wire::json_with_stamps(StatusCode::OK, &body, &answer.meta, record.stamps())
+    render::json_with_stamps(StatusCode::OK, &body, &answer.meta, record.stamps())
 }
 
 /// `DELETE /key/{k}`.
@@ -144,11 +144,11 @@ pub(crate) async fn delete(
         if answer.value == Outcome::Rejected(Rejection::KeyNotFound) {
             return absent(&key, &answer.meta);
         }
-        let answer = wire::applied(&key, answer)?;
+        let answer = render::applied(&key, answer)?;
         let Outcome::Deleted { revision, .. } = answer.value else {
-            return Err(wire::unexpected(&answer.value));
+            return Err(render::unexpected(&answer.value));
         };
-        wire::json_with_meta(StatusCode::OK, &RaftdbWritten { revision }, &answer.meta)
+        render::json_with_meta(StatusCode::OK, &RaftdbWritten { revision }, &answer.meta)
     };
     deleted.await
 }
@@ -160,7 +160,7 @@ fn pair<'a>(key: &'a Key, value: &'a str) -> std::collections::BTreeMap<&'a str,
 /// Returns raftdb's and keyval's body for a missing key. The 404 distinguishes it from an empty
 /// value.
 fn absent(key: &Key, meta: &AnswerMeta) -> Result<Response, Failure> {
-    let mut response = wire::json(StatusCode::NOT_FOUND, &pair(key, ""))?;
+    let mut response = render::json(StatusCode::NOT_FOUND, &pair(key, ""))?;
     headers::put(response.headers_mut(), meta);
     Ok(response)
 }
@@ -184,7 +184,7 @@ pub(crate) async fn join(State(edge): State<Edge>, request: Request) -> Result<R
         .await?
         .add_member(join)
         .await?;
-    wire::json(StatusCode::OK, &members::join_result(joined))
+    render::json(StatusCode::OK, &members::join_result(joined))
 }
 
 #[cfg(test)]

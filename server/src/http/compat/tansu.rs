@@ -24,19 +24,19 @@ use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 
 use crate::events::{Filter, Rendering};
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::waiting::WaitPolicy;
-use crate::http::{json_text, sse, wire};
+use crate::http::{json_text, render, sse};
 use crate::node::watch::{WatchEvent, WatchRequest, WatchStart};
 use crate::state::{Change, ChangeSet, Key, Record};
 
 /// `GET /api/info`.
 pub(crate) async fn info(State(edge): State<Edge>) -> Result<Response, Failure> {
     let status = edge.node(Need::Status)?.status();
-    wire::json(StatusCode::OK, &render(&status))
+    render::json(StatusCode::OK, &render(&status))
 }
 
 fn render(status: &NodeStatus) -> TansuInfo<'_> {

@@ -16,12 +16,12 @@ use http::{StatusCode, Uri};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form, json};
-use crate::http::{json_text, members, multi, wire};
+use crate::http::{json_text, members, multi, render};
 use crate::multi::{Content, context, distinct};
 use crate::node::JoinOutcome;
 use crate::state::shared;
@@ -135,7 +135,7 @@ async fn try_join(edge: &Edge, request: Request) -> Result<JoinOutcome, Failure>
             "peer `{peer}` is not `host:port`"
         )));
     }
-    edge.move_to(peers).await
+    Ok(edge.move_to(peers).await?)
 }
 
 /// `POST /cluster/leave`: this node leaves its cluster, and serves `stale` reads from then on.
@@ -156,7 +156,7 @@ fn framed<T: Serialize>(answer: Result<T, Failure>) -> Response {
                 error: String::new(),
                 data: Some(data),
             };
-            wire::json(StatusCode::OK, &envelope).unwrap_or_else(Failure::into_response)
+            render::json(StatusCode::OK, &envelope).unwrap_or_else(Failure::into_response)
         }
         Err(failure) => refused(failure),
     }
@@ -169,7 +169,7 @@ fn refused(failure: Failure) -> Response {
         data: None,
     };
     let mut response = failure.into_response();
-    match wire::json(response.status(), &envelope) {
+    match render::json(response.status(), &envelope) {
         Ok(shaped) => {
             let (parts, body) = shaped.into_parts();
             response.headers_mut().extend(parts.headers);

@@ -15,7 +15,7 @@ use crate::http::error::Failure;
 use crate::http::headers;
 use crate::node::{ReadOptions, Routing, WriteRequest};
 use crate::state::{self, ContentType, Guard, Key, LockName, Op, RequestId};
-use crate::units;
+use crate::util::units;
 
 /// Returns the key of a request: the rest of its path after `prefix`, or `?key=`, but not both.
 ///

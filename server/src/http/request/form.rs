@@ -14,7 +14,7 @@ use super::extract;
 use super::multipart::{self, FormField};
 use super::params::Params;
 use crate::http::error::Failure;
-use crate::http::wire::{BINARY, PLAIN};
+use crate::http::render::{BINARY, PLAIN};
 use crate::state::{self, ContentType};
 
 /// Form fields that are treated as the query parameter of the same name.
@@ -66,7 +66,7 @@ fn refuse_saved_form(body: &[u8]) -> Result<(), Failure> {
     if !body.contains(&b'&') {
         return Ok(());
     }
-    let text = crate::text::decode(body);
+    let text = crate::util::text::decode(body);
     let line = text.as_deref().map_or(body, str::as_bytes).trim_ascii_end();
     let has = |field: &str| url_encoded(line).any(|(name, _)| name == field.as_bytes());
     if line.contains(&b'\n') || !has("value") {

@@ -8,7 +8,7 @@ use conclave_shared::limits;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::http::error::Failure;
-use crate::text;
+use crate::util::text;
 
 /// Number of bytes of an invalid body quoted in the error.
 const SHOWN_BYTES: usize = 32;

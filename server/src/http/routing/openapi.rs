@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::parameters::{self, Parameter, ParameterType};
 use super::row::{Media, Needs, RouteRow};
-use crate::http::wire::BINARY;
+use crate::http::render::BINARY;
 
 const JSON: &str = "application/json";
 const DESCRIPTION: &str = "A distributed key-value and lock store. Every node takes every request. \
@@ -382,12 +382,16 @@ mod tests {
             .map(|one| one.name)
             .collect();
         let mut checked = 0;
-        for folder in ["api", "compat", "request"] {
-            let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-                .join("src/http")
-                .join(folder);
+        let http = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/http");
+        let mut folders = Vec::from(["api", "compat", "request"].map(|name| http.join(name)));
+        while let Some(folder) = folders.pop() {
             for file in folder.read_dir().unwrap() {
-                let source = std::fs::read_to_string(file.unwrap().path()).unwrap();
+                let path = file.unwrap().path();
+                if path.is_dir() {
+                    folders.push(path);
+                    continue;
+                }
+                let source = std::fs::read_to_string(path).unwrap();
                 let code = source.split("#[cfg(test)]").next().unwrap();
                 for call in [
                     "take",

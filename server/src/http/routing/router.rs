@@ -18,7 +18,7 @@ use http_body::Body as _;
 
 use super::row::{Needs, ResponseFuture, RouteRow};
 use super::typos;
-use crate::http::access::Need;
+use crate::gateway::Need;
 use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::decode_path;

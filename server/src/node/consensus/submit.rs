@@ -7,7 +7,7 @@ use futures::{StreamExt, stream};
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
 
 use super::{AppliedProposal, Consensus, ProposeError};
-use crate::node::proposals::Outcomes;
+use crate::node::write::proposals::Outcomes;
 use crate::raft::TypeConfig;
 use crate::state::Command;
 use crate::storage::WriterRole;

@@ -57,12 +57,12 @@ impl Node {
         let node = self.clone();
         // Detached, so that a claim that succeeds after the caller has gone is still released.
         runtime::detach(async move {
-            let mut id = node.0.request_ids.make();
+            let mut id = node.new_request_id();
             let held = loop {
                 let error = match node.claim_to_hold(&lock, &owner, &id).await {
                     Ok(Some(hold)) => break Ok(hold),
                     Ok(None) => {
-                        id = node.0.request_ids.make();
+                        id = node.new_request_id();
                         continue;
                     }
                     Err(error) => error,

@@ -22,7 +22,7 @@ pub const fn guarantee(level: ReadLevel) -> &'static str {
         }
         ReadLevel::Default => {
             "Waits for a quorum's answer to the leader within half a lease. Served by the leader; a \
-             follower forwards. Guarantee: not older than one lease (0.8 s)."
+             follower forwards. Guarantee: linearizable while clocks run at the same rate."
         }
         ReadLevel::Consistent => {
             "Waits for a quorum round that began after the request arrived. Served by any node. Guarantee: \

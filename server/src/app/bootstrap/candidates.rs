@@ -1,0 +1,223 @@
+//! Finds and polls the other nodes during bootstrap, from a list of HTTP addresses or through mDNS.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use serde::Deserialize;
+
+use crate::client::{self, HttpFailure};
+use crate::config::HostPort;
+use crate::discovery::Discovery;
+use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
+use crate::network::ask_forming;
+use crate::security::NodeSecurity;
+
+/// Longest wait for one node's answer.
+const ANSWER: Duration = Duration::from_secs(1);
+/// Maximum number of concurrent requests.
+const AT_ONCE: usize = 16;
+
+/// The source of the nodes to poll: the `-cluster` list, or mDNS.
+pub(super) enum Candidates<'a> {
+    List {
+        others: Vec<HostPort>,
+        /// Raft addresses by HTTP address.
+        learnt: BTreeMap<String, String>,
+    },
+    Found(&'a Discovery),
+}
+
+/// The result of polling every node once.
+#[derive(Debug, Default)]
+pub(super) struct PollRound {
+    pub(super) replies: Vec<Reply>,
+    /// Messages for the operator about unreachable or misconfigured nodes.
+    pub(super) problems: Vec<String>,
+}
+
+/// The response of `GET /api/cluster/here`.
+#[derive(Debug, Deserialize)]
+struct CandidateAddress {
+    raft: String,
+}
+
+impl Candidates<'_> {
+    /// Polls every candidate once, and also the node that this node is pledged to (see
+    /// `formation`).
+    pub(in crate::app) async fn ask(
+        &mut self,
+        question: &FormRequest,
+        kept: &SeekerState,
+        security: Option<&Arc<NodeSecurity>>,
+    ) -> PollRound {
+        let mut round = PollRound::default();
+        // Display names by Raft address.
+        let mut targets: BTreeMap<String, String> = BTreeMap::new();
+        match self {
+            Self::Found(discovery) => {
+                let found = discovery.found();
+                targets.extend(found.into_iter().map(|a| (a.raddr, a.id)));
+            }
+            Self::List { others, learnt } => {
+                let is_unknown = |other: &&HostPort| !learnt.contains_key(&other.to_string());
+                let unknown = others.iter().filter(is_unknown);
+                let learn =
+                    unknown.map(|other| async move { (other, learn(other, security).await) });
+                let learn = stream::iter(learn).buffer_unordered(AT_ONCE);
+                let results: Vec<_> = learn.collect().await;
+                for (other, result) in results {
+                    match result {
+                        Ok(raft) => drop(learnt.insert(other.to_string(), raft)),
+                        Err(problem) => round.problems.push(problem),
+                    }
+                }
+                targets.extend(
+                    learnt
+                        .iter()
+                        .map(|(http, raft)| (raft.clone(), http.clone())),
+                );
+            }
+        }
+        if !kept.leads() {
+            let PledgedNode { raft, name } = PledgedNode::of(kept);
+            targets.entry(raft).or_insert(name);
+        }
+        let asks = targets.into_iter().map(|(raft, name)| async move {
+            let reply = ask_forming(&raft, question, ANSWER, security).await;
+            (raft, name, reply)
+        });
+        let asks = stream::iter(asks).buffer_unordered(AT_ONCE);
+        let results: Vec<_> = asks.collect().await;
+        for (raft, name, result) in results {
+            match result {
+                Ok(reply) => self.take(question, &name, reply, &mut round),
+                Err(error) => {
+                    round
+                        .problems
+                        .push(format!("{name} is unreachable at {raft} ({error})"));
+                    self.forget(&raft);
+                }
+            }
+        }
+        round.problems.extend(several_clusters(&round.replies));
+        round.problems.sort_unstable();
+        round
+    }
+
+    /// Drops a cached Raft address: the node may have restarted with a different one.
+    fn forget(&mut self, raft: &str) {
+        if let Self::List { learnt, .. } = self {
+            learnt.retain(|_, known| known != raft);
+        }
+    }
+
+    fn take(&self, question: &FormRequest, name: &str, reply: Reply, round: &mut PollRound) {
+        if reply.from == Some(question.from) {
+            return; // this node under another name
+        }
+        let Reply { member, .. } = &reply;
+        let problem = match &reply.state {
+            FormationState::Elsewhere(what) => Some(format!("`{}` at {name}: {what}", member.name)),
+            FormationState::Seeking { group, .. } => differs(question, &reply, group),
+            FormationState::Member { .. } => None,
+        };
+        let is_listed = !matches!(self, Self::List { .. })
+            || [normalised(name), name.to_owned()].contains(&normalised(&member.http))
+            || member.raft == name;
+        let problem = problem.or_else(|| {
+            let http = &member.http;
+            (!is_listed)
+                .then(|| format!("the node at {name} advertises {http}: use that in -cluster"))
+        });
+        round.problems.extend(problem);
+        round.replies.push(reply);
+    }
+}
+
+struct PledgedNode {
+    raft: String,
+    name: String,
+}
+
+impl PledgedNode {
+    fn of(kept: &SeekerState) -> Self {
+        Self {
+            raft: kept.pledge.raft.clone(),
+            name: kept.pledge.name.clone(),
+        }
+    }
+}
+
+/// Returns a message if the replies come from more than one cluster.
+fn several_clusters(replies: &[Reply]) -> Option<String> {
+    let member = |reply: &Reply| match &reply.state {
+        FormationState::Member { cluster, .. } => {
+            Some((cluster.to_string(), reply.member.name.clone()))
+        }
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+    };
+    let clusters: BTreeMap<String, String> = replies.iter().filter_map(member).collect();
+    let names: Vec<_> = clusters
+        .iter()
+        .map(|(cluster, name)| format!("`{name}` in {cluster}"))
+        .collect();
+    let text = format!("the nodes belong to several clusters: {}", names.join(", "));
+    (names.len() > 1).then_some(text)
+}
+
+/// Describes how another node's bootstrap flags differ from this node's; `None` if they match.
+fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<String> {
+    let name = &reply.member.name;
+    match (question.group.as_ref()?, theirs) {
+        (ours, theirs) if ours == theirs => None,
+        (Group::List(ours), Group::List(theirs)) => {
+            let [ours, theirs] = [ours, theirs].map(|list| list.iter().collect::<BTreeSet<_>>());
+            let text = |list: Vec<&&String>| {
+                let words: Vec<&str> = list.iter().map(|word| word.as_str()).collect();
+                words.join(", ")
+            };
+            let more = text(theirs.difference(&ours).collect());
+            let less = text(ours.difference(&theirs).collect());
+            Some(format!(
+                "`{name}` has a different -cluster list (only there: [{more}]; only here: [{less}])"
+            ))
+        }
+        (Group::Environment { name: env, .. }, Group::Environment { expect, .. }) => Some(format!(
+            "`{name}` expects {expect} nodes in environment `{env}`: -expect must be the same"
+        )),
+        _ => Some(format!(
+            "`{name}` uses a different bootstrap method (-cluster or -discover)"
+        )),
+    }
+}
+
+/// Asks a node for its Raft address.
+async fn learn(other: &HostPort, security: Option<&Arc<NodeSecurity>>) -> Result<String, String> {
+    let answer = tokio::time::timeout(
+        ANSWER,
+        client::send(other, "/api/cluster/here", None, security),
+    )
+    .await;
+    let (status, body) = match answer {
+        Err(_elapsed) => return Err(format!("{other} is unreachable (timed out)")),
+        Ok(Err(HttpFailure::Connect(error))) => {
+            return Err(format!("{other} is unreachable ({error})"));
+        }
+        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
+            return Err(format!("{other} does not speak HTTP"));
+        }
+        Ok(Err(HttpFailure::Secret(reason))) => {
+            return Err(format!("{other} refuses this node: {reason}"));
+        }
+        Ok(Ok(answer)) => answer,
+    };
+    let here: Option<CandidateAddress> = serde_json::from_slice(&body).ok();
+    match here.filter(|here| !here.raft.is_empty()) {
+        Some(here) => Ok(here.raft),
+        None => Err(format!(
+            "{other} returned {status}: not a Conclave node, or a different version"
+        )),
+    }
+}

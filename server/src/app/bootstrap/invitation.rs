@@ -1,0 +1,145 @@
+//! Joins a cluster: asks to be added, and starts the node with the identity from the invitation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::identity::save_identity;
+use super::join::{self, JoinOptions};
+use crate::app::parts::{NodeParts, member};
+use crate::app::running::{RunningNode, start};
+use crate::clock;
+use crate::formation::DirectoryId;
+use crate::network::InviteHandler;
+use crate::node::Invitation;
+use crate::storage::{Formation, Identity, Storage};
+
+/// How long to wait, after a failed join request, for a membership that contains this node anyway.
+const MEMBERSHIP_WAIT: Duration = Duration::from_secs(5);
+
+/// An invitation and the channel for its result.
+struct PendingInvite {
+    invitation: Invitation,
+    reply: oneshot::Sender<Result<(), String>>,
+}
+
+/// Requests to join, persists the identity from the invitation, and starts the node with it.
+///
+/// # Errors
+///
+/// The cluster refuses this node, or the join times out.
+pub(in crate::app) async fn join(
+    parts: &NodeParts<'_>,
+    storage: Storage,
+    through: JoinOptions<'_>,
+    directory: Option<DirectoryId>,
+) -> Result<RunningNode, NotJoined> {
+    let (invite, mut invitations) = mpsc::channel::<PendingInvite>(1);
+    parts
+        .peers
+        .wait_for_invitation(member(parts.config), take_invitations(invite));
+    let until = clock::now() + through.limit;
+    let asking = join::ask(parts.config, through);
+    tokio::pin!(asking);
+    let first = tokio::select! {
+        biased;
+        invited = invitations.recv() => Ok((invited, false)),
+        answer = &mut asking => match answer {
+            // A cluster always invites a node before adding it.
+            Ok(()) => Ok((invitations.recv().await, true)),
+            Err(error) => Err(error.into()),
+        },
+    };
+    let (invited, has_answered) = match first {
+        Ok((Some(invited), has_answered)) => (invited, has_answered),
+        Ok((None, _)) => return Err(NotJoined::before(storage, "the Raft listener stopped")),
+        Err(error) => {
+            return Err(NotJoined {
+                error,
+                storage: Some(storage),
+            });
+        }
+    };
+    let PendingInvite { invitation, reply } = invited;
+    let leader = invitation.leader.clone();
+    let adopted = adopt(parts, storage, invitation, directory).await;
+    let started = adopted.map_err(NotJoined::after)?;
+    // If the leader has gone meanwhile, the join is retried below or at the next start.
+    drop(reply.send(Ok(())));
+    if !has_answered {
+        // Also watch the membership: someone else's join request may have added this node, or the
+        // response may be lost.
+        let again = |limit| join::ask(parts.config, JoinOptions { limit, ..through });
+        let answer = join::ask_on(asking, started.node.added(), again, until).await;
+        if let Err(error) = answer
+            && tokio::time::timeout(MEMBERSHIP_WAIT, started.node.added())
+                .await
+                .is_err()
+        {
+            let why = "its join was not finished";
+            parts.presence.elsewhere(why);
+            started.stop(parts.peers, why).await;
+            return Err(NotJoined::after(error.into()));
+        }
+    }
+    tracing::info!(%leader, "joined through `{leader}` and catching up");
+    Ok(started)
+}
+
+pub(in crate::app) struct NotJoined {
+    pub(in crate::app) error: anyhow::Error,
+    /// The unchanged storage, if nothing was written.
+    pub(in crate::app) storage: Option<Storage>,
+}
+
+impl NotJoined {
+    fn before(storage: Storage, why: &'static str) -> Self {
+        Self {
+            error: anyhow::anyhow!(why),
+            storage: Some(storage),
+        }
+    }
+
+    const fn after(error: anyhow::Error) -> Self {
+        Self {
+            error,
+            storage: None,
+        }
+    }
+}
+
+fn take_invitations(invite: mpsc::Sender<PendingInvite>) -> InviteHandler {
+    let gone = || "the node has abandoned this join".to_owned();
+    Arc::new(move |invitation| {
+        let invite = invite.clone();
+        Box::pin(async move {
+            let (reply, replied) = oneshot::channel();
+            invite
+                .send(PendingInvite { invitation, reply })
+                .await
+                .map_err(|_closed| gone())?;
+            replied.await.map_err(|_closed| gone())?
+        })
+    })
+}
+
+async fn adopt(
+    parts: &NodeParts<'_>,
+    storage: Storage,
+    invitation: Invitation,
+    directory: Option<DirectoryId>,
+) -> anyhow::Result<RunningNode> {
+    let identity = Identity {
+        cluster: invitation.cluster,
+        id: invitation.id,
+        name: parts.config.name.clone(),
+        formation: Formation::Joined,
+        directory,
+        founding: None,
+        unconfirmed: true,
+    };
+    save_identity(parts.directory, &identity)?;
+    parts.presence.member(&identity);
+    start(parts, storage, identity).await
+}

@@ -1,0 +1,114 @@
+//! Detects that `-join` or `-cluster` points to a different cluster. Usually an earlier start
+//! without the flag made this node a one-node cluster.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use futures::future::join_all;
+
+use crate::app::locate::{NodeLocation, who_is_at};
+use crate::app::parts::members_named;
+use crate::clock;
+use crate::config::Config;
+use crate::node::Node;
+use crate::runtime;
+
+/// Timeout for each check that delays serving clients.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+/// Polling intervals: for this node's state, and for the other nodes.
+const POLL: Duration = Duration::from_millis(50);
+const AGAIN: Duration = Duration::from_secs(1);
+/// Maximum number of polling rounds without a response.
+const QUESTIONS: usize = 60;
+
+/// Refuses to start an empty one-node cluster if the flags point to another cluster. Runs before
+/// clients are served.
+///
+/// # Errors
+///
+/// The flags point to another cluster. The error message explains how to join it.
+pub(in crate::app) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
+    if members_named(config).is_empty() {
+        return Ok(());
+    }
+    let until = clock::now() + ANSWERED_WITHIN;
+    // Raft publishes the membership shortly after it starts.
+    while node.status().members.is_empty() && clock::now() < until {
+        runtime::sleep(POLL).await;
+    }
+    if node.status().members.len() > 1 {
+        return Ok(());
+    }
+    let members = runtime::timeout(ANSWERED_WITHIN, members(config)).await;
+    let own = node.status().cluster_id;
+    let Some(other) = foreign(members.unwrap_or_default(), &own) else {
+        return Ok(());
+    };
+    let until = clock::now() + ANSWERED_WITHIN;
+    let mut status = node.status();
+    // The key and lock counts are only reliable on a leader that has applied its whole log.
+    while status.leader.as_deref() != Some(node.name())
+        || status.applied_index < status.last_log_index
+    {
+        if clock::now() >= until {
+            return Ok(());
+        }
+        runtime::sleep(POLL).await;
+        status = node.status();
+    }
+    if status.keys > 0 || status.locks > 0 {
+        return Ok(());
+    }
+    let directory = config.data_dir.clone().unwrap_or_default();
+    bail!(
+        "{}. An earlier start without that flag made this node a one-node cluster, which has no \
+         keys: remove the data directory `{}` and start again",
+        named(&other),
+        directory.display()
+    )
+}
+
+/// Warns once when the flags point to a node of another cluster.
+pub(in crate::app) async fn warn(config: Config, node: Node) {
+    if members_named(&config).is_empty() {
+        return;
+    }
+    for _ in 0..QUESTIONS {
+        let members = members(&config).await;
+        if members.is_empty() {
+            runtime::sleep(AGAIN).await;
+            continue;
+        }
+        let own = node.status().cluster_id;
+        if let Some(other) = foreign(members, &own) {
+            tracing::warn!(
+                "{}. This node stays in its own cluster, {own}; to join the other cluster, start \
+                 it with an empty data directory",
+                named(&other)
+            );
+        }
+        return;
+    }
+}
+
+fn named(other: &NodeLocation) -> String {
+    let cluster = other.cluster_id.as_deref().unwrap_or_default();
+    format!(
+        "-join or -cluster names `{}` at {}, a member of another cluster, {cluster}",
+        other.node, other.raft
+    )
+}
+
+/// Queries the nodes listed in `-join` or `-cluster`, and returns those that belong to any cluster.
+async fn members(config: &Config) -> Vec<NodeLocation> {
+    let named = members_named(config);
+    let asked = named.iter().map(|address| who_is_at(address, config));
+    let mut found: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+    found.retain(|here| here.cluster_id.is_some());
+    found
+}
+
+fn foreign(members: Vec<NodeLocation>, own: &str) -> Option<NodeLocation> {
+    let mut members = members.into_iter();
+    members.find(|here| here.cluster_id.as_deref() != Some(own))
+}

@@ -1,0 +1,65 @@
+//! The components that exist before a node has an identity, and what its flags say about members.
+
+use super::bootstrap::presence::Presence;
+use crate::config::{Config, FormationMode, HostPort};
+use crate::discovery::Discovery;
+use crate::formation::{Group, normalised};
+use crate::gateway::Gateway;
+use crate::metrics::Metrics;
+use crate::multi::Multi;
+use crate::network::PeerServer;
+use crate::raft::Member;
+use crate::storage::DataDirectory;
+
+/// The components that exist before the node has an identity.
+pub(super) struct NodeParts<'a> {
+    pub(super) config: &'a Config,
+    pub(super) directory: Option<&'a DataDirectory>,
+    pub(super) peers: &'a PeerServer,
+    pub(super) gateway: &'a Gateway,
+    pub(super) metrics: &'a Metrics,
+    pub(super) multi: &'a Multi,
+    pub(super) presence: &'a Presence,
+    pub(super) discovery: Option<&'a Discovery>,
+}
+
+/// Returns this node's membership entry.
+pub(super) fn member(config: &Config) -> Member {
+    Member {
+        name: config.name.clone(),
+        http: config.http.to_string(),
+        raft: config.raft.to_string(),
+    }
+}
+
+/// Returns the peer addresses from `-join` or `-cluster`.
+pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
+    match &config.forming {
+        _ if !config.join.is_empty() => config.join.clone(),
+        FormationMode::List(list) => list
+            .iter()
+            .filter(|one| **one != config.http)
+            .cloned()
+            .collect(),
+        FormationMode::Alone | FormationMode::Discover { .. } => Vec::new(),
+    }
+}
+
+/// Returns the group of nodes to form a cluster with, or `None` if neither `-cluster` nor
+/// `-discover` is set.
+pub(super) fn group(config: &Config) -> Option<Group> {
+    match &config.forming {
+        FormationMode::Alone => None,
+        FormationMode::Discover { expect } => Some(Group::Environment {
+            name: config.env.clone(),
+            expect: *expect,
+        }),
+        FormationMode::List(list) => {
+            let all = list.iter().chain([&config.http]);
+            let mut all: Vec<_> = all.map(|one| normalised(&one.to_string())).collect();
+            all.sort_unstable();
+            all.dedup();
+            Some(Group::List(all))
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Moving a node into another cluster while the process runs: `POST /cluster/join`.
+//!
+//! A node may move only if it was removed, or is the sole member and holds no keys or locks. Its
+//! data files are first moved to a `left-N` folder, and are restored if the join fails.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use conclave_shared::ReadLevel;
+
+use crate::app::bootstrap;
+use crate::app::bootstrap::join::JoinOptions;
+use crate::app::parts::{NodeParts, member};
+use crate::app::running::RunningNode;
+use crate::client::{self, HttpFailure};
+use crate::config::{FormationMode, HostPort};
+use crate::formation::{DirectoryId, FormRequest, FormationState};
+use crate::network::ask_forming;
+use crate::node::{JoinOutcome, Node, ReadOptions, ServiceError};
+use crate::storage::DataDirectory;
+
+/// Longest wait for one peer's answer.
+const ANSWER: Duration = Duration::from_secs(2);
+
+type MoveResult = Result<JoinOutcome, ServiceError>;
+
+/// Moves the node to another cluster, rolling back on failure. Returns the node that is running
+/// afterwards.
+///
+/// # Errors
+///
+/// A disk error, after which no node is running.
+pub(in crate::app) async fn carry_out(
+    parts: &NodeParts<'_>,
+    started: RunningNode,
+    peers: &[String],
+) -> anyhow::Result<(RunningNode, MoveResult)> {
+    if is_there(parts, &started.node, peers).await {
+        let joined = joined(&started.node);
+        return Ok((started, Ok(joined)));
+    }
+    let targets = match check(parts, &started.node, peers).await {
+        Ok(targets) => targets,
+        Err(refusal) => return Ok((started, Err(refusal))),
+    };
+    let node = started.node.clone();
+    let own = parts.presence.directory();
+    if let Some(directory) = parts.directory
+        && node.is_removed()
+    {
+        // `watch_over` normally records the removal, but is no longer running. A rollback needs the
+        // record to restart the node as a removed member.
+        let marked = directory.mark_removed();
+        marked.context("cannot record this node's removal")?;
+    }
+    tracing::info!("leaving the current cluster to join {}", peers.join(", "));
+    let text = format!("it is joining the cluster of {}", peers.join(", "));
+    parts.gateway.detach(text.clone());
+    parts.presence.elsewhere(&text);
+    started
+        .stop(parts.peers, "it is joining another cluster")
+        .await;
+    // Check again: a write may have arrived between the first check and the stop.
+    if let Err(refusal) = may_go(&node) {
+        return Ok((bootstrap::restart_previous(parts).await?, Err(refusal)));
+    }
+    drop(node);
+    let through = JoinOptions::new(&targets, parts.config.join_timeout);
+    match change_identity(parts, through, own).await? {
+        Ok(started) => {
+            let joined = joined(&started.node);
+            Ok((started, Ok(joined)))
+        }
+        Err(error) => {
+            let refusal = ServiceError::MembershipConflict(format!("{error:#}"));
+            Ok((bootstrap::restart_previous(parts).await?, Err(refusal)))
+        }
+    }
+}
+
+/// Moves a stopped node's data files to a `left-N` folder and joins a cluster as a new member. If
+/// the join fails, restores the files and returns the reason as the inner error.
+///
+/// # Errors
+///
+/// A disk error, after which no node is running.
+pub(super) async fn change_identity(
+    parts: &NodeParts<'_>,
+    through: JoinOptions<'_>,
+    own: Option<DirectoryId>,
+) -> anyhow::Result<anyhow::Result<RunningNode>> {
+    let left = match parts.directory {
+        Some(directory) => Some(
+            directory
+                .set_aside()
+                .context("cannot move the old data files to a `left-N` folder")?,
+        ),
+        None => None,
+    };
+    let found = bootstrap::load(parts.config, parts.directory, parts.metrics).await?;
+    match bootstrap::invitation::join(parts, found.storage, through, own).await {
+        Ok(started) => Ok(Ok(started)),
+        Err(failed) => {
+            drop(failed.storage);
+            parts.peers.wait("it is returning to its previous cluster");
+            if let (Some(directory), Some(left)) = (parts.directory, left) {
+                directory
+                    .bring_back(&left)
+                    .context("cannot restore the old data files from the `left-N` folder")?;
+            }
+            Ok(Err(failed.error))
+        }
+    }
+}
+
+/// Rolls back an interrupted move, and returns whether there was one. This is safe because the node
+/// has not yet used its identity in the other cluster.
+pub(in crate::app) fn undo(directory: &DataDirectory) -> anyhow::Result<bool> {
+    let undone = directory.undo_move();
+    undone.context("cannot undo a move to another cluster")
+}
+
+fn joined(node: &Node) -> JoinOutcome {
+    let status = node.status();
+    JoinOutcome {
+        id: status.id,
+        cluster_id: status.cluster_id,
+        leader: status.leader.unwrap_or_default(),
+    }
+}
+
+/// Checks that moving the node loses no data.
+fn may_go(node: &Node) -> Result<(), ServiceError> {
+    // A removed node only holds a copy of data that its former cluster still has.
+    if node.is_removed() {
+        return Ok(());
+    }
+    let status = node.status();
+    let refuse = |why: String| Err(ServiceError::MembershipConflict(why));
+    if status.members.len() > 1 {
+        let others = status.members.len() - 1;
+        return refuse(format!(
+            "this node's cluster has {others} other members: leave it first"
+        ));
+    }
+    match (status.keys, status.locks) {
+        (0, 0) => Ok(()),
+        (keys, locks) => refuse(format!(
+            "this node holds {keys} keys and {locks} locks, which joining another cluster would lose"
+        )),
+    }
+}
+
+/// Returns whether all `peers` already belong to this node's cluster.
+async fn is_there(parts: &NodeParts<'_>, node: &Node, peers: &[String]) -> bool {
+    if node.is_removed() {
+        return false;
+    }
+    let own = node.status().cluster_id;
+    for peer in peers {
+        let Ok(target) = peer.parse() else {
+            return false;
+        };
+        if !matches!(who(parts, &target).await, Ok(Some(cluster)) if cluster == own) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Validates the move before anything is changed. Returns the peers to join through.
+async fn check(
+    parts: &NodeParts<'_>,
+    node: &Node,
+    peers: &[String],
+) -> Result<Vec<HostPort>, ServiceError> {
+    if !node.is_removed() {
+        // Right after startup, the newest writes may be in the log but not yet applied.
+        node.view(&ReadOptions::level(ReadLevel::Consistent))
+            .await?;
+    }
+    may_go(node)?;
+    let seeks = !parts.config.join.is_empty() || parts.config.forming != FormationMode::Alone;
+    if parts.directory.is_none() && seeks {
+        let why = "this node runs with -inmem and cannot roll back if the other cluster refuses it: \
+                   restart it with -join";
+        return Err(ServiceError::MembershipConflict(why.to_owned()));
+    }
+    let own = node.status().cluster_id;
+    let mut targets = Vec::new();
+    let mut problem = String::new();
+    for peer in peers {
+        let target: HostPort = peer
+            .parse()
+            .map_err(|error: crate::config::InvalidAddress| {
+                ServiceError::InvalidArgument(error.to_string())
+            })?;
+        match who(parts, &target).await {
+            Ok(Some(cluster)) if cluster != own => targets.push(target),
+            Ok(Some(_)) => problem = format!("{peer} is a member of this node's own cluster"),
+            Ok(None) => problem = format!("{peer} is not a member of any cluster"),
+            Err(error) => problem = format!("{peer}: {error}"),
+        }
+    }
+    match targets.is_empty() {
+        true => Err(ServiceError::MembershipConflict(problem)),
+        false => Ok(targets),
+    }
+}
+
+/// Returns the cluster of the node at an HTTP or Raft address.
+async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>, String> {
+    #[derive(serde::Deserialize)]
+    struct TargetAddress {
+        raft: String,
+    }
+    let security = parts.config.security.as_ref();
+    let asked = client::send(target, "/api/cluster/here", None, security);
+    let raft = match tokio::time::timeout(ANSWER, asked).await {
+        Err(_elapsed) => return Err("the request timed out".to_owned()),
+        Ok(Err(HttpFailure::Connect(error) | HttpFailure::Secret(error))) => return Err(error),
+        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => target.to_string(),
+        Ok(Ok((status, body))) => match serde_json::from_slice::<TargetAddress>(&body) {
+            Ok(here) => here.raft,
+            Err(_other) => return Err(format!("not a Conclave node (it returned {status})")),
+        },
+    };
+    let question = FormRequest::who(member(parts.config));
+    let reply = ask_forming(&raft, &question, ANSWER, security).await;
+    match reply.map_err(|error| error.to_string())?.state {
+        FormationState::Member { cluster, .. } => Ok(Some(cluster.to_string())),
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => Ok(None),
+    }
+}

@@ -1,0 +1,383 @@
+//! Starting Raft and the service for a known identity, and stopping them.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use conclave_shared::api::cluster::DiskState;
+use tokio::sync::mpsc;
+
+use super::parts::{NodeParts, member};
+use super::{disk, locate};
+use crate::config::{Config, HistoryOptions};
+use crate::events::Events;
+use crate::history::{History, Limits};
+use crate::metrics::Metrics;
+use crate::multi::Multi;
+use crate::network::{
+    Addresses, LocalNode, NetworkFactory, PeerServer, PeerServices, Peers, offer_callbacks, share,
+};
+use crate::node::{
+    BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
+};
+use crate::raft::{Member, NodeId, openraft_config};
+use crate::runtime::{self, Task};
+use crate::storage::{
+    DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
+    may_be_bound,
+};
+
+/// Capacity of the queue of reconnected members; larger than any cluster.
+const RETURNING: usize = 64;
+
+/// A running node, with the tasks and stores that it needs until it stops.
+#[derive(Debug)]
+pub(super) struct RunningNode {
+    pub(super) node: Node,
+    /// Tasks that stop with the node.
+    pub(super) tasks: Vec<Task>,
+    _background_tasks: BackgroundTasks,
+    recorder: HistoryTask,
+    multi: Multi,
+}
+
+impl RunningNode {
+    /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
+    /// history.
+    pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
+        self.node.hand_over_to_stop().await;
+        self.multi.hand_on().await;
+        peers.wait(why);
+        self.node.shutdown().await;
+        self.recorder.stop().await;
+    }
+
+    /// Closes the history after Raft has stopped with a fatal error.
+    pub(super) async fn abandon(self) {
+        self.recorder.stop().await;
+    }
+}
+
+/// The history and the task that records it.
+#[derive(Debug)]
+struct HistoryTask {
+    history: History,
+    task: Task,
+}
+
+impl HistoryTask {
+    /// Opens `DIR/history`, or an in-memory history, and subscribes it to changes.
+    async fn open(
+        config: &Config,
+        identity: &Identity,
+        events: &Events,
+        disk: DiskSpace,
+    ) -> anyhow::Result<Self> {
+        let HistoryOptions {
+            revisions,
+            bytes,
+            age,
+        } = config.history;
+        let limits = Limits {
+            revisions,
+            bytes,
+            age,
+        };
+        let owner = identity.cluster.to_string();
+        let history = match &config.data_dir {
+            None => History::in_memory(limits),
+            Some(directory) => {
+                let path = directory.join("history");
+                runtime::blocking(move || History::open(&path, &owner, limits)).await?
+            }
+        };
+        Ok(Self {
+            task: history.start(events.clone(), move || disk.state() != DiskState::Full),
+            history,
+        })
+    }
+
+    /// Flushes and closes the history. Raft must have stopped.
+    async fn stop(self) {
+        drop(self.task);
+        self.history.close().await;
+    }
+}
+
+/// Starts the node with this identity.
+pub(super) async fn start(
+    parts: &NodeParts<'_>,
+    storage: Storage,
+    identity: Identity,
+) -> anyhow::Result<RunningNode> {
+    let http = parts.config.http.to_string();
+    if let Some(directory) = parts.directory
+        && directory.last_address().as_ref() != Some(&http)
+        && let Err(error) = directory.note_address(&http)
+    {
+        // Not fatal: a node must be able to start on a full disk.
+        tracing::warn!(%error, "cannot record this node's address in the data directory: {error}");
+    }
+    let keeping = (parts.metrics, parts.multi);
+    let started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
+    parts.presence.runs(&started.node);
+    Ok(started)
+}
+
+/// Recovers the state, starts Raft and the service, and begins serving peers.
+async fn start_node(
+    config: &Config,
+    storage: Storage,
+    identity: Identity,
+    peers: &PeerServer,
+    (metrics, multi): (&Metrics, &Multi),
+) -> anyhow::Result<RunningNode> {
+    let options = config.raft_options;
+    let raft_config = openraft_config(&identity.cluster.to_string(), &options)
+        .map_err(|error| anyhow!("raft configuration: {error}"))?;
+    let local = local(config, &identity, multi);
+    let (addresses, events) = (Addresses::default(), Events::default());
+    let disk = disk::of(config)?;
+    let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
+    let machine = StateMachine::new(storage.snapshots.clone(), events)
+        .measured(metrics.clone())
+        .following(&storage.log)
+        .on_disk(disk.clone());
+    let published = machine.published();
+    let (late, full_disks) = (Arc::default(), FullDisks::default());
+    let (returned, returning) = mpsc::channel(RETURNING);
+    let network = network(&local, &addresses, (&late, returned)).noting(full_disks.clone());
+    let (id, log) = (identity.id, storage.log.clone());
+    let raft = Raft::build(id, Arc::new(raft_config), network, log, machine)
+        .await
+        .context("cannot recover the data directory")?;
+    outlast_lease(&storage.log, &published, id, options.lease()).await?;
+    let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
+        .on_disk(disk.clone(), full_disks)
+        .monitoring(storage.log.monitor())
+        .among(addresses.round_trips().clone());
+    drop(late.set(consensus.clone()));
+    raft.run();
+
+    let asking = Peers::new(local.clone(), addresses.clone());
+    let node = Node::new(
+        node_options(config, &identity, metrics, local.memory.clone()),
+        consensus.clone(),
+        Arc::new(asking.clone()),
+        Contact::default(),
+    );
+    node.attach_history(recorder.history.clone());
+    node.attach_multi_summary(multi.summariser());
+    let notified = addresses.clone();
+    let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
+    // Before serving the other founders: Raft refuses the first membership once this node has voted.
+    if identity.formation == Formation::Formed {
+        let formed = consensus.form(founders(config, &identity)).await;
+        formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
+    }
+    let sharing = share(multi.clone(), local.clone(), addresses.clone());
+    peers.run(PeerServices {
+        local,
+        invited: identity.unconfirmed.then(|| member_of(config, &identity)),
+        raft,
+        consensus: consensus.clone(),
+        snapshots: storage.snapshots,
+        disk: disk.clone(),
+        contact: node.contact().clone(),
+        handler: Arc::new(node.clone()),
+        addresses: addresses.clone(),
+        callbacks: asking.callbacks(),
+        multi: multi.clone(),
+    });
+    let mut tasks = reach_members(config, &node, (asking, returning), (consensus, addresses));
+    tasks.extend([
+        runtime::spawn(sharing),
+        runtime::spawn(sample(node.clone(), metrics.clone())),
+        runtime::spawn(disk::watch(config.clone(), disk, storage.log)),
+    ]);
+    Ok(RunningNode {
+        tasks,
+        node,
+        _background_tasks: background_tasks,
+        recorder,
+        multi: multi.clone(),
+    })
+}
+
+/// Waits out any leader lease that this node may have granted before its restart.
+async fn outlast_lease(
+    log: &LogStore,
+    published: &PublishedState,
+    id: NodeId,
+    lease: Duration,
+) -> io::Result<()> {
+    if may_be_bound(&mut log.clone(), published, id).await? {
+        tracing::info!("delaying Raft for {lease:?}: a leader lease may still be running");
+        runtime::sleep(lease).await;
+    }
+    Ok(())
+}
+
+fn node_options(
+    config: &Config,
+    identity: &Identity,
+    metrics: &Metrics,
+    memory: MemoryLimits,
+) -> NodeOptions {
+    NodeOptions {
+        cluster: identity.cluster,
+        env: config.env.clone(),
+        member: member_of(config, identity),
+        raft: config.raft_options,
+        ui_build: crate::http::UI_BUILD,
+        read_only: config.read_only,
+        secret_id: config
+            .security
+            .as_ref()
+            .map(|security| security.secret_id.clone()),
+        is_exposed: config.security.is_none() && config.open_warning().is_some(),
+        metrics: metrics.clone(),
+        memory,
+    }
+}
+
+/// Starts the tasks that keep contact with members that cannot dial this node or have changed
+/// address.
+fn reach_members(
+    config: &Config,
+    node: &Node,
+    (asking, returning): (Peers, mpsc::Receiver<NodeId>),
+    (consensus, addresses): (Consensus, Addresses),
+) -> Vec<Task> {
+    let leads = move || consensus.freshness().is_some();
+    let callbacks = offer_callbacks(asking, Arc::new(node.clone()), leads, returning);
+    let moved = locate::look_for_members(config.clone(), node.clone(), addresses);
+    vec![runtime::spawn(callbacks), runtime::spawn(moved)]
+}
+
+fn local(config: &Config, identity: &Identity, multi: &Multi) -> LocalNode {
+    LocalNode {
+        cluster: identity.cluster,
+        id: identity.id,
+        name: identity.name.clone(),
+        raft: config.raft.to_string(),
+        round_trip: config.raft_options.round_trip,
+        security: config.security.clone(),
+        memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
+    }
+}
+
+/// Builds the Raft network. Its hooks need [`Consensus`], which is built afterwards and supplied
+/// through `late`. When a member reconnects, replication to it resumes at once and its id is sent
+/// to `returned`.
+fn network(
+    local: &LocalNode,
+    addresses: &Addresses,
+    (late, returned): (&Arc<OnceLock<Consensus>>, mpsc::Sender<NodeId>),
+) -> NetworkFactory {
+    let notified = late.clone();
+    NetworkFactory::new(
+        local.clone(),
+        addresses.clone(),
+        local.stall(),
+        late.clone(),
+    )
+    .telling(move |member| {
+        if returned.try_send(member).is_err() {
+            tracing::debug!(
+                member,
+                "cannot queue a callback offer; retrying when the member next reconnects"
+            );
+        }
+        if let Some(consensus) = notified.get().cloned() {
+            runtime::detach(async move { consensus.replicate_at_once(member).await });
+        }
+    })
+}
+
+/// Samples the node's metrics every second. Missed samples are not filled in.
+async fn sample(node: Node, metrics: Metrics) {
+    loop {
+        runtime::sleep(metrics.until_next_sample()).await;
+        metrics.sample(&node.status());
+    }
+}
+
+/// Returns the initial membership, which is identical on all founders.
+fn founders(config: &Config, identity: &Identity) -> BTreeMap<NodeId, Member> {
+    match &identity.founding {
+        None => BTreeMap::from([(identity.id, member_of(config, identity))]),
+        Some(founding) => founding
+            .founders
+            .iter()
+            .map(|founder| (founder.id, founder.member.clone()))
+            .collect(),
+    }
+}
+
+pub(super) fn member_of(config: &Config, identity: &Identity) -> Member {
+    Member {
+        name: identity.name.clone(),
+        ..member(config)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{ClusterId, RaftOptions};
+
+    #[tokio::test]
+    async fn a_raft_that_has_panicked_is_noticed() {
+        let (cluster, id) = (ClusterId([7; 16]), 1);
+        let member = Member {
+            name: "n".into(),
+            http: "127.0.0.1:1".into(),
+            raft: "127.0.0.1:2".into(),
+        };
+        let local = LocalNode {
+            cluster,
+            id,
+            name: member.name.clone(),
+            ..LocalNode::default()
+        };
+        let (addresses, options) = (Addresses::default(), RaftOptions::default());
+        let (returned, _returning) = mpsc::channel(1);
+        let network = network(&local, &addresses, (&Arc::default(), returned));
+        let Storage { log, snapshots } = Storage::in_memory();
+        let machine = StateMachine::new(snapshots, Events::default());
+        let published = machine.published();
+        let config = Arc::new(openraft_config("c", &options).unwrap());
+        let raft = Raft::build(id, config, network, log, machine)
+            .await
+            .unwrap();
+        let consensus = Consensus::new(raft.clone(), id, &options, published);
+        raft.run();
+        let options = NodeOptions {
+            cluster,
+            env: String::new(),
+            member,
+            raft: options,
+            ui_build: "",
+            secret_id: None,
+            is_exposed: false,
+            read_only: false,
+            metrics: Metrics::default(),
+            memory: MemoryLimits::default(),
+        };
+        let peers = Arc::new(Peers::new(local, addresses));
+        let node = Node::new(options, consensus, peers, Contact::default());
+        let _background_tasks = BackgroundTasks::start(&node, |_members| {});
+        assert_eq!(node.fatal(), None);
+        drop(raft.external_request(|_state| panic!("on purpose")).await);
+        let noticed = async {
+            while node.fatal().is_none() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        let noticed = tokio::time::timeout(Duration::from_secs(5), noticed).await;
+        assert!(noticed.is_ok(), "the Raft panic was not reported");
+    }
+}

@@ -1,0 +1,185 @@
+//! `conclave backup`: a node's state as a snapshot, and its multi-master keys as a state file.
+//!
+//! They are two files, or one stream: [`BOTH_PARTS`], the state file, then the snapshot. In that
+//! order, a stream that is cut off anywhere is not a valid backup. Without multi-master keys, the
+//! stream is only the snapshot.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Parser};
+use conclave_shared::ReadLevel;
+
+use super::backup_source::{BackupOrigin, BackupReader};
+use super::output::{BackupOutput, is_stream, parent};
+use super::secret::CredentialFlags;
+use super::tool::{Report, ToolError, summary};
+use crate::config::HostPort;
+
+/// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
+///
+/// Reads from a running node over HTTP without interrupting it, or from the data directory of a
+/// stopped node. A backup of a running node contains every write acknowledged before it began. The
+/// file is verified before it gets its final name, and never overwrites an existing file. Any
+/// multi-master keys are saved in FILE.multi; standard output and pipes get everything in one stream.
+#[derive(Debug, Parser)]
+#[command(
+    name = "conclave backup",
+    bin_name = "conclave backup",
+    max_term_width = 100,
+    after_help = "\
+Examples:
+  conclave backup --from localhost:11000 --out conclave-$(date +%F).snap
+  conclave backup --from localhost:11000 --level stale --out rescue.snap   (no quorum is left)
+  conclave backup --from n0:11000 -token t -cacert ca.pem --out n0.snap    (a secured cluster)
+  conclave backup --data-dir ./node0 --out node0.snap                      (the node is stopped)
+  conclave backup --from localhost:11000 --out - | ssh vault 'cat > conclave.snap'
+
+A backup includes only the newest changes of the history. Use conclave restore to restore it.
+
+Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged,
+66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
+cannot be created, 74 disk error, 75 the directory is in use by a node."
+)]
+pub(super) struct BackupFlags {
+    #[command(flatten)]
+    source: BackupSource,
+
+    /// The file to create, a pipe, or `-` for standard output.
+    #[arg(long, value_name = "FILE")]
+    pub(super) out: PathBuf,
+
+    /// Read level: `consistent`, `default`, or `stale` for the node's local state.
+    #[arg(long, value_name = "LEVEL", default_value = "consistent")]
+    pub(super) level: ReadLevel,
+    #[command(flatten)]
+    pub(super) credentials: CredentialFlags,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct BackupSource {
+    /// HTTP address of a running node.
+    #[arg(long, value_name = "HOST:PORT")]
+    from: Option<HostPort>,
+
+    /// Data directory of a stopped node.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+}
+
+impl BackupFlags {
+    /// Returns the source of the backup.
+    ///
+    /// # Panics
+    ///
+    /// Neither source is set, which the command-line parser rejects.
+    #[must_use]
+    pub(super) fn source(&self) -> BackupOrigin<'_> {
+        match (&self.source.from, &self.source.data_dir) {
+            (Some(node), _) => BackupOrigin::Node(node),
+            (None, Some(directory)) => BackupOrigin::Directory(directory),
+            (None, None) => unreachable!("clap requires --from or --data-dir"),
+        }
+    }
+}
+
+/// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a
+/// record length far above the limit.
+pub(super) const BOTH_PARTS: &[u8] = b"conclave backup 1\n";
+
+pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
+    let source = BackupReader::open(options, say)?;
+    match is_stream(&options.out) {
+        true => to_stream(&source, &options.out, say).await,
+        false => to_files(&source, &options.out, say).await,
+    }
+}
+
+/// Returns the name of the file that holds a backup's multi-master keys.
+pub(super) fn multi_file(backup: &Path) -> PathBuf {
+    backup.with_added_extension("multi")
+}
+
+async fn to_files(
+    source: &BackupReader<'_>,
+    path: &Path,
+    say: fn(&str),
+) -> Result<Report, ToolError> {
+    let multi_path = multi_file(path);
+    let mut out = BackupOutput::file(path, source.is_secured())?;
+    // FILE.multi must not exist, even if there are no multi-master keys to save: `restore` would
+    // mistake an old file for part of this backup.
+    let mut multi_out = BackupOutput::file(&multi_path, source.is_secured())?;
+    let beside = Some(parent(path));
+    let mut text = format!("saved `{}`: ", path.display());
+    text += &save_snapshot(source, &mut out, beside).await?;
+    let saved = match source.multi(beside).await {
+        Ok(Some(part)) => part.copy_to(&mut multi_out),
+        Ok(None) => Ok(0),
+        Err(failure) => Err(failure),
+    };
+    match saved {
+        Ok(0) => {}
+        Ok(keys) => {
+            let (name, digest) = (multi_path.display(), multi_out.digest());
+            multi_out.publish()?;
+            text += &format!("\nsaved `{name}`: multi-master keys {keys}\n  sha256 {digest}");
+        }
+        // Keep the backup of the Raft state even if the multi-master keys cannot be saved.
+        Err(failure) => {
+            out.publish()?;
+            say(&text);
+            return Err(without_multi(&failure));
+        }
+    }
+    out.publish()?;
+    Ok(Report::new(text))
+}
+
+async fn to_stream(
+    source: &BackupReader<'_>,
+    path: &Path,
+    say: fn(&str),
+) -> Result<Report, ToolError> {
+    let mut out = BackupOutput::stream(path, source.is_secured())?;
+    let (mut multi_line, mut failure) = (String::new(), None);
+    match source.multi(None).await {
+        Ok(Some(part)) => {
+            let written = out.write_all(BOTH_PARTS);
+            written.map_err(|error| ToolError::writing(path, &error))?;
+            multi_line = format!("\n  multi-master keys {}", part.copy_to(&mut out)?);
+        }
+        Ok(None) => {}
+        Err(error) => failure = Some(without_multi(&error)),
+    }
+    let summary = save_snapshot(source, &mut out, None).await?;
+    out.publish()?;
+    let text = format!("saved the backup: {summary}{multi_line}");
+    match failure {
+        None => Ok(Report {
+            is_aside: true,
+            ..Report::new(text)
+        }),
+        Some(failure) => {
+            say(&text);
+            Err(failure)
+        }
+    }
+}
+
+/// Saves and verifies the replicated state. Returns a summary of the whole output.
+async fn save_snapshot(
+    source: &BackupReader<'_>,
+    out: &mut BackupOutput,
+    beside: Option<&Path>,
+) -> Result<String, ToolError> {
+    let summary = summary(&source.copy_snapshot(out, beside).await?);
+    let (bytes, digest) = (out.bytes, out.digest());
+    Ok(format!("{bytes} bytes\n  {summary}\n  sha256 {digest}"))
+}
+
+fn without_multi(failure: &ToolError) -> ToolError {
+    let text = format!("the multi-master keys were not saved: {failure}");
+    ToolError::new(failure.status, text)
+}

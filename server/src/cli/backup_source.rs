@@ -1,0 +1,243 @@
+//! Reads the two parts of a backup from a running node or from a stopped node's directory, and
+//! verifies them while they are copied.
+
+use std::io::{self, Read, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use bytes::{Buf as _, Bytes};
+use conclave_shared::api::multi::MultiStatus;
+use tokio::runtime::Handle;
+use tokio::task::block_in_place;
+
+use super::backup::BackupFlags;
+use super::output::{BackupOutput, Tee};
+use super::secret;
+use super::tool::{Status, ToolError};
+use super::work_folder::{UNFINISHED, WorkFolder};
+use crate::client::{HttpFailure, NodeResponse, ToolClient};
+use crate::clock;
+use crate::config::HostPort;
+use crate::multi::{self, MultiState, state_file};
+use crate::security::SECRET_FILE;
+use crate::storage::{DataDirectory, FullState, StateSummary};
+
+/// Where a backup is taken from.
+#[derive(Debug)]
+pub(super) enum BackupOrigin<'a> {
+    Node(&'a HostPort),
+    Directory(&'a PathBuf),
+}
+
+/// Timeout for the response headers. It is long because the node first builds a snapshot.
+const BUILD: Duration = Duration::from_secs(90);
+/// Interval between progress messages.
+const PROGRESS: Duration = Duration::from_secs(2);
+
+/// The source of a backup.
+pub(super) enum BackupReader<'a> {
+    Running(RunningSource<'a>),
+    Stopped(DataDirectory),
+}
+
+pub(super) struct RunningSource<'a> {
+    options: &'a BackupFlags,
+    node: &'a HostPort,
+    client: ToolClient,
+    say: fn(&str),
+}
+
+/// Multi-master keys that are ready to be copied.
+pub(super) enum MultiPart<'a> {
+    Download(Download<'a>),
+    Loaded(MultiState),
+}
+
+impl<'a> BackupReader<'a> {
+    pub(super) fn open(options: &'a BackupFlags, say: fn(&str)) -> Result<Self, ToolError> {
+        Ok(match options.source() {
+            BackupOrigin::Node(node) => Self::Running(RunningSource {
+                options,
+                node,
+                client: secret::client(&options.credentials)?,
+                say,
+            }),
+            BackupOrigin::Directory(path) => {
+                let directory = DataDirectory::open_stopped(path)?;
+                directory.identity(None)?;
+                Self::Stopped(directory)
+            }
+        })
+    }
+
+    pub(super) fn is_secured(&self) -> bool {
+        match self {
+            Self::Running(source) => source.client.0.is_some(),
+            Self::Stopped(directory) => directory.path().join(SECRET_FILE).exists(),
+        }
+    }
+
+    /// Copies the replicated state. Temporary files go into the folder `beside`, if there is one.
+    pub(super) async fn copy_snapshot(
+        &self,
+        out: &mut BackupOutput,
+        beside: Option<&Path>,
+    ) -> Result<StateSummary, ToolError> {
+        match self {
+            Self::Running(source) => {
+                let path = format!("/api/cluster/snapshot?level={}", source.options.level);
+                let mut download = source.download(&path).await?;
+                let copied = StateSummary::of_snapshot(Tee(&mut download, &mut *out));
+                copied.map_err(|error| out.blame(&error, download.failure(&error)))
+            }
+            Self::Stopped(directory) => {
+                let work = scratch(directory, beside)?;
+                let unreadable = |error: &io::Error| ToolError::reading(directory.path(), error);
+                let whole = FullState::of_directory(directory, &work.subfolder("log")?).await;
+                let (whole, _) = whole.map_err(|error| unreadable(&error))?;
+                let written = whole.write(&mut *out);
+                written.map_err(|error| out.blame(&error, unreadable(&error)))?;
+                Ok(whole.figures())
+            }
+        }
+    }
+
+    /// Opens the multi-master keys; `None` if there are none.
+    pub(super) async fn multi(
+        &self,
+        beside: Option<&Path>,
+    ) -> Result<Option<MultiPart<'_>>, ToolError> {
+        match self {
+            Self::Running(source) => {
+                let answer = source.request("/api/multi").await?;
+                // Version 0.1.0 has neither the route nor multi-master keys.
+                if answer.status == 404 {
+                    return Ok(None);
+                }
+                let status = answer.json::<MultiStatus>().await;
+                if status.is_ok_and(|status| status.state == "open" && status.keys == 0) {
+                    return Ok(None);
+                }
+                let download = source.download("/api/multi/snapshot").await?;
+                Ok(Some(MultiPart::Download(download)))
+            }
+            Self::Stopped(directory) => {
+                let work = scratch(directory, beside)?;
+                let [from, to] = [directory.path(), work.path()].map(|it| it.join(multi::FOLDER));
+                let state = multi::copy_folder(&from, &to);
+                let state = state.map_err(|error| ToolError::reading(directory.path(), &error))?;
+                Ok((state.keys() > 0).then_some(MultiPart::Loaded(state)))
+            }
+        }
+    }
+}
+
+/// Returns a folder for copies of the logs, because opening a log may change it.
+fn scratch(directory: &DataDirectory, beside: Option<&Path>) -> Result<WorkFolder, ToolError> {
+    match beside {
+        Some(folder) => WorkFolder::create(folder, UNFINISHED)
+            .map_err(|error| ToolError::writing(folder, &error)),
+        None => WorkFolder::anywhere(directory.path()),
+    }
+}
+
+impl MultiPart<'_> {
+    /// Copies the keys, and returns their number.
+    pub(super) fn copy_to(self, out: &mut BackupOutput) -> Result<u64, ToolError> {
+        match self {
+            Self::Download(mut download) => {
+                let name = Path::new("/api/multi/snapshot");
+                let copied = state_file::verify(&mut Tee(&mut download, &mut *out), name)
+                    .and_then(|keys| state_file::check_end(&mut download, name).map(|()| keys));
+                copied.map_err(|error| out.blame(&error, download.failure(&error)))
+            }
+            Self::Loaded(state) => {
+                let keys = state.keys() as u64;
+                let written = state_file::records(state).try_for_each(|it| out.write_all(&it?));
+                written.map(|()| keys).map_err(|error| {
+                    out.blame(&error, ToolError::new(Status::Data, error.to_string()))
+                })
+            }
+        }
+    }
+}
+
+impl RunningSource<'_> {
+    fn unavailable(&self, reason: &str) -> ToolError {
+        let text = format!("cannot back up {}: {reason}", self.node);
+        ToolError::new(Status::Unavailable, text)
+    }
+
+    async fn request(&self, path: &str) -> Result<NodeResponse, ToolError> {
+        let answer = self.client.send(self.node, path, None, BUILD).await;
+        answer.map_err(|failure| match failure {
+            HttpFailure::Secret(reason) if self.client.0.is_none() => {
+                self.unavailable(&format!("{reason}: {}", secret::HOW_TO_LOG_IN))
+            }
+            failure => self.unavailable(&failure.to_string()),
+        })
+    }
+
+    async fn download(&self, path: &str) -> Result<Download<'_>, ToolError> {
+        let answer = self.request(path).await?;
+        if answer.status != 200 {
+            return Err(self.unavailable(&answer.refusal().await));
+        }
+        Ok(Download {
+            source: self,
+            answer,
+            piece: Bytes::new(),
+            bytes: 0,
+            reported_at: clock::now(),
+            has_failed: false,
+        })
+    }
+}
+
+/// A response body as a blocking reader that reports its progress.
+pub(super) struct Download<'a> {
+    source: &'a RunningSource<'a>,
+    answer: NodeResponse,
+    piece: Bytes,
+    bytes: u64,
+    reported_at: Instant,
+    has_failed: bool,
+}
+
+impl Download<'_> {
+    fn progress(&self) -> String {
+        match self.answer.length {
+            Some(length) => format!("{} of {length} bytes", self.bytes),
+            None => format!("{} bytes", self.bytes),
+        }
+    }
+
+    fn failure(&self, error: &io::Error) -> ToolError {
+        match self.has_failed {
+            true => {
+                let reason = format!("the connection ended after {}: {error}", self.progress());
+                self.source.unavailable(&reason)
+            }
+            false => ToolError::new(Status::Data, format!("the download is damaged: {error}")),
+        }
+    }
+}
+
+impl Read for Download<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.piece.is_empty() {
+            let next = block_in_place(|| Handle::current().block_on(self.answer.next()));
+            self.has_failed = next.is_err();
+            let Some(piece) = next.map_err(io::Error::other)? else {
+                return Ok(0);
+            };
+            self.bytes += piece.len() as u64;
+            self.piece = piece;
+            if clock::since(self.reported_at) > PROGRESS {
+                self.reported_at = clock::now();
+                (self.source.say)(&self.progress());
+            }
+        }
+        (&mut self.piece).reader().read(buffer)
+    }
+}

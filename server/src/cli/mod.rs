@@ -1,0 +1,234 @@
+//! The `conclave` command: arguments, logging, signals and exit code. It runs a node, or a tool.
+//!
+//! No tool runs a node or modifies its input. Output is written under a temporary name until it is
+//! complete (`work_folder`).
+
+mod backup;
+mod backup_source;
+mod doctor;
+mod new_directory;
+mod new_node;
+mod output;
+mod parse;
+mod recover;
+mod restore;
+mod revisions;
+mod secret;
+mod signals;
+mod token;
+mod tool;
+mod work_folder;
+
+use std::io::{self, Write as _};
+use std::num::NonZero;
+use std::process::ExitCode;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
+
+use crate::app;
+use crate::cli::parse::{Invocation, Tool};
+use crate::config::{self, CompatEnvironment, ConfigError, LogFormat, SecretError};
+use crate::http::Threads;
+use crate::telemetry;
+use crate::util::text::escape_controls;
+use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio_util::sync::CancellationToken;
+
+pub use parse::command_lines;
+use tool::{Report, ToolError};
+
+/// Exit statuses for a wrong command line, an output that cannot be written and a wrong
+/// configuration file, as BSD's `sysexits.h` defines them.
+const USAGE: u8 = 64;
+const OUTPUT: u8 = 74;
+const CONFIG: u8 = 78;
+/// The runtime for consensus, replication and applying gets one thread per this many cores. A write
+/// passes through many tasks, so fewer threads mean fewer cross-thread wake-ups.
+const CORES_PER_THREAD: usize = 4;
+
+/// The open-file limits to request, in order; macOS may refuse more than 10,240. A node needs one
+/// descriptor per 4 MiB of log, and one per client.
+const FILES: [u64; 2] = [65_536, 10_240];
+
+/// Timeout for writing a line to standard error.
+const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Writes lines to standard output. A closed pipe, as with `head`, is not an error.
+fn print(text: &str) -> ExitCode {
+    match writeln!(io::stdout(), "{text}") {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            print_stderr(&format!("conclave: standard output: {error}"));
+            ExitCode::from(OUTPUT)
+        }
+        _ => ExitCode::SUCCESS,
+    }
+}
+
+/// Writes lines to standard error, with control characters escaped.
+fn print_stderr(text: &str) {
+    let lines = text.split('\n').map(|line| escape_controls(line) + "\n");
+    write_stderr(lines.collect());
+}
+
+/// Writes to standard error, with a timeout so that a stalled reader cannot block the exit.
+fn write_stderr(line: String) {
+    let (done, is_done) = mpsc::channel();
+    thread::spawn(move || {
+        drop(io::stderr().write_all(line.as_bytes()));
+        let (Ok(()) | Err(_)) = done.send(());
+    });
+    let (Ok(()) | Err(_)) = is_done.recv_timeout(STDERR_TIMEOUT);
+}
+
+/// Raises the limit of open files, which is often 1,024, as far as this process may.
+fn allow_files() {
+    let mut limit = getrlimit(Resource::Nofile);
+    let before = limit.current.unwrap_or(u64::MAX);
+    for wanted in FILES {
+        let most = limit.maximum.unwrap_or(wanted).min(wanted);
+        limit.current = Some(most);
+        // Best effort: if every attempt fails, the current limit stays.
+        if before >= most || setrlimit(Resource::Nofile, limit).is_ok() {
+            return;
+        }
+    }
+}
+
+/// Runs what the command line asks for, and returns the exit status.
+#[must_use]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the environment is read once, here"
+)]
+pub fn main() -> ExitCode {
+    allow_files();
+    let compat_env = CompatEnvironment {
+        port: std::env::var("PORT").ok(),
+        cluster: std::env::var("CLUSTER").ok(),
+        join: std::env::var("JOIN").ok(),
+    };
+    let config = match parse::parse(std::env::args_os(), &compat_env) {
+        Ok(Invocation::Run(config)) => *config,
+        Ok(Invocation::Show(text)) => {
+            return print(&text);
+        }
+        Ok(Invocation::Tool(tool)) => return run_tool(&tool),
+        Err(error) => {
+            print_stderr(&format!("conclave: {error}"));
+            return ExitCode::from(match error {
+                ConfigError::File(_) => CONFIG,
+                _ => USAGE,
+            });
+        }
+    };
+    let logging = match telemetry::start(&config.log_filter, config.log_format) {
+        Ok(logging) => logging,
+        Err(error) => {
+            print_stderr(&format!("conclave: {error}"));
+            return ExitCode::from(USAGE);
+        }
+    };
+    let format = config.log_format;
+    let result = run(config);
+    // Flush the log before printing the final error.
+    drop(logging);
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            match format {
+                LogFormat::Text => print_stderr(&format!("conclave: {error:#}")),
+                LogFormat::Json => {
+                    write_stderr(telemetry::fatal_as_json(&format!("{error:#}")) + "\n")
+                }
+            }
+            match error.downcast_ref() {
+                Some(SecretError::Missing | SecretError::Insecure(_)) => ExitCode::from(CONFIG),
+                Some(SecretError::Unreadable(_)) | None => ExitCode::FAILURE,
+            }
+        }
+    }
+}
+
+/// Runs a tool. `say` receives progress messages.
+///
+/// # Errors
+///
+/// The tool failed. No partial output is left under the requested name.
+async fn dispatch(tool: &Tool, say: fn(&str)) -> Result<Report, ToolError> {
+    match tool {
+        Tool::Doctor { config, json } => {
+            let findings = doctor::examine(config).await;
+            Ok(findings.report(if *json {
+                doctor::OutputFormat::Json
+            } else {
+                doctor::OutputFormat::Lines
+            }))
+        }
+        Tool::Secret(command) => secret::run(command),
+        Tool::Token(command) => token::run(command, say).await,
+        Tool::Backup(options) => backup::run(options, say).await,
+        Tool::Restore(options) => restore::run(options, say).await,
+        Tool::Recover(options) => recover::run(options, say).await,
+    }
+}
+
+fn run_tool(tool: &Tool) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build();
+    let (runtime, _logging) = match (runtime, telemetry::start("warn", LogFormat::Text)) {
+        (Ok(runtime), Ok(logging)) => (runtime, logging),
+        (Err(error), _) => {
+            print_stderr(&format!("conclave: {error}"));
+            return ExitCode::FAILURE;
+        }
+        (_, Err(error)) => {
+            print_stderr(&format!("conclave: {error}"));
+            return ExitCode::FAILURE;
+        }
+    };
+    let result = runtime.block_on(dispatch(tool, |line| {
+        print_stderr(&format!("conclave: {line}"));
+    }));
+    runtime.shutdown_background();
+    match result {
+        Ok(report) => {
+            let printed = match report.is_aside {
+                true => {
+                    print_stderr(&report.text);
+                    ExitCode::SUCCESS
+                }
+                false => print(&report.text),
+            };
+            match report.has_findings {
+                true => ExitCode::FAILURE,
+                false => printed,
+            }
+        }
+        Err(failure) => {
+            print_stderr(&format!("conclave: {failure}"));
+            ExitCode::from(failure.status as u8)
+        }
+    }
+}
+
+fn run(config: config::Config) -> anyhow::Result<()> {
+    let cores = thread::available_parallelism().map_or(1, NonZero::get);
+    let clients = Arc::new(Threads::start(cores)?);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads((cores / CORES_PER_THREAD).max(1))
+        .thread_name("consensus")
+        .enable_all()
+        .build()?;
+    let result = runtime.block_on(async {
+        let stop = CancellationToken::new();
+        let signals = signals::watch(stop.clone())?;
+        let result = app::run(config, clients, stop).await;
+        signals.abort();
+        result
+    });
+    // Blocking work that is still running, such as a snapshot, must not hold the exit up.
+    runtime.shutdown_background();
+    result
+}

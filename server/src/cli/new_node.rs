@@ -1,0 +1,83 @@
+//! The only node of the cluster that `restore` or `recover` creates.
+
+use std::path::Path;
+
+use clap::Args;
+
+use crate::config::cli::{listen, node_name};
+use crate::config::{ConfigError, HostPort};
+use crate::raft::Member;
+
+/// The settings of the new cluster and its only node.
+#[derive(Debug, Clone, Default, Args)]
+pub(super) struct NewNode {
+    /// Name of the new node [default: as before, or else its Raft address].
+    #[arg(long, value_name = "NAME")]
+    pub(super) id: Option<String>,
+
+    /// HTTP address of the new node [default: as before, or else localhost:11000].
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) haddr: Option<HostPort>,
+
+    /// Raft address of the new node [default: as before, or else localhost:12000].
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(super) raddr: Option<HostPort>,
+
+    /// Continue after the last saved revision, and keep the sessions and tokens of locks. Revisions
+    /// and fencing tokens of the lost cluster may then be used a second time.
+    #[arg(long)]
+    pub(super) keep_revisions: bool,
+}
+
+impl NewNode {
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        if let Some(name) = &self.id {
+            node_name(name.clone())?;
+        }
+        for (flag, bind, address) in [
+            ("-haddr", "-hlisten", &self.haddr),
+            ("-raddr", "-rlisten", &self.raddr),
+        ] {
+            if let Some(address) = address {
+                listen(flag, bind, address, None)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the new cluster's member. Each field comes from the flags, else the previous member,
+/// else the default.
+pub(super) fn new_member(requested: &NewNode, before: Option<&Member>) -> Member {
+    let address = |requested: &Option<HostPort>, before: Option<&String>, usual: &str| {
+        let requested = requested.as_ref().map(ToString::to_string);
+        requested
+            .or_else(|| before.cloned())
+            .unwrap_or_else(|| usual.to_owned())
+    };
+    let raft = address(
+        &requested.raddr,
+        before.map(|before| &before.raft),
+        "localhost:12000",
+    );
+    let name = requested.id.clone().or_else(|| Some(before?.name.clone()));
+    Member {
+        name: name.unwrap_or_else(|| raft.clone()),
+        http: address(
+            &requested.haddr,
+            before.map(|before| &before.http),
+            "localhost:11000",
+        ),
+        raft,
+    }
+}
+
+/// Returns the instructions for starting the new cluster.
+pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
+    let Member { name, http, raft } = member;
+    format!(
+        "start it:   conclave -id {name} -haddr {http} -raddr {raft} {}\n\
+         then add nodes with empty directories:   conclave -id NAME … -join {http} DIR",
+        out.display()
+    )
+}

@@ -1,0 +1,150 @@
+//! Where a backup goes: a file that gets its name only when it is complete, or a stream.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::{FileTypeExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest as _, Sha256};
+
+use super::tool::{ToolError, cannot_make};
+use super::work_folder::{UNFINISHED, WorkFolder};
+
+const PRIVATE: u32 = 0o600;
+
+/// An open destination, with the size and the digest of what was written.
+#[derive(Debug)]
+pub(super) struct BackupOutput {
+    file: File,
+    path: PathBuf,
+    /// Holds an unpublished file; `None` for a stream.
+    work: Option<WorkFolder>,
+    hasher: Sha256,
+    pub(super) bytes: u64,
+    has_failed: bool,
+}
+
+/// Returns true for `-`, and for the path of a pipe, a device or an open descriptor.
+pub(super) fn is_stream(path: &Path) -> bool {
+    let kind = fs::metadata(path).map(|found| found.file_type());
+    is_stdout(path)
+        || path.starts_with("/dev/fd")
+        || kind.is_ok_and(|kind| kind.is_fifo() || kind.is_char_device())
+}
+
+fn is_stdout(path: &Path) -> bool {
+    ["-", "/dev/stdout", "/dev/fd/1"]
+        .iter()
+        .any(|name| path == Path::new(name))
+}
+
+impl BackupOutput {
+    /// Opens a path for which [`is_stream`] holds.
+    pub(super) fn stream(path: &Path, is_private: bool) -> Result<Self, ToolError> {
+        let file = match is_stdout(path) {
+            true => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+            false => File::options().append(true).open(path),
+        };
+        let file = file.map_err(|error| cannot_make(path, &error.to_string()))?;
+        if is_private && file.metadata().is_ok_and(|found| found.is_file()) {
+            // The shell has created this file. Best effort: it may be another user's.
+            drop(file.set_permissions(Permissions::from_mode(PRIVATE)));
+        }
+        Ok(Self::new(file, path, None))
+    }
+
+    /// Creates an unfinished file for `path`, which must not exist.
+    pub(super) fn file(path: &Path, is_private: bool) -> Result<Self, ToolError> {
+        let cannot = |error: io::Error| cannot_make(path, &error.to_string());
+        if path.symlink_metadata().is_ok() {
+            return Err(cannot_make(
+                path,
+                "it already exists; choose another file name",
+            ));
+        }
+        let work = WorkFolder::create(parent(path), UNFINISHED).map_err(cannot)?;
+        let mode = if is_private { PRIVATE } else { 0o666 };
+        let mut options = File::options();
+        options.create_new(true).write(true).mode(mode);
+        let file = options.open(work.path().join("backup")).map_err(cannot)?;
+        Ok(Self::new(file, path, Some(work)))
+    }
+
+    fn new(file: File, path: &Path, work: Option<WorkFolder>) -> Self {
+        Self {
+            file,
+            path: path.to_owned(),
+            work,
+            hasher: Sha256::new(),
+            bytes: 0,
+            has_failed: false,
+        }
+    }
+
+    /// Returns the SHA-256 of everything written so far.
+    pub(super) fn digest(&self) -> String {
+        let bytes = self.hasher.clone().finalize();
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    /// Returns the error of a failed copy: that of this output if it has failed, else `of_input`.
+    pub(super) fn blame(&self, error: &io::Error, of_input: ToolError) -> ToolError {
+        match self.has_failed {
+            true => ToolError::writing(&self.path, error),
+            false => of_input,
+        }
+    }
+
+    /// Syncs a file and gives it its name.
+    pub(super) fn publish(self) -> Result<(), ToolError> {
+        let failed = |error| ToolError::writing(&self.path, &error);
+        if self.file.metadata().map_err(failed)?.is_file() {
+            self.file.sync_all().map_err(failed)?;
+        }
+        let Some(work) = &self.work else {
+            return Ok(());
+        };
+        if self.path.symlink_metadata().is_ok() {
+            let reason = "another process created it in the meantime";
+            return Err(cannot_make(&self.path, reason));
+        }
+        fs::rename(work.path().join("backup"), &self.path)
+            .and_then(|()| File::open(parent(&self.path))?.sync_all())
+            .map_err(failed)
+    }
+}
+
+impl Write for BackupOutput {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file
+            .write_all(bytes)
+            .inspect_err(|_| self.has_failed = true)?;
+        self.hasher.update(bytes);
+        self.bytes += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A reader that copies what it reads to a writer.
+pub(super) struct Tee<R, W>(pub(super) R, pub(super) W);
+
+impl<R: Read, W: Write> Read for Tee<R, W> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.0.read(buffer)?;
+        self.1.write_all(&buffer[..read])?;
+        Ok(read)
+    }
+}
+
+/// Returns the folder that contains `path`.
+pub(super) fn parent(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if parent != Path::new("") => parent,
+        _ => Path::new("."),
+    }
+}

@@ -1,0 +1,196 @@
+//! `conclave recover`: creates a one-node cluster with a new identity from a dead member's data
+//! directory.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::Parser;
+
+use super::new_directory::NewDirectory;
+use super::new_node::{NewNode, how_to_start, new_member};
+use super::revisions;
+use super::tool::{Report, Status, ToolError, summary};
+use super::work_folder::WorkFolder;
+use crate::multi;
+use crate::security::Secret;
+use crate::storage::{DataDirectory, FullState, Identity, LogEnd, StateSummary};
+
+/// Creates a new one-node cluster from the data directory of a dead member.
+///
+/// Use this when a majority of the disks is lost. The member's directory is read in full and never
+/// modified. Its last log entries are included even if they may not have been committed. Run
+/// --dry-run on every surviving directory first, and pick the one with the highest last entry
+/// (term, then index). The new cluster refuses members of the old one: restart them with empty
+/// directories and -join.
+#[derive(Debug, Parser)]
+#[command(
+    name = "conclave recover",
+    bin_name = "conclave recover",
+    max_term_width = 100,
+    after_help = "\
+Examples:
+  conclave recover --data-dir ./node2 --dry-run
+  conclave recover --data-dir ./node2 --out ./node2-new
+  conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 ./node2-new
+
+Exit codes: 0 recovered, 64 invalid command line, 65 the directory is damaged or holds nothing,
+66 no such directory, 73 the new directory is not empty or cannot be created, 74 disk error,
+75 the directory is in use by a node, 78 the clock is wrong."
+)]
+pub(super) struct Recover {
+    /// Data directory of the dead member. It is only read.
+    #[arg(long, value_name = "DIR")]
+    pub(super) data_dir: PathBuf,
+
+    /// Data directory to create. It must be empty or not exist.
+    #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
+    pub(super) out: Option<PathBuf>,
+
+    /// Only print what would be recovered.
+    #[arg(long)]
+    pub(super) dry_run: bool,
+
+    #[command(flatten)]
+    pub(super) node: NewNode,
+}
+
+pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, ToolError> {
+    let dead = DataDirectory::open_stopped(&options.data_dir)?;
+    let identity = dead.identity(None)?.ok_or_else(|| {
+        let path = options.data_dir.display();
+        let text = format!("`{path}` is not a data directory: it has no node.json");
+        ToolError::new(Status::Data, text)
+    })?;
+    let Some(out) = options.out.as_ref().filter(|_| !options.dry_run) else {
+        let work = WorkFolder::anywhere(dead.path())?;
+        let (whole, end) = read(&dead, &work, say).await?;
+        let found = describe(&identity, &whole.figures(), end);
+        let multi = copy_multi(dead.path(), work.path())?;
+        return Ok(Report::new(format!(
+            "{found}{multi}\nnothing was created: --dry-run"
+        )));
+    };
+    refuse_inside(out, &options.data_dir)?;
+    let new = NewDirectory::at(out, &[])?;
+    let (whole, end) = read(&dead, &new.work, say).await?;
+    let figures = whole.figures();
+    let found = describe(&identity, &figures, end);
+    let first = revisions::first(&options.node, &whole)?;
+    let before = figures.members.get(&identity.id).map(|(member, _)| member);
+    let mut requested = options.node.clone();
+    requested.id.get_or_insert_with(|| identity.name.clone());
+    let member = new_member(&requested, before);
+    let made = whole
+        .found(&new.path(), &member, end.voted, first)
+        .await
+        .map_err(|error| ToolError::writing(out, &error))?;
+    let multi = copy_multi(dead.path(), &new.path())?;
+    let secured = copy_secret(dead.path(), &new.path())?;
+    new.publish(say)?;
+    Ok(Report::new(format!(
+        "{found}{multi}{secured}\n{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
+         members of the old cluster are refused: start them with empty directories too",
+        revisions::describe(first),
+        made.cluster,
+        made.name,
+        made.id,
+        out.display(),
+        options.data_dir.display(),
+        how_to_start(&member, out)
+    )))
+}
+
+async fn read(
+    dead: &DataDirectory,
+    work: &WorkFolder,
+    say: fn(&str),
+) -> Result<(FullState, LogEnd), ToolError> {
+    say(&format!("reading `{}`", dead.path().display()));
+    let read = FullState::of_directory(dead, &work.subfolder("log")?).await;
+    read.map_err(|error| ToolError::reading(dead.path(), &error))
+}
+
+/// Copies the secret, so that the new cluster is secured too. Returns a line for the report.
+fn copy_secret(from: &Path, to: &Path) -> Result<String, ToolError> {
+    let damaged = |reason| {
+        ToolError::new(
+            Status::Data,
+            format!("{reason}; replace it with another member's secret"),
+        )
+    };
+    let Some(secret) = Secret::find(None, Some(from), &mut Vec::new()).map_err(damaged)? else {
+        return Ok(String::new());
+    };
+    secret
+        .store_in(to)
+        .map_err(|error| ToolError::writing(to, &error))?;
+    Ok(format!(
+        "\n  secret {} is kept: tokens stay valid, and joining nodes need -secret",
+        secret.id()
+    ))
+}
+
+/// Copies the multi-master keys from one data directory to another. Returns a line for the report.
+fn copy_multi(from: &Path, to: &Path) -> Result<String, ToolError> {
+    match multi::copy_folder(&from.join(multi::FOLDER), &to.join(multi::FOLDER)) {
+        Ok(state) if state.keys() == 0 => Ok(String::new()),
+        Ok(state) => Ok(format!("\n  multi-master keys {}", state.keys())),
+        // Damaged multi-master keys must not prevent the recovery of the Raft state.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(format!(
+            "\n  the multi-master keys cannot be read: {error}\n  \
+             replace the folder `multi` in the new directory with another member's"
+        )),
+        Err(error) => Err(ToolError::reading(from, &error)),
+    }
+}
+
+/// Refuses an output path inside the old directory, which must stay unchanged.
+fn refuse_inside(out: &Path, dead: &Path) -> Result<(), ToolError> {
+    let absolute = |path: &Path| {
+        // The nearest existing ancestor, with symlinks resolved.
+        let path = std::path::absolute(path).unwrap_or_else(|_unknown| path.to_owned());
+        let there = path.ancestors().find_map(|part| part.canonicalize().ok());
+        there.unwrap_or(path)
+    };
+    match absolute(out).starts_with(absolute(dead)) {
+        true => Err(ToolError::new(
+            Status::Usage,
+            format!(
+                "--out `{}` must not be inside --data-dir, which is never modified",
+                out.display()
+            ),
+        )),
+        false => Ok(()),
+    }
+}
+
+fn describe(identity: &Identity, figures: &StateSummary, end: LogEnd) -> String {
+    let (name, id, cluster) = (&identity.name, identity.id, identity.cluster);
+    let last = figures.last;
+    let from = match end.snapshot {
+        0 => "no snapshot".to_owned(),
+        index => format!("snapshot up to entry {index}"),
+    };
+    let known = end.committed.max(end.snapshot).min(last.index);
+    let above = last.index - known;
+    let suffix = match above {
+        0 => "every entry is known to be committed".to_owned(),
+        _ => format!(
+            "entries {}..={} ({above}) are included, but only entries up to {known} are known to \
+             be committed:\n  later ones may never have been acknowledged, or may differ on other \
+             members",
+            known + 1,
+            last.index
+        ),
+    };
+    format!(
+        "found node `{name}` (id {id}) of cluster {cluster}: {}\n  {from}, log up to entry {} of \
+         term {}, last vote in term {}\n  {suffix}\n  any writes that other members acknowledged \
+         after entry {} are missing",
+        summary(figures),
+        last.index,
+        last.term,
+        end.voted,
+        last.index
+    )
+}

@@ -1,0 +1,144 @@
+//! `conclave restore`: creates a one-node cluster with a new identity from a backup.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use clap::Parser;
+
+use super::backup::{BOTH_PARTS, multi_file};
+use super::new_directory::NewDirectory;
+use super::new_node::{NewNode, how_to_start, new_member};
+use super::output::Tee;
+use super::revisions;
+use super::tool::{Report, Status, ToolError, summary};
+use crate::multi::{self, state_file};
+use crate::storage::FullState;
+
+/// Creates a new one-node cluster from a backup.
+///
+/// The node gets a new identity and the backup's keys, locks and request outcomes. Start it, then
+/// join other nodes with empty data directories. It never contacts members of the original cluster,
+/// and its revisions and fencing tokens are above all of that cluster.
+#[derive(Debug, Parser)]
+#[command(
+    name = "conclave restore",
+    bin_name = "conclave restore",
+    max_term_width = 100,
+    after_help = "\
+Examples:
+  conclave restore --in conclave-2026-01-31.snap --out ./node0 --id node0
+  conclave -id node0 ./node0
+  conclave -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ./node1
+
+Exit codes: 0 restored, 64 invalid command line, 65 the file is damaged or not a backup,
+66 no such file, 73 the directory is not empty or cannot be created, 74 disk error,
+78 the clock is wrong."
+)]
+pub(super) struct Restore {
+    /// The backup, a pipe, or `-` for standard input. FILE.multi is restored too, if it exists.
+    #[arg(long, value_name = "FILE")]
+    pub(super) r#in: PathBuf,
+
+    /// Data directory to create. It must be empty or not exist.
+    #[arg(long, value_name = "DIR")]
+    pub(super) out: PathBuf,
+
+    #[command(flatten)]
+    pub(super) node: NewNode,
+}
+
+pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, ToolError> {
+    let path = &options.r#in;
+    // Fail on an unreadable file before creating anything.
+    let mut input = open(path, say).map_err(|error| ToolError::reading(path, &error))?;
+    let second_file = find_multi_file(path);
+    let inputs = [&**path, second_file.as_deref().unwrap_or(path)];
+    let new = NewDirectory::at(&options.out, &inputs)?;
+    let multi_copy = new.work.path().join("multi.state");
+    let mut start = Vec::new();
+    let read = (&mut input)
+        .take(BOTH_PARTS.len() as u64)
+        .read_to_end(&mut start);
+    read.map_err(|error| ToolError::reading(path, &error))?;
+    let mut multi = None;
+    if start == BOTH_PARTS {
+        start.clear();
+        multi = Some((path, copy_multi(&mut input, path, &multi_copy)?));
+    }
+    let whole = FullState::of_snapshot(start.chain(input));
+    let whole = whole.map_err(|error| unreadable(path, &error))?;
+    if let (None, Some(path)) = (multi, &second_file) {
+        let mut file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
+        multi = Some((path, copy_multi(&mut file, path, &multi_copy)?));
+        state_file::check_end(&mut file, path).map_err(|error| ToolError::reading(path, &error))?;
+    }
+    let (figures, member) = (whole.figures(), new_member(&options.node, None));
+    let first = revisions::first(&options.node, &whole)?;
+    let unwritable = |error| ToolError::writing(&options.out, &error);
+    let identity = whole
+        .found(&new.path(), &member, 0, first)
+        .await
+        .map_err(unwritable)?;
+    let mut multi_line = String::new();
+    if let Some((path, keys)) = multi {
+        multi::restore_folder(&multi_copy, &new.path().join(multi::FOLDER)).map_err(unwritable)?;
+        multi_line = format!("restored `{}`: multi-master keys {keys}\n", path.display());
+    }
+    new.publish(say)?;
+    Ok(Report::new(format!(
+        "restored `{}`: {}\n{multi_line}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
+         a backup has no secret: if the cluster was secured, add -secret FILE to both commands, \
+         and repeat the revocations made since the backup",
+        path.display(),
+        summary(&figures),
+        revisions::describe(first),
+        identity.cluster,
+        identity.name,
+        identity.id,
+        options.out.display(),
+        how_to_start(&member, &options.out)
+    )))
+}
+
+fn open(path: &Path, say: fn(&str)) -> io::Result<Box<dyn Read + Send>> {
+    if path == Path::new("-") {
+        return Ok(Box::new(io::stdin()));
+    }
+    let file = File::open(path)?;
+    if let Some(found) = file.metadata().ok().filter(std::fs::Metadata::is_file) {
+        say(&format!("reading {} bytes", found.len()));
+    }
+    Ok(Box::new(file))
+}
+
+/// Returns the second file of a backup. It may lie beside the target of a link such as `latest`.
+fn find_multi_file(path: &Path) -> Option<PathBuf> {
+    let names = [Some(path.to_owned()), path.canonicalize().ok()];
+    let mut files = names.into_iter().flatten().map(|name| multi_file(&name));
+    files.find(|file| path != Path::new("-") && file.symlink_metadata().is_ok())
+}
+
+/// Verifies and copies the multi-master keys, and returns their number.
+fn copy_multi(input: &mut impl Read, path: &Path, to: &Path) -> Result<u64, ToolError> {
+    let unwritable = |error| ToolError::writing(to, &error);
+    let copy = File::create_new(to).map_err(unwritable)?;
+    let keys =
+        state_file::verify(&mut Tee(input, &copy), path).map_err(|error| match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => unwritable(error),
+            _ => ToolError::reading(path, &error),
+        })?;
+    copy.sync_all().map_err(unwritable)?;
+    Ok(keys)
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> ToolError {
+    match error.kind() {
+        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+            let name = path.display();
+            let text = format!("`{name}` is damaged, truncated or not a backup: {error}");
+            ToolError::new(Status::Data, text)
+        }
+        _ => ToolError::reading(path, error),
+    }
+}

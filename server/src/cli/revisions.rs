@@ -1,0 +1,93 @@
+//! The revision at which a restored cluster continues.
+//!
+//! The lost cluster went on after the backup, and clients still hold its revisions and fencing
+//! tokens. The new cluster therefore continues at the time in microseconds since 2026. No cluster
+//! makes a million revisions a second, so that number is above all that were used, also those of an
+//! earlier restore. It stays below 2^53, which JavaScript's numbers hold exactly.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use super::new_node::NewNode;
+use super::tool::{Status, ToolError};
+use crate::clock;
+use crate::storage::FullState;
+
+/// 2026-01-01 in milliseconds since 1970.
+const EPOCH_MS: u64 = 1_767_225_600_000;
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+/// A clock that is further than this after the last write counts as wrong. Its revision would be
+/// above that of every later restore.
+const AHEAD_MS: u64 = 20 * 365 * DAY_MS;
+
+/// Returns the first revision of the new cluster; `None` with `--keep-revisions`.
+pub(super) fn first(options: &NewNode, whole: &FullState) -> Result<Option<u64>, ToolError> {
+    if options.keep_revisions {
+        return Ok(None);
+    }
+    let now_ms = clock::wall_ms();
+    let revision = at(now_ms, whole.wall_time_ms(), whole.figures().last.index);
+    revision.map(Some).map_err(|reason| {
+        let text = format!(
+            "the clock seems wrong: it shows {}, {reason}. The new cluster's revisions are derived \
+             from the time. Set the clock, or add --keep-revisions to continue after the last \
+             saved revision, which can use revisions and fencing tokens a second time",
+            date(now_ms)
+        );
+        ToolError::new(Status::Clock, text)
+    })
+}
+
+/// Returns a line for the report.
+pub(super) fn describe(first: Option<u64>) -> String {
+    first.map_or_else(String::new, |revision| {
+        format!("revisions continue at {revision}; held locks have new sessions and tokens\n")
+    })
+}
+
+fn at(now_ms: u64, written_ms: u64, last_index: u64) -> Result<u64, String> {
+    let revision = now_ms.saturating_sub(EPOCH_MS).saturating_mul(1_000);
+    let written = date(written_ms);
+    if revision == 0 {
+        Err("which is before 2026".to_owned())
+    } else if now_ms.saturating_add(DAY_MS) < written_ms {
+        Err(format!("but the last write was at {written}"))
+    } else if revision <= last_index {
+        Err("which is before an earlier restore of this data".to_owned())
+    } else if now_ms.saturating_sub(written_ms.max(EPOCH_MS)) > AHEAD_MS || revision >= 1 << 52 {
+        Err(format!("and the last write was at {written}"))
+    } else {
+        Ok(revision)
+    }
+}
+
+fn date(ms: u64) -> String {
+    // The formatter fails for years after 9999.
+    let time = UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_000));
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plausible_clock_gives_a_revision() {
+        let now = EPOCH_MS + 100 * DAY_MS;
+        assert_eq!(at(now, now - DAY_MS, 7), Ok(8_640_000_000_000));
+        assert_eq!(
+            at(now, now + 60_000, 7),
+            at(now, 0, 7),
+            "clocks differ a little"
+        );
+        for (now, written, last, reason) in [
+            (0, now, 7, "before 2026"),
+            (now, now + 2 * DAY_MS, 7, "last write was at 2026-04-13"),
+            (now, now, 8_640_000_000_000, "earlier restore"),
+            (now + AHEAD_MS + 1, now, 7, "last write was at 2026-04-11"),
+            (u64::MAX, u64::MAX, 7, "last write was at 9999"),
+        ] {
+            let error = at(now, written, last).unwrap_err();
+            assert!(error.contains(reason), "{error}");
+        }
+    }
+}

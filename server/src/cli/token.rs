@@ -1,0 +1,205 @@
+//! `conclave token`: creates and revokes access tokens.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Parser;
+use conclave_shared::api::access::{Permission, TokenClaims};
+use conclave_shared::{ClusterStatus, MemberStatus, WriteResult};
+
+use super::secret;
+use super::secret::CredentialFlags;
+use super::tool::{Report, Status, ToolError};
+use crate::client::ToolClient;
+use crate::clock;
+use crate::config::HostPort;
+use crate::config::values::duration;
+use crate::security::{revocation_key, token_name};
+
+const TOKEN_HELP: &str = "\
+Permissions (an empty PREFIX matches everything):
+  status        metrics and cluster status; every token has it
+  read:PREFIX   read and watch keys and locks; read: also allows backups
+  write:PREFIX  as read:PREFIX, and change keys
+  lock:PREFIX   read, take, renew, release and break locks
+  admin         everything, including members and the keys below conclave/
+
+Examples:
+  conclave token create jobs write:jobs/ lock:jobs/ -secret node0/secret > token
+  conclave token create ci write:ci/ -ttl 1h -secret node0/secret
+  conclave token revoke jobs -at n0:11000 -secret node0/secret
+
+Exit codes: 0 done, 64 invalid command line, 65 a file is damaged, 66 no such file,
+69 the node cannot be reached or refuses, 74 disk error.";
+
+/// Creates or revokes an access token for clients.
+///
+/// Clients send the token in the header `Authorization: Bearer TOKEN`.
+#[derive(Debug, Parser)]
+#[command(name = "conclave token", bin_name = "conclave token", max_term_width = 100, disable_help_subcommand = true, after_help = TOKEN_HELP)]
+pub(super) enum TokenCommand {
+    /// Prints a new token. No node has to run.
+    #[command(after_help = TOKEN_HELP)]
+    Create {
+        /// The name that history and logs show: 1 to 32 characters from a-z 0-9 . - _
+        #[arg(value_parser = token_name)]
+        name: String,
+        /// What the token allows; at most 32 entries.
+        #[arg(value_name = "PERMISSION", required = true)]
+        allow: Vec<Permission>,
+        /// Let the token expire after this time, such as 720h [default: never].
+        #[arg(long, value_name = "TIME", value_parser = lifetime)]
+        ttl: Option<Duration>,
+        /// The cluster's secret.
+        #[arg(
+            long,
+            env = "CONCLAVE_SECRET",
+            value_name = "FILE",
+            hide_env_values = true
+        )]
+        secret: PathBuf,
+    },
+    /// Makes the cluster refuse all tokens of a name, including those created later.
+    Revoke {
+        /// The name that the token was created with.
+        #[arg(value_parser = token_name)]
+        name: String,
+        /// HTTP address of any member.
+        #[arg(long, value_name = "HOST:PORT", default_value = "localhost:11000")]
+        at: HostPort,
+        #[command(flatten)]
+        credentials: CredentialFlags,
+    },
+}
+
+fn lifetime(text: &str) -> Result<Duration, &'static str> {
+    Some(duration(text)?)
+        .filter(|ttl| ttl.as_secs() > 0)
+        .ok_or("must be at least 1s; leave -ttl out for a token that never expires")
+}
+
+/// Time limit for one request, long enough to wait out an election.
+const REQUEST: Duration = Duration::from_secs(15);
+/// How long `revoke` waits for all members to apply the revocation.
+const APPLIED_WITHIN: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(50);
+
+pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report, ToolError> {
+    match command {
+        TokenCommand::Create {
+            name,
+            allow,
+            ttl,
+            secret,
+        } => {
+            allow
+                .iter()
+                .filter_map(likely_mistake)
+                .for_each(|warning| say(&warning));
+            let claims = TokenClaims {
+                name: name.clone(),
+                allow: allow.clone(),
+                expires: ttl.map(|ttl| {
+                    clock::wall_ms()
+                        .saturating_add(clock::millis(ttl))
+                        .div_ceil(1_000)
+                }),
+            };
+            let token = secret::read(secret)?.token_key().sign(&claims);
+            let token = token.map_err(|reason| ToolError::new(Status::Usage, reason))?;
+            Ok(Report::new(token.expose().to_owned()))
+        }
+        TokenCommand::Revoke {
+            name,
+            at,
+            credentials,
+        } => revoke(&secret::client(credentials)?, name, at).await,
+    }
+}
+
+/// Returns a warning for a prefix that is valid but probably a mistake, such as `jobs/*` or
+/// `/jobs`.
+fn likely_mistake(permission: &Permission) -> Option<String> {
+    let (Permission::Read(prefix) | Permission::Write(prefix) | Permission::Lock(prefix)) =
+        permission
+    else {
+        return None;
+    };
+    let reason = if prefix.ends_with('*') {
+        "`*` is not a wildcard here; leave it out to match everything with this prefix"
+    } else if prefix.starts_with('/') && !matches!(permission, Permission::Lock(_)) {
+        "keys never start with `/`"
+    } else if [",read:", ",write:", ",lock:"]
+        .iter()
+        .any(|next| prefix.contains(next))
+    {
+        "this is one prefix; separate permissions with spaces"
+    } else {
+        return None;
+    };
+    Some(format!("warning: `{permission}`: {reason}"))
+}
+
+async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Report, ToolError> {
+    if client.0.is_none() {
+        return Err(ToolError::new(
+            Status::Usage,
+            format!("revoking needs admin access: {}", secret::HOW_TO_LOG_IN),
+        ));
+    }
+    let failed = |reason| {
+        ToolError::new(
+            Status::Unavailable,
+            format!("cannot revoke `{name}` at {node}: {reason}"),
+        )
+    };
+    let path = format!("/api/keys?key={}", revocation_key(name));
+    let value = serde_json::json!({"revoked_ms": clock::wall_ms()});
+    let response = client.send(node, &path, Some(&value), REQUEST).await;
+    let response = response.map_err(|failure| failed(failure.to_string()))?;
+    let written: WriteResult = response.json().await.map_err(failed)?;
+    let began = clock::now();
+    let behind = loop {
+        let behind = members_behind(client, node, written.revision).await;
+        if behind.as_ref().is_ok_and(Vec::is_empty) || clock::since(began) >= APPLIED_WITHIN {
+            break behind;
+        }
+        tokio::time::sleep(POLL).await;
+    };
+    let outcome = match behind {
+        Ok(behind) if behind.is_empty() => "every member refuses it now".to_owned(),
+        Ok(behind) => format!(
+            "these members accept it until they catch up: {}",
+            behind.join(", ")
+        ),
+        Err(reason) => format!("the members could not be checked: {reason}"),
+    };
+    Ok(Report::new(format!(
+        "revoked the name `{name}` (check the spelling: the cluster has no list of tokens); {outcome}"
+    )))
+}
+
+/// Returns the names of the members that are unreachable or have not applied `revision`.
+async fn members_behind(
+    client: &ToolClient,
+    node: &HostPort,
+    revision: u64,
+) -> Result<Vec<String>, String> {
+    let response = client.send(node, "/api/cluster", None, REQUEST).await;
+    let cluster: ClusterStatus = response
+        .map_err(|failure| failure.to_string())?
+        .json()
+        .await?;
+    let is_behind = |member: &MemberStatus| {
+        member
+            .status
+            .as_ref()
+            .is_none_or(|status| status.revision < revision)
+    };
+    Ok(cluster
+        .members
+        .into_iter()
+        .filter(is_behind)
+        .map(|member| member.address.node)
+        .collect())
+}

@@ -1,0 +1,23 @@
+//! The sender of one request to a secured node.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use parking_lot::Mutex;
+
+use crate::security::VerifiedToken;
+
+/// What an API has found out about the sender of a request.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub(crate) address: IpAddr,
+    pub(crate) is_tls: bool,
+    /// A token with a valid signature. The gateway checks expiry and revocation.
+    pub(crate) token: Option<Arc<VerifiedToken>>,
+    /// The action to record in the audit log when the request ends.
+    pub(crate) audited: Mutex<Option<String>>,
+    /// True until the first permission check of a read whose token was just checked. Such a request
+    /// has not waited for a body or for the node, so the token needs no second check.
+    pub(crate) is_just_checked: AtomicBool,
+}

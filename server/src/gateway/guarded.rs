@@ -1,0 +1,249 @@
+//! The only methods through which an API reaches the node and the multi-master store. Each checks
+//! the caller's permission first.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use conclave_shared::{ReadLevel, limits};
+
+use super::{Caller, Gateway, GatewayError, Need};
+use crate::clock;
+use crate::multi::{Multi, MultiWrite};
+use crate::node::{
+    Answer, JoinOutcome, Node, ReadOptions, RevisionList, ServiceError, WriteRequest,
+};
+use crate::security::VerifiedToken;
+use crate::state::Outcome;
+
+/// Pause between attempts to reach a leader.
+const RETRY: Duration = Duration::from_millis(100);
+
+impl Gateway {
+    /// Returns a clone that carries the caller of one request to a secured node.
+    pub(crate) fn with_caller(&self, caller: Caller) -> Self {
+        Self {
+            shared: self.shared.clone(),
+            caller: Some(Arc::new(caller)),
+        }
+    }
+
+    pub(crate) fn caller(&self) -> Option<&Caller> {
+        self.caller.as_deref()
+    }
+
+    pub(crate) fn token(&self) -> Option<&VerifiedToken> {
+        self.caller()?.token.as_deref()
+    }
+
+    /// Returns the client label for history and events. With a token, the label is `TOKEN_NAME` or
+    /// `TOKEN_NAME/own`. Without a token, it is `own`, the label that the client sent.
+    pub(crate) fn client_label(&self, own: Option<Arc<str>>) -> Option<Arc<str>> {
+        let Some(token) = self.token() else {
+            return own;
+        };
+        let name = &token.claims.name;
+        let label = own.map_or_else(|| name.clone(), |own| format!("{name}/{own}"));
+        Some(label[..label.floor_char_boundary(limits::CLIENT_LABEL_BYTES)].into())
+    }
+
+    /// Checks the caller's permission. An open node allows everything.
+    pub(crate) fn authorize(&self, need: Need<'_>) -> Result<(), GatewayError> {
+        match self.caller() {
+            Some(caller) => self.authorize_caller(caller, need),
+            None if !self.shared.is_secured => Ok(()),
+            None => Err(GatewayError::NoToken),
+        }
+    }
+
+    /// Expiry and revocation are checked again, because the request may have waited a long time
+    /// for its body or for the node to start.
+    fn authorize_caller(&self, caller: &Caller, need: Need<'_>) -> Result<(), GatewayError> {
+        let token = caller.token.as_ref().ok_or(GatewayError::NoToken)?;
+        if !caller.is_just_checked.swap(false, Ordering::Relaxed) {
+            self.check_still_valid(token)?;
+        }
+        if let Some(action) = need.check(&token.claims)? {
+            *caller.audited.lock() = Some(action);
+        }
+        Ok(())
+    }
+
+    /// Checks that a token has not expired, and that this node has applied no revocation of it.
+    pub(crate) fn check_still_valid(&self, token: &VerifiedToken) -> Result<(), GatewayError> {
+        if let Some(expires) = token.claims.expires
+            && let Some(ago) = (clock::wall_ms() / 1_000).checked_sub(expires)
+        {
+            let name = token.claims.name.clone();
+            return Err(GatewayError::Expired { name, ago });
+        }
+        match self.is_revoked_locally(token) {
+            true => Err(revoked(token)),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses a token that lacks a permission, so that its request's body need not be read. The
+    /// full check follows when the request reaches the node.
+    pub(crate) fn refuse_early(&self, need: Need<'_>) -> Result<(), GatewayError> {
+        self.token()
+            .map_or(Ok(()), |token| need.check(&token.claims).map(drop))
+    }
+
+    /// Returns whether this node has applied a revocation of the token. Always false during
+    /// startup, because the replicated state that holds revocations is not available yet.
+    fn is_revoked_locally(&self, token: &VerifiedToken) -> bool {
+        match (&token.revocation_key, &*self.shared.node.load()) {
+            (Some(key), Some(node)) => node.is_revoked_locally(key),
+            _ => false,
+        }
+    }
+
+    /// Checks for a revocation that this node has not applied yet. See [`Node::is_revoked`].
+    async fn confirm_token(&self, node: &Node) -> Result<(), GatewayError> {
+        match self.token() {
+            Some(
+                token @ VerifiedToken {
+                    revocation_key: Some(key),
+                    ..
+                },
+            ) if node.is_revoked(key).await? => Err(revoked(token)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the node for a request that works without a leader.
+    pub(crate) fn node(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+        // Load the node before authorising. Otherwise a node attached between the two steps would
+        // be returned without a revocation check.
+        let node = self.unchecked_node();
+        self.authorize(need)?;
+        Ok(node?)
+    }
+
+    /// Returns the node for a request that needs a leader but changes nothing.
+    pub(crate) async fn node_with_leader(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+        let node = self.node(need)?;
+        self.confirm_token(&node).await?;
+        Ok(node)
+    }
+
+    /// Returns the node for a read at any level.
+    pub(crate) async fn node_for_read(
+        &self,
+        need: Need<'_>,
+        options: &ReadOptions,
+    ) -> Result<Arc<Node>, GatewayError> {
+        let node = self.node(need)?;
+        let is_local = || {
+            options.level == ReadLevel::Stale
+                && options
+                    .max_stale
+                    .is_none_or(|bound| node.is_fresh_within(bound))
+        };
+        if self.caller.is_some() && !is_local() {
+            self.confirm_token(&node).await?;
+        }
+        Ok(node)
+    }
+
+    /// Returns the node for a stream, and waits at most `limit` for a node that is starting.
+    /// Cancel safe.
+    pub(crate) async fn node_for_stream(
+        &self,
+        need: Need<'_>,
+        limit: Option<Duration>,
+    ) -> Result<Arc<Node>, GatewayError> {
+        self.authorize(need)?;
+        match limit {
+            Some(limit) => drop(tokio::time::timeout(limit, self.attached()).await),
+            None => drop(self.attached().await),
+        }
+        self.node(need)
+    }
+
+    /// Returns the node if the caller has permission and the node is neither read-only nor
+    /// stopping.
+    fn writable_node(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+        let node = self.unchecked_node();
+        self.authorize(need)?;
+        self.check_changes()?;
+        if self.is_draining() {
+            return Err(ServiceError::Draining.into());
+        }
+        Ok(node?)
+    }
+
+    /// Returns the node for a change that goes through the leader.
+    pub(crate) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+        let node = self.writable_node(need)?;
+        self.confirm_token(&node).await?;
+        Ok(node)
+    }
+
+    /// As [`Self::node_for_write`], but keeps retrying while the token's revocation check fails
+    /// because there is no leader.
+    pub(crate) async fn node_for_patient_write(
+        &self,
+        need: Need<'_>,
+    ) -> Result<Arc<Node>, GatewayError> {
+        loop {
+            match self.node_for_write(need).await {
+                Err(GatewayError::Service(ServiceError::NoLeader { .. })) => {
+                    tokio::time::sleep(RETRY).await
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Checks a write's permissions, adds the token name to its client label, and applies it.
+    pub(crate) async fn write(
+        &self,
+        mut request: WriteRequest,
+        revisions: Option<RevisionList>,
+    ) -> Result<Answer<Outcome>, GatewayError> {
+        let node = self.node_for_write(Need::Request(&request)).await?;
+        request.client = self.client_label(request.client);
+        Ok(node.write_if(request, revisions).await?)
+    }
+
+    /// Returns the multi-master store. The store opens before the node has started, but a revocable
+    /// token can access keys only afterwards, because the node holds the revocations.
+    pub(crate) async fn multi(&self, need: Need<'_>) -> Result<&Multi, GatewayError> {
+        self.authorize(need)?;
+        if let Some(token) = self.token()
+            && let Some(key) = &token.revocation_key
+            && !matches!(need, Need::Status)
+            && Box::pin(self.unchecked_node()?.is_revoked_if_known(key)).await?
+        {
+            return Err(revoked(token));
+        }
+        let starting =
+            || ServiceError::Starting("the multi-master keys are not open yet".to_owned());
+        Ok(self.shared.multi.get().ok_or_else(starting)?)
+    }
+
+    /// Returns the multi-master store for a write or a delete.
+    pub(crate) async fn multi_for_write(&self, write: &MultiWrite) -> Result<&Multi, GatewayError> {
+        let node = self.writable_node(Need::Write(&write.key))?;
+        if node.is_removed() {
+            return Err(ServiceError::Removed.into());
+        }
+        let multi = self.multi(Need::Write(&write.key)).await?;
+        match node.check_memory(multi.missing_bytes()) {
+            Err(full) if multi.state().await?.grows_by(write) => Err(full.into()),
+            Ok(()) | Err(_) => Ok(multi),
+        }
+    }
+
+    /// Moves this node to the cluster of `peers`.
+    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<JoinOutcome, GatewayError> {
+        self.node_for_write(Need::Admin).await?;
+        Ok(self.request_move(peers).await?)
+    }
+}
+
+fn revoked(token: &VerifiedToken) -> GatewayError {
+    GatewayError::Revoked(token.claims.name.clone())
+}

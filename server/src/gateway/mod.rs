@@ -1,0 +1,275 @@
+//! The only way from an API to the node and the multi-master keys. It checks permissions,
+//! revocations, `-read-only` and shutdown, whichever protocol a request has used.
+//!
+//! An API is served as soon as its listener is bound. Before [`Gateway::attach`], requests that need
+//! the node fail with `starting`. After [`Gateway::drain`], new writes fail with `draining`.
+
+mod caller;
+mod error;
+mod guarded;
+mod need;
+
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use conclave_shared::{NodeStatus, Role};
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use crate::clock;
+use crate::multi::Multi;
+use crate::node::read::listing::Pins;
+use crate::node::{JoinOutcome, Node, ServiceError};
+
+pub(crate) use caller::Caller;
+pub(crate) use error::GatewayError;
+pub(crate) use need::Need;
+
+/// A request to move this node into another cluster.
+#[derive(Debug)]
+pub struct Move {
+    /// Members of that cluster, `host:port`.
+    pub peers: Vec<String>,
+    /// Receives the outcome. After an error, the node is unchanged.
+    pub reply: oneshot::Sender<Result<JoinOutcome, ServiceError>>,
+}
+
+/// This node's identity, available even before it has a cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Whoami {
+    pub name: String,
+    /// `host:port` of the peer protocol.
+    pub raft: String,
+}
+
+/// Shared by all APIs; cheap to clone.
+#[derive(Clone)]
+pub struct Gateway {
+    shared: Arc<GatewayInner>,
+    /// The sender of the current request. `None` on an open node, and outside a request.
+    caller: Option<Arc<Caller>>,
+}
+
+struct GatewayInner {
+    is_secured: bool,
+    is_read_only: bool,
+    node: ArcSwapOption<Node>,
+    /// Wakes the streams that wait for the node to be attached.
+    attached: Notify,
+    starting: ArcSwap<String>,
+    /// Cancelled to end the streams when the node is detached.
+    attachment: ArcSwap<CancellationToken>,
+    whoami: ArcSwap<Whoami>,
+    /// What the node is waiting for while it has no leader.
+    waiting: ArcSwapOption<String>,
+    mover: ArcSwapOption<mpsc::Sender<Move>>,
+    multi: OnceLock<Multi>,
+    draining: CancellationToken,
+    pins: Pins,
+}
+
+impl fmt::Debug for Gateway {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Gateway")
+            .field("attached", &self.is_attached())
+            .field("draining", &self.is_draining())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Gateway {
+    /// Returns a gateway without a node. A secured one refuses every request without a caller.
+    #[must_use]
+    pub fn new(is_secured: bool, is_read_only: bool) -> Self {
+        let shared = Arc::new(GatewayInner {
+            is_secured,
+            is_read_only,
+            node: ArcSwapOption::empty(),
+            attached: Notify::new(),
+            starting: ArcSwap::from_pointee("the node is not up yet".to_owned()),
+            attachment: ArcSwap::default(),
+            whoami: ArcSwap::default(),
+            waiting: ArcSwapOption::empty(),
+            mover: ArcSwapOption::empty(),
+            multi: OnceLock::new(),
+            draining: CancellationToken::new(),
+            pins: Pins::default(),
+        });
+        Self {
+            shared,
+            caller: None,
+        }
+    }
+
+    /// Sets the reason that clients see until the node is attached.
+    pub fn set_starting(&self, reason: impl Into<String>) {
+        self.shared.starting.store(Arc::new(reason.into()));
+    }
+
+    /// Sets this node's identity. Other nodes read its Raft address from here.
+    pub fn set_whoami(&self, whoami: Whoami) {
+        self.shared.whoami.store(Arc::new(whoami));
+    }
+
+    /// Sets what a running node is waiting for while it has no leader.
+    pub fn set_waiting(&self, reason: Option<String>) {
+        self.shared.waiting.store(reason.map(Arc::new));
+    }
+
+    /// Sets the channel that receives requests to move this node to another cluster.
+    pub fn set_mover(&self, mover: mpsc::Sender<Move>) {
+        self.shared.mover.store(Some(Arc::new(mover)));
+    }
+
+    /// Attaches the multi-master store. Later calls are ignored.
+    pub fn set_multi(&self, multi: Multi) {
+        drop(self.shared.multi.set(multi));
+    }
+
+    /// Moves this node to another cluster.
+    ///
+    /// # Errors
+    ///
+    /// The move was refused or failed; the node is unchanged.
+    async fn request_move(&self, peers: Vec<String>) -> Result<JoinOutcome, ServiceError> {
+        let mover = self.shared.mover.load_full();
+        let mover = mover.ok_or_else(|| {
+            ServiceError::Internal("no handler for cluster moves is set".to_owned())
+        })?;
+        let (reply, replied) = oneshot::channel();
+        let busy = "this node is already joining another cluster".to_owned();
+        mover
+            .try_send(Move { peers, reply })
+            .map_err(|_full| ServiceError::MembershipConflict(busy))?;
+        replied.await.map_err(|_stopped| ServiceError::Draining)?
+    }
+
+    pub(crate) fn whoami(&self) -> Arc<Whoami> {
+        self.shared.whoami.load_full()
+    }
+
+    /// Returns what the node is waiting for while it is starting or has no leader.
+    pub(crate) fn waiting(&self, status: Option<&NodeStatus>) -> Option<String> {
+        match status {
+            None => Some(self.shared.starting.load().to_string()),
+            Some(status) if status.role == Role::Leader => (!status.has_quorum())
+                .then(|| "this leader is waiting for a majority to respond".to_owned()),
+            Some(status) if status.leader.is_some() => None,
+            Some(_) => Some(self.shared.waiting.load().as_deref().map_or_else(
+                || "no leader is known".to_owned(),
+                |reason| format!("no leader is known: {reason}"),
+            )),
+        }
+    }
+
+    /// Detaches the node: streams end, and requests fail with `starting` and `reason`.
+    pub fn detach(&self, reason: impl Into<String>) {
+        self.set_starting(reason);
+        self.shared.node.store(None);
+        self.shared.attachment.swap(Arc::default()).cancel();
+    }
+
+    /// Makes the node available to all APIs.
+    pub fn attach(&self, node: Node) {
+        self.shared.node.store(Some(Arc::new(node)));
+        self.shared.attached.notify_waiters();
+    }
+
+    /// Begins the shutdown: `/readyz` fails, new writes are refused and streams end. Reads and
+    /// running requests continue.
+    pub fn drain(&self) {
+        self.shared.draining.cancel();
+    }
+
+    /// Waits until the node stops or is detached, which ends all streams. Cancel safe.
+    pub(crate) async fn draining(&self) {
+        let attachment = self.shared.attachment.load_full();
+        tokio::select! {
+            () = self.shared.draining.cancelled() => {}
+            () = attachment.cancelled() => {}
+        }
+    }
+
+    /// Returns true once [`drain`](Self::drain) was called.
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.shared.draining.is_cancelled()
+    }
+
+    /// Returns the node without a permission check. Handlers get it through `guarded`.
+    ///
+    /// # Errors
+    ///
+    /// `Starting` with its reason before a node is attached.
+    fn unchecked_node(&self) -> Result<Arc<Node>, ServiceError> {
+        self.shared
+            .node
+            .load_full()
+            .ok_or_else(|| ServiceError::Starting(self.shared.starting.load().to_string()))
+    }
+
+    /// Waits until a node is attached. Cancel safe.
+    async fn attached(&self) -> Arc<Node> {
+        loop {
+            let next = self.shared.attached.notified();
+            if let Some(node) = self.shared.node.load_full() {
+                return node;
+            }
+            next.await;
+        }
+    }
+
+    /// Returns why a request that needs a leader must wait; `None` if there is a leader.
+    pub(crate) fn waits_for(&self) -> Option<String> {
+        self.waiting(self.status().ok().as_ref())
+    }
+
+    /// Returns the node's status for probes and browser checks, which need no token.
+    pub(crate) fn status(&self) -> Result<NodeStatus, ServiceError> {
+        Ok(self.unchecked_node()?.status())
+    }
+
+    /// Returns true once the node's state has been current since it started.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.unchecked_node().is_ok_and(|node| node.has_caught_up())
+    }
+
+    /// Returns the two numbers of `Conclave-Peers`: the members whose multi-master changes this
+    /// node is up to date with, and all other members.
+    pub(crate) fn multi_peers(&self) -> (usize, usize) {
+        let status = self
+            .shared
+            .multi
+            .get()
+            .map(Multi::sync_status)
+            .unwrap_or_default();
+        (status.covered, status.members)
+    }
+
+    pub(crate) fn is_attached(&self) -> bool {
+        self.shared.node.load().is_some()
+    }
+
+    /// Checks whether this node accepts client writes.
+    ///
+    /// # Errors
+    ///
+    /// `ReadOnly`.
+    pub(crate) fn check_changes(&self) -> Result<(), ServiceError> {
+        if self.shared.is_read_only {
+            return Err(ServiceError::ReadOnly);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn pins(&self) -> &Pins {
+        &self.shared.pins
+    }
+
+    /// Releases the state views kept for abandoned paged listings. The listener calls this
+    /// periodically. Blocks.
+    pub(crate) fn sweep(&self) {
+        self.shared.pins.sweep(clock::now());
+    }
+}

@@ -1,0 +1,196 @@
+//! The permissions that a request needs. Results are never filtered: a request is allowed as a
+//! whole or refused.
+
+use conclave_shared::api::access::{ADMIN_KEYS, Permission, TokenClaims};
+
+use super::GatewayError;
+use crate::events::{ChangeKind, Filter};
+use crate::mutants::{self, Mutant};
+use crate::node::WriteRequest;
+use crate::state::{Op, Release, TxnCommand, TxnCondition, TxnOp};
+
+/// The action that a handler needs permission for. Each string is a key, a lock name, or the prefix
+/// of a listing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Need<'a> {
+    Status,
+    Read(&'a str),
+    ReadLock(&'a str),
+    Watch(&'a Filter),
+    Backup,
+    Write(&'a str),
+    Lock(&'a str),
+    /// Permission to write some key. It allows withdrawing a request id.
+    AnyWrite,
+    /// Any permission beyond `status`. Every useful transaction needs one.
+    AnyData,
+    /// A write, which needs permission for its operation and for the lock in `Conclave-Lock`.
+    Request(&'a WriteRequest),
+    Admin,
+}
+
+impl Need<'_> {
+    /// Checks that the token allows the action. Returns the text for the audit log if the action is
+    /// audited.
+    ///
+    /// # Errors
+    ///
+    /// `Forbidden`, with the first missing permission.
+    pub(crate) fn check(self, claims: &TokenClaims) -> Result<Option<String>, GatewayError> {
+        let mut check = PermissionCheck {
+            claims,
+            audited: None,
+        };
+        match check.need(self) {
+            Ok(()) => Ok(check.audited),
+            Err(missing) => {
+                let entries: Vec<_> = claims.allow.iter().map(ToString::to_string).collect();
+                let (name, entries) = (&claims.name, entries.join(" and "));
+                let detail = format!("token {name} allows {entries}; this request needs {missing}");
+                Err(GatewayError::Forbidden(detail))
+            }
+        }
+    }
+}
+
+/// The error is the permission that the token lacks.
+type PermissionResult<'a> = Result<(), Permission<&'a str>>;
+
+struct PermissionCheck<'a> {
+    claims: &'a TokenClaims,
+    audited: Option<String>,
+}
+
+impl<'a> PermissionCheck<'a> {
+    fn need(&mut self, need: Need<'a>) -> PermissionResult<'a> {
+        match need {
+            Need::Status => Ok(()),
+            Need::Read(name) => self.require(Permission::Read(name)),
+            Need::ReadLock(name) => self.read_lock(name),
+            Need::Watch(filter) => self.watch(filter),
+            Need::Backup => self.audited("backup".to_owned(), Permission::Read("")),
+            Need::Write(key) => self.write(key),
+            Need::Lock(name) => self.require(Permission::Lock(name)),
+            Need::AnyData if self.claims.allow.iter().all(|it| *it == Permission::Status) => {
+                Err(Permission::Read("PREFIX"))
+            }
+            Need::AnyData => Ok(()),
+            Need::AnyWrite
+                if self
+                    .claims
+                    .allow
+                    .iter()
+                    .any(|entry| matches!(entry, Permission::Write(_))) =>
+            {
+                Ok(())
+            }
+            Need::AnyWrite => self
+                .require(Permission::Admin)
+                .or(Err(Permission::Write("PREFIX"))),
+            Need::Request(request) => {
+                self.operation(&request.op)?;
+                request
+                    .guard
+                    .iter()
+                    .try_for_each(|guard| self.require(Permission::Lock(&guard.lock)))
+            }
+            Need::Admin => self.audited("administration".to_owned(), Permission::Admin),
+        }
+    }
+
+    fn operation(&mut self, op: &'a Op) -> PermissionResult<'a> {
+        match op {
+            Op::Put { put, .. } => self.write(&put.key),
+            Op::PutMany { puts } => puts.iter().try_for_each(|put| self.write(&put.key)),
+            Op::Delete { key, .. } => self.write(key),
+            Op::DeletePrefix { prefix } => self.delete_prefix(prefix),
+            Op::Transaction(transaction) => self.transaction(transaction),
+            Op::SettleRequest { .. } => self.need(Need::AnyWrite),
+            Op::ReleaseLock {
+                lock,
+                by: Release::Break,
+            } => self.audited(format!("break the lock {lock:?}"), Permission::Lock(lock)),
+            Op::AcquireLock { lock, .. }
+            | Op::RenewLock { lock, .. }
+            | Op::ReleaseLock {
+                lock,
+                by: Release::Claim { .. },
+            } => self.require(Permission::Lock(lock)),
+            Op::AllocateNode { .. } | Op::KeepClaims { .. } | Op::Tick => self.need(Need::Admin),
+        }
+    }
+
+    /// Checks both `then` and `else`, because the branch is not chosen until the transaction is
+    /// applied.
+    fn transaction(&mut self, transaction: &'a TxnCommand) -> PermissionResult<'a> {
+        transaction
+            .conditions
+            .iter()
+            .try_for_each(|condition| match condition {
+                TxnCondition::Key { key, .. } => self.require(Permission::Read(key)),
+                TxnCondition::Lock { lock, .. } => self.read_lock(lock),
+            })?;
+        transaction
+            .then
+            .iter()
+            .chain(transaction.or_else.iter().flatten())
+            .try_for_each(|op| match op {
+                TxnOp::Get { key } => self.require(Permission::Read(key)),
+                TxnOp::Put { put, .. } => self.write(&put.key),
+                TxnOp::Delete { key, .. } => self.write(key),
+                TxnOp::DeletePrefix { prefix } => self.delete_prefix(prefix),
+            })
+    }
+
+    fn watch(&self, filter: &'a Filter) -> PermissionResult<'a> {
+        let prefixes = filter.covering_prefixes();
+        for kind in ChangeKind::ALL.into_iter().filter(|kind| filter.has(*kind)) {
+            prefixes.iter().try_for_each(|prefix| match kind {
+                ChangeKind::Put | ChangeKind::Delete | ChangeKind::Expire => {
+                    self.require(Permission::Read(prefix))
+                }
+                ChangeKind::Lock => self.read_lock(prefix),
+                ChangeKind::Member => Ok(()),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn read_lock(&self, name: &'a str) -> PermissionResult<'a> {
+        self.require(Permission::Lock(name))
+            .or_else(|_| self.require(Permission::Read(name)))
+    }
+
+    fn write(&mut self, key: &'a str) -> PermissionResult<'a> {
+        match key.starts_with(ADMIN_KEYS) {
+            true => self.audited(format!("change {key:?}"), Permission::Admin),
+            false => self.require(Permission::Write(key)),
+        }
+    }
+
+    fn delete_prefix(&mut self, prefix: &'a str) -> PermissionResult<'a> {
+        match ADMIN_KEYS.starts_with(prefix) {
+            true => self.audited(format!("delete the prefix {prefix:?}"), Permission::Admin),
+            false => self.write(prefix),
+        }
+    }
+
+    fn audited(&mut self, action: String, needed: Permission<&'a str>) -> PermissionResult<'a> {
+        self.audited = Some(match self.audited.take() {
+            Some(earlier) => format!("{earlier}, {action}"),
+            None => action,
+        });
+        self.require(needed)
+    }
+
+    fn require(&self, needed: Permission<&'a str>) -> PermissionResult<'a> {
+        let ignores_prefix = mutants::is(Mutant::NoPrefixCheck)
+            && matches!(
+                (&self.claims.allow[..], needed),
+                ([Permission::Write(_), ..], Permission::Write(_))
+            );
+        (ignores_prefix || self.claims.allows(needed))
+            .then_some(())
+            .ok_or(needed)
+    }
+}

@@ -1,0 +1,7 @@
+//! One key: `/api/keys/{key}`.
+
+mod read;
+mod write;
+
+pub(crate) use read::read;
+pub(crate) use write::{delete, put};

@@ -1,0 +1,6 @@
+//! Incoming connections.
+
+mod admission;
+pub(super) mod server;
+mod sessions;
+mod stray_http;

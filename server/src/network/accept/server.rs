@@ -1,0 +1,466 @@
+//! The listener of the peer protocol, from before a node has an identity until it stops.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use futures::future::BoxFuture;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::admission::PeerAdmission;
+use super::sessions::Sessions;
+use crate::multi::Multi;
+use crate::network::raft::snapshot_transfer::SnapshotInbox;
+use crate::network::raft::{server, snapshot_transfer};
+use crate::network::rpc::calls;
+use crate::network::rpc::form::{self, FormHandler};
+use crate::network::wire::{
+    Connection, FirstFrame, HANDSHAKE, Handshake, HelloAck, Introduction, Invite, InviteReply,
+    JoinFrame, JoinReply, LocalNode, PROTOCOL, Purpose, receive, receive_introduced, send,
+    send_introduced, within,
+};
+use crate::network::{Addresses, Callbacks, multi};
+use crate::node::{Consensus, Contact, ForeignNode, Invitation, PeerHandler};
+use crate::raft::Member;
+use crate::security::NodeSecurity;
+use crate::storage::{DiskSpace, Raft, Snapshots};
+
+/// Maximum concurrent connections; a cluster of 7 needs about 5 per peer.
+const CONNECTIONS: usize = 512;
+/// Pause after a failed accept, such as too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Accepts an invitation: persists the identity, starts Raft, and completes once Raft is running.
+pub type InviteHandler =
+    Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+
+/// The components that a running node needs to serve its peers.
+#[derive(Clone)]
+pub struct PeerServices {
+    pub local: LocalNode,
+    /// This node's name and addresses, if it was invited but not yet added when it started.
+    pub invited: Option<Member>,
+    pub raft: Raft,
+    pub consensus: Consensus,
+    pub snapshots: Snapshots,
+    pub disk: DiskSpace,
+    pub contact: Contact,
+    pub handler: Arc<dyn PeerHandler>,
+    /// The members' addresses, updated from their handshakes.
+    pub addresses: Addresses,
+    pub callbacks: Callbacks,
+    pub multi: Multi,
+}
+
+impl std::fmt::Debug for PeerServices {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerServices")
+            .field("local", &self.local)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The node's lifecycle phase, which determines the requests that the listener accepts.
+#[derive(Clone)]
+enum ServerPhase {
+    /// The node has no identity yet, or must not take part in Raft. The string gives the reason.
+    Starting(&'static str),
+    /// The node is empty and waiting for a leader's invitation.
+    Waiting {
+        member: Member,
+        adopt: InviteHandler,
+    },
+    /// The token cancels this phase's Raft sessions.
+    Running(Box<PeerServices>, CancellationToken),
+}
+
+impl ServerPhase {
+    /// Describes this node for a refusal message.
+    fn name(&self) -> String {
+        match self {
+            Self::Starting(_) => "this node".to_owned(),
+            Self::Waiting { member, .. } => format!("`{}`", member.name),
+            Self::Running(running, _) => format!("`{}`", running.local.name),
+        }
+    }
+}
+
+/// The listener; clones share it.
+#[derive(Clone)]
+pub struct PeerServer {
+    phase: Arc<ArcSwap<ServerPhase>>,
+    forming: Arc<ArcSwapOption<FormHandler>>,
+    admission: Arc<PeerAdmission>,
+    sessions: Sessions,
+    incoming: SnapshotInbox,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+}
+
+impl std::fmt::Debug for PeerServer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerServer").finish_non_exhaustive()
+    }
+}
+
+impl PeerServer {
+    /// Starts accepting connections. All requests are refused until a phase or handler is set.
+    #[must_use]
+    pub fn start(
+        listeners: Vec<TcpListener>,
+        http_address: &str,
+        security: Option<Arc<NodeSecurity>>,
+    ) -> Self {
+        let server = Self {
+            phase: Arc::new(ArcSwap::from_pointee(ServerPhase::Starting(
+                "it is starting",
+            ))),
+            forming: Arc::default(),
+            admission: Arc::new(PeerAdmission::new(http_address, security)),
+            sessions: Sessions::default(),
+            incoming: SnapshotInbox::default(),
+            stop: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+        };
+        let permits = Arc::new(Semaphore::new(CONNECTIONS));
+        for listener in listeners {
+            server
+                .tasks
+                .spawn(accept(server.clone(), listener, permits.clone()));
+        }
+        server
+    }
+
+    /// Serves cluster formation requests from now on, in every phase.
+    pub fn answer_forming(&self, answer: FormHandler) {
+        self.forming.store(Some(Arc::new(answer)));
+    }
+
+    /// Refuses all but formation requests, with `why` as the reason. Raft sessions end; calls in
+    /// progress complete.
+    pub fn wait(&self, why: &'static str) {
+        self.enter(ServerPhase::Starting(why));
+    }
+
+    fn enter(&self, phase: ServerPhase) {
+        if let ServerPhase::Running(_, over) = &*self.phase.swap(Arc::new(phase)) {
+            over.cancel();
+            // Discard a partly received snapshot: it was meant for the Raft instance that is
+            // stopping.
+            let incoming = self.incoming.clone();
+            self.tasks.spawn(async move { incoming.clear().await });
+        }
+    }
+
+    /// Lets a leader invite this node.
+    pub fn wait_for_invitation(&self, member: Member, adopt: InviteHandler) {
+        self.enter(ServerPhase::Waiting { member, adopt });
+    }
+
+    /// Starts serving peer requests.
+    pub fn run(&self, running: PeerServices) {
+        self.enter(ServerPhase::Running(
+            Box::new(running),
+            CancellationToken::new(),
+        ));
+    }
+
+    /// Closes the listeners and all connections, and waits for their tasks.
+    pub async fn stop(&self) {
+        self.stop.cancel();
+        self.tasks.close();
+        self.tasks.wait().await;
+        self.wait("it is stopping");
+    }
+}
+
+async fn accept(server: PeerServer, listener: TcpListener, permits: Arc<Semaphore>) {
+    loop {
+        let Ok(permit) = permits.clone().acquire_owned().await else {
+            return;
+        };
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            () = server.stop.cancelled() => return,
+        };
+        match accepted {
+            Ok((stream, from)) => {
+                let session = session(server.clone(), stream, from);
+                let stop = server.stop.clone();
+                server.tasks.spawn(async move {
+                    let ended = stop.run_until_cancelled(session).await;
+                    if let Some(Err(error)) = ended {
+                        tracing::debug!(%from, %error, "peer connection ended");
+                    }
+                    drop(permit);
+                });
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a peer connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io::Result<()> {
+    let Some(mut connection) = within(HANDSHAKE, server.admission.admit(stream, from.ip())).await?
+    else {
+        return Ok(());
+    };
+    let first = within(HANDSHAKE, receive_introduced(&mut connection)).await?;
+    let hello: &Handshake = &first.message;
+    if !hello.has_magic() {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "not the peer protocol",
+        ));
+    }
+    let phase = server.phase.load_full();
+    if hello.protocol != PROTOCOL {
+        let (theirs, peer) = (hello.protocol, shown_name(&hello.from_name));
+        let me = phase.name();
+        let reason = format!(
+            "{me} speaks peer protocol {PROTOCOL}, and `{peer}` speaks {theirs}: both must have the \
+             same version of Conclave"
+        );
+        return server.refuse(connection, from, hello, reason).await;
+    }
+    if hello.purpose == Purpose::Form
+        && let Some(answer) = server.forming.load_full()
+    {
+        return form::answer(connection, &answer).await;
+    }
+    match &*phase {
+        ServerPhase::Starting(why) => {
+            // Not an error: the peer will retry.
+            send(&mut connection, &HelloAck::NotYet((*why).to_owned())).await
+        }
+        ServerPhase::Waiting { member, adopt } => match hello.purpose {
+            Purpose::Invite => invited(connection, member, adopt).await,
+            _ => {
+                let reason = format!(
+                    "`{}` has no data and is waiting to join a cluster",
+                    member.name
+                );
+                send(&mut connection, &HelloAck::NotYet(reason)).await
+            }
+        },
+        ServerPhase::Running(running, over) => {
+            run(&server, connection, from, first, running, over).await
+        }
+    }
+}
+
+impl PeerServer {
+    /// Sends the reason to the peer and logs it: a refusal usually means a wrong address.
+    async fn refuse(
+        &self,
+        mut connection: Connection,
+        from: SocketAddr,
+        hello: &Handshake,
+        reason: String,
+    ) -> io::Result<()> {
+        if self.admission.is_first(hello.from, &reason) {
+            tracing::error!(
+                %from, peer = %shown_name(&hello.from_name), %reason,
+                "refused the node `{}` at {from}: {reason}", shown_name(&hello.from_name)
+            );
+        }
+        send(&mut connection, &HelloAck::Refused(reason)).await
+    }
+}
+
+async fn run(
+    server: &PeerServer,
+    mut connection: Connection,
+    from: SocketAddr,
+    first: FirstFrame<Handshake>,
+    running: &PeerServices,
+    over: &CancellationToken,
+) -> io::Result<()> {
+    let hello = &first.message;
+    if hello.purpose == Purpose::Invite
+        && hello.cluster == running.local.cluster
+        && let Some(member) = &running.invited
+        && running.handler.waits_to_be_added()
+    {
+        let (id, leader) = (running.local.id, shown_name(&hello.from_name));
+        tracing::info!(
+            %leader,
+            "a previous leader did not finish adding this node: `{leader}` is adding it with id {id}"
+        );
+        return send(&mut connection, &HelloAck::Invited(member.clone(), id)).await;
+    }
+    if let Some(reason) = mismatch(hello, &running.local) {
+        if seeks_former_member(hello, running) {
+            return send(&mut connection, &HelloAck::NotYet(reason)).await;
+        }
+        if hello.cluster != running.local.cluster && hello.purpose != Purpose::Invite {
+            running.handler.refused(ForeignNode {
+                name: shown_name(&hello.from_name),
+                id: hello.from,
+                cluster: hello.cluster,
+                address: from,
+            });
+        }
+        return server.refuse(connection, from, hello, reason).await;
+    }
+    if hello.purpose == Purpose::Multi
+        && let Err(error) = running.multi.view()
+    {
+        return send(&mut connection, &HelloAck::NotYet(error.to_string())).await;
+    }
+    if hello.purpose != Purpose::Join {
+        note_introduction(&first, from, running);
+    }
+    match &first.introduction {
+        Some(_) => send_introduced(&mut connection, &HelloAck::Welcome, &running.local).await?,
+        None => send(&mut connection, &HelloAck::Welcome).await?,
+    }
+    // Box this large future, so that the enclosing futures stay small.
+    let session = Box::pin(serve(server, connection, from, &first, (running, over)));
+    match hello.purpose {
+        // No per-peer session limit: a joining node has no id yet, and sends only one request.
+        Purpose::Join => session.await,
+        Purpose::Forward => {
+            server
+                .sessions
+                .run(hello.from, Purpose::Forward, session)
+                .await
+        }
+        purpose => {
+            let session = server.sessions.run(hello.from, purpose, session);
+            over.run_until_cancelled(session).await.unwrap_or(Ok(()))
+        }
+    }
+}
+
+/// Returns true if a member is looking for a former member at this node's address. That is normal
+/// while a replacement catches up, so it is not logged as a refusal.
+fn seeks_former_member(hello: &Handshake, running: &PeerServices) -> bool {
+    let (local, sought) = (&running.local, running.addresses.get(hello.to));
+    hello.cluster == local.cluster
+        && !matches!(
+            hello.purpose,
+            Purpose::Join | Purpose::Form | Purpose::Invite
+        )
+        && hello.to < local.id
+        && sought.is_none_or(|member| member.name == local.name)
+}
+
+/// Records the address, `-round-trip` and memory limit from a member's handshake.
+fn note_introduction(first: &FirstFrame<Handshake>, from: SocketAddr, running: &PeerServices) {
+    let addresses = &running.addresses;
+    let (id, introduction) = (first.message.from, &first.introduction);
+    let round_trip = introduction.as_ref().map(Introduction::round_trip);
+    addresses.note_round_trip(id, round_trip, running.local.round_trip);
+    // Without a secret anyone can send a handshake, so only members may lower the limit.
+    if addresses.get(id).is_some() {
+        first.note_memory(id, &running.local);
+    }
+    if let Some(introduction) = introduction {
+        addresses.note(id, &introduction.raft, Some(from));
+    }
+}
+
+/// Serves a connection by its purpose until the peer ends it.
+async fn serve(
+    server: &PeerServer,
+    mut connection: Connection,
+    from: SocketAddr,
+    first: &FirstFrame<Handshake>,
+    (running, over): (&PeerServices, &CancellationToken),
+) -> io::Result<()> {
+    let hello = &first.message;
+    match hello.purpose {
+        Purpose::Append => server::append_session(connection, running).await,
+        Purpose::Control => server::control_session(connection, hello.from, running).await,
+        Purpose::Forward => {
+            calls::serve_calls(connection, hello.from, running.handler.clone(), over).await
+        }
+        Purpose::Snapshot => {
+            let PeerServices {
+                raft,
+                snapshots,
+                disk,
+                ..
+            } = running;
+            let resumes = first.introduction.is_some();
+            let (to, incoming) = ((raft, snapshots, disk), &server.incoming);
+            snapshot_transfer::receive_snapshot(connection, to, incoming, resumes).await
+        }
+        Purpose::Callback => {
+            running.callbacks.offer(hello.from, connection);
+            Ok(())
+        }
+        Purpose::Multi => multi::receive(connection, &running.multi).await,
+        Purpose::Join => {
+            let request: JoinFrame = within(HANDSHAKE, receive(&mut connection)).await?;
+            let reply: JoinReply = running.handler.join(from, request).await;
+            send(&mut connection, &reply).await
+        }
+        Purpose::Invite | Purpose::Form => Ok(()), // refused by `mismatch`, answered before
+    }
+}
+
+/// Sanitizes and truncates a peer's name, which is untrusted input.
+fn shown_name(name: &str) -> String {
+    const MOST: usize = 128;
+    let plain = name.chars().filter(|c| !c.is_control());
+    match plain.take(MOST).collect::<String>() {
+        none if none.is_empty() => "(no name yet)".to_owned(),
+        name => name,
+    }
+}
+
+/// Returns an error message naming both sides if the handshake is meant for another node or
+/// cluster.
+fn mismatch(hello: &Handshake, local: &LocalNode) -> Option<String> {
+    let (me, cluster) = (&local.name, local.cluster);
+    match hello.purpose {
+        Purpose::Join | Purpose::Form => None,
+        Purpose::Invite if hello.cluster == cluster => {
+            Some(format!("`{me}` is a member of this cluster already"))
+        }
+        Purpose::Invite => Some(format!("`{me}` is a member of cluster {cluster}")),
+        _ if hello.cluster != cluster => {
+            let (theirs, peer) = (hello.cluster, shown_name(&hello.from_name));
+            Some(format!(
+                "`{me}` is a member of cluster {cluster}, but `{peer}` is a member of cluster \
+                 {theirs}"
+            ))
+        }
+        _ if hello.to != local.id => {
+            let (actual, meant) = (local.id, hello.to);
+            let peer = shown_name(&hello.from_name);
+            Some(format!(
+                "`{me}` has id {actual}, but `{peer}` expected id {meant}"
+            ))
+        }
+        _ if hello.from == local.id => {
+            Some(format!("`{me}` has the same id as the connecting node"))
+        }
+        _ => None,
+    }
+}
+
+async fn invited(
+    mut connection: Connection,
+    member: &Member,
+    adopt: &InviteHandler,
+) -> io::Result<()> {
+    send(&mut connection, &HelloAck::Waiting(member.clone())).await?;
+    // The timeout is long because the leader first commits an id for this node.
+    let Invite(invitation) = within(Duration::from_secs(30), receive(&mut connection)).await?;
+    let reply = match adopt(invitation).await {
+        Ok(()) => InviteReply::Adopted,
+        Err(reason) => InviteReply::Refused(reason),
+    };
+    send(&mut connection, &reply).await
+}

@@ -1,0 +1,188 @@
+//! Where each member can be dialled now.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+
+use crate::node::RoundTrips;
+use crate::raft::{Member, NodeId};
+
+/// Current addresses, from the membership and from handshakes. openraft keeps the client that it
+/// created when a node was added, so every new connection looks up the address here. Clones share
+/// the data.
+///
+/// The membership alone is not enough: if a majority changes address, there is no leader to update
+/// it.
+#[derive(Debug, Clone, Default)]
+pub struct Addresses {
+    inner: Arc<RwLock<AddressTable>>,
+    round_trips: RoundTrips,
+}
+
+#[derive(Debug, Default)]
+struct AddressTable {
+    members: BTreeMap<NodeId, Member>,
+    reported: BTreeMap<NodeId, ReportedAddress>,
+}
+
+/// The address that a member reported in its handshake.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct ReportedAddress {
+    raft: String,
+    /// The connection's source IP with the reported port, in case the host name resolves
+    /// differently here.
+    seen: Option<String>,
+}
+
+impl Addresses {
+    /// Returns the members' `-round-trip` values.
+    #[must_use]
+    pub const fn round_trips(&self) -> &RoundTrips {
+        &self.round_trips
+    }
+
+    /// Records a member's `-round-trip`, and warns if it differs from `own`.
+    pub(in crate::network) fn note_round_trip(
+        &self,
+        id: NodeId,
+        reported: Option<Duration>,
+        own: Duration,
+    ) {
+        let is_new = self.round_trips.note(id, reported);
+        let theirs = self.round_trips.of(id);
+        if is_new && theirs != own {
+            let name = self
+                .get(id)
+                .map_or_else(|| format!("node {id}"), |member| member.name);
+            tracing::warn!(
+                peer = %name,
+                "`{name}` runs with -round-trip {theirs:?} and this node with {own:?}: start all \
+                 nodes with the larger value"
+            );
+        }
+    }
+
+    /// Replaces the membership's addresses. Drops a reported address when the membership changes
+    /// that member's address.
+    pub fn set(&self, members: BTreeMap<NodeId, Member>) {
+        let mut inner = self.inner.write();
+        let AddressTable {
+            members: before,
+            reported,
+        } = &mut *inner;
+        reported.retain(|id, _| match (before.get(id), members.get(id)) {
+            (Some(before), Some(now)) => before.raft == now.raft,
+            (None, Some(_)) => true,
+            (_, None) => false,
+        });
+        *before = members;
+    }
+
+    pub(in crate::network) fn get(&self, id: NodeId) -> Option<Member> {
+        self.inner.read().members.get(&id).cloned()
+    }
+
+    /// Returns the names of all members.
+    pub(in crate::network) fn names(&self) -> BTreeMap<NodeId, String> {
+        let inner = self.inner.read();
+        let members = inner.members.iter();
+        members
+            .map(|(id, member)| (*id, member.name.clone()))
+            .collect()
+    }
+
+    /// Returns the id of the member with this name.
+    #[must_use]
+    pub fn id_of(&self, name: &str) -> Option<NodeId> {
+        let inner = self.inner.read();
+        let mut members = inner.members.iter();
+        members.find_map(|(id, member)| (member.name == name).then_some(*id))
+    }
+
+    /// Records the Raft address that a member reported; `from` is the connection's source address.
+    pub fn note(&self, id: NodeId, raft: &str, from: Option<SocketAddr>) {
+        let port = raft
+            .rsplit_once(':')
+            .and_then(|(_, port)| port.parse().ok());
+        let reported = ReportedAddress {
+            raft: raft.to_owned(),
+            seen: from.zip(port).map(|(from, port)| {
+                let seen = SocketAddr::new(from.ip().to_canonical(), port);
+                seen.to_string()
+            }),
+        };
+        if self.inner.read().reported.get(&id) == Some(&reported) {
+            return;
+        }
+        let mut inner = self.inner.write();
+        // Without a secret anyone can send a handshake, so record addresses only for member ids.
+        if inner.members.contains_key(&id) {
+            inner.reported.insert(id, reported);
+        }
+    }
+
+    /// Returns a member's candidate addresses, best first. `added_as` supplies the address until
+    /// this node's membership contains the member.
+    pub(super) fn candidates(&self, id: NodeId, added_as: Option<&Member>) -> Vec<String> {
+        let inner = self.inner.read();
+        let reported = inner.reported.get(&id);
+        let member = inner.members.get(&id).or(added_as);
+        let all = [
+            reported.map(|reported| &reported.raft),
+            member.map(|member| &member.raft),
+            reported.and_then(|reported| reported.seen.as_ref()),
+        ];
+        let mut addresses: Vec<String> = Vec::with_capacity(all.len());
+        for address in all.into_iter().flatten() {
+            if !addresses.contains(address) {
+                addresses.push(address.clone());
+            }
+        }
+        addresses
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(raft: &str) -> Member {
+        Member {
+            name: "n".into(),
+            http: "n:1".into(),
+            raft: raft.into(),
+        }
+    }
+
+    #[test]
+    fn a_member_is_dialled_where_it_says_it_is_before_the_membership_knows() {
+        let addresses = Addresses::default();
+        let from = Some("10.0.0.9:40000".parse().unwrap());
+        addresses.note(2, "new:5", from);
+        assert_eq!(
+            addresses.candidates(2, None),
+            [""; 0],
+            "the node is not a member"
+        );
+        addresses.set([(2, member("old:5"))].into());
+        assert_eq!(addresses.candidates(2, None), ["old:5"]);
+        addresses.note(2, "new:5", from);
+        assert_eq!(
+            addresses.candidates(2, None),
+            ["new:5", "old:5", "10.0.0.9:5"]
+        );
+        // The host name may resolve differently on this machine.
+        addresses.note(2, "old:5", from);
+        assert_eq!(addresses.candidates(2, None), ["old:5", "10.0.0.9:5"]);
+        addresses.set([(2, member("new:5"))].into());
+        assert_eq!(addresses.candidates(2, None), ["new:5"]);
+        assert_eq!(
+            addresses.candidates(3, Some(&member("added:5"))),
+            ["added:5"]
+        );
+        assert_eq!(addresses.id_of("n"), Some(2));
+    }
+}

@@ -1,0 +1,396 @@
+//! The encoded forms of openraft's messages; see [`crate::raft::encoded`].
+
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::raft::encoded::{Encodable, Encoded, EntryForm};
+use crate::raft::{Entry, LogId, NodeId, TypeConfig, Vote};
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AppendForm {
+    vote: Encoded<Vote>,
+    previous: Encoded<Option<LogId>>,
+    entries: Vec<EntryForm>,
+    committed: Encoded<Option<LogId>>,
+}
+
+impl Encodable for AppendEntriesRequest<TypeConfig> {
+    type Form = AppendForm;
+
+    fn to_form(&self) -> AppendForm {
+        AppendForm {
+            vote: Encoded(self.vote),
+            previous: Encoded(self.prev_log_id),
+            entries: self.entries.iter().map(Entry::to_form).collect(),
+            committed: Encoded(self.leader_commit),
+        }
+    }
+
+    fn from_form(form: AppendForm) -> Option<Self> {
+        let vote = form.vote.0;
+        let entries = form.entries.into_iter().map(Entry::from_form);
+        // A replication task of an earlier term can pick up its node's commit index of a later
+        // term. That index says nothing about the entries that the receiver got from this task.
+        let is_of_this_leader = |id: &LogId| id.leader_id.term <= vote.leader_id.term;
+        Some(Self {
+            vote,
+            prev_log_id: form.previous.0,
+            entries: entries.collect::<Option<_>>()?,
+            leader_commit: form.committed.0.filter(is_of_this_leader),
+        })
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum HeartbeatReplyForm {
+    Success,
+    PartialSuccess(Encoded<Option<LogId>>),
+    Conflict,
+    HigherVote(Encoded<Vote>),
+}
+
+impl Encodable for AppendEntriesResponse<TypeConfig> {
+    type Form = HeartbeatReplyForm;
+
+    fn to_form(&self) -> HeartbeatReplyForm {
+        match self {
+            Self::Success => HeartbeatReplyForm::Success,
+            Self::PartialSuccess(id) => HeartbeatReplyForm::PartialSuccess(Encoded(*id)),
+            Self::Conflict => HeartbeatReplyForm::Conflict,
+            Self::HigherVote(vote) => HeartbeatReplyForm::HigherVote(Encoded(*vote)),
+        }
+    }
+
+    fn from_form(form: HeartbeatReplyForm) -> Option<Self> {
+        Some(match form {
+            HeartbeatReplyForm::Success => Self::Success,
+            HeartbeatReplyForm::PartialSuccess(id) => Self::PartialSuccess(id.0),
+            HeartbeatReplyForm::Conflict => Self::Conflict,
+            HeartbeatReplyForm::HigherVote(vote) => Self::HigherVote(vote.0),
+        })
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum AppendRefusalForm {
+    Conflict(Encoded<LogId>),
+    HigherVote(Encoded<Vote>),
+}
+
+impl Encodable for StreamAppendResult<TypeConfig> {
+    type Form = Result<Encoded<Option<LogId>>, AppendRefusalForm>;
+
+    fn to_form(&self) -> Self::Form {
+        match self {
+            Ok(matching) => Ok(Encoded(*matching)),
+            Err(StreamAppendError::Conflict(id)) => Err(AppendRefusalForm::Conflict(Encoded(*id))),
+            Err(StreamAppendError::HigherVote(vote)) => {
+                Err(AppendRefusalForm::HigherVote(Encoded(*vote)))
+            }
+        }
+    }
+
+    fn from_form(form: Self::Form) -> Option<Self> {
+        Some(match form {
+            Ok(matching) => Ok(matching.0),
+            Err(AppendRefusalForm::Conflict(id)) => Err(StreamAppendError::Conflict(id.0)),
+            Err(AppendRefusalForm::HigherVote(vote)) => Err(StreamAppendError::HigherVote(vote.0)),
+        })
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct VoteRequestForm {
+    vote: Encoded<Vote>,
+    last_entry: Encoded<Option<LogId>>,
+    is_transfer: bool,
+}
+
+impl Encodable for VoteRequest<TypeConfig> {
+    type Form = VoteRequestForm;
+
+    fn to_form(&self) -> VoteRequestForm {
+        VoteRequestForm {
+            vote: Encoded(self.vote),
+            last_entry: Encoded(self.last_log_id),
+            is_transfer: self.leadership_transfer,
+        }
+    }
+
+    fn from_form(form: VoteRequestForm) -> Option<Self> {
+        Some(Self {
+            vote: form.vote.0,
+            last_log_id: form.last_entry.0,
+            leadership_transfer: form.is_transfer,
+        })
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct VoteReplyForm {
+    vote: Encoded<Vote>,
+    is_granted: bool,
+    last_entry: Encoded<Option<LogId>>,
+}
+
+impl Encodable for VoteResponse<TypeConfig> {
+    type Form = VoteReplyForm;
+
+    fn to_form(&self) -> VoteReplyForm {
+        VoteReplyForm {
+            vote: Encoded(self.vote),
+            is_granted: self.vote_granted,
+            last_entry: Encoded(self.last_log_id),
+        }
+    }
+
+    fn from_form(form: VoteReplyForm) -> Option<Self> {
+        Some(Self::new(form.vote.0, form.last_entry.0, form.is_granted))
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TransferForm {
+    from: Encoded<Vote>,
+    to: NodeId,
+    last_entry: Encoded<Option<LogId>>,
+}
+
+impl Encodable for TransferLeaderRequest<TypeConfig> {
+    type Form = TransferForm;
+
+    fn to_form(&self) -> TransferForm {
+        TransferForm {
+            from: Encoded(*self.from_leader()),
+            to: *self.to_node_id(),
+            last_entry: Encoded(self.last_log_id().copied()),
+        }
+    }
+
+    fn from_form(form: TransferForm) -> Option<Self> {
+        Some(Self::new(form.from.0, form.to, form.last_entry.0))
+    }
+}
+
+/// Each variant has the expected value, then the actual one.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum TransferRefusalForm {
+    VoteChanged(Encoded<Vote>, Encoded<Vote>),
+    LogNotSynced(Encoded<Option<LogId>>, Encoded<Option<LogId>>),
+}
+
+impl Encodable for TransferLeaderResponse<TypeConfig> {
+    type Form = Result<(), TransferRefusalForm>;
+
+    fn to_form(&self) -> Self::Form {
+        self.clone().map_err(|refusal| match refusal {
+            TransferLeaderError::VoteChanged { expected, actual } => {
+                TransferRefusalForm::VoteChanged(Encoded(expected), Encoded(actual))
+            }
+            TransferLeaderError::LogNotFlushed { expected, actual } => {
+                TransferRefusalForm::LogNotSynced(Encoded(expected), Encoded(actual))
+            }
+        })
+    }
+
+    fn from_form(form: Self::Form) -> Option<Self> {
+        Some(form.map_err(|refusal| match refusal {
+            TransferRefusalForm::VoteChanged(Encoded(expected), Encoded(actual)) => {
+                TransferLeaderError::VoteChanged { expected, actual }
+            }
+            TransferRefusalForm::LogNotSynced(Encoded(expected), Encoded(actual)) => {
+                TransferLeaderError::LogNotFlushed { expected, actual }
+            }
+        }))
+    }
+}
+
+impl Encodable for SnapshotResponse<TypeConfig> {
+    type Form = Encoded<Vote>;
+
+    fn to_form(&self) -> Encoded<Vote> {
+        Encoded(self.vote)
+    }
+
+    fn from_form(form: Encoded<Vote>) -> Option<Self> {
+        Some(Self::new(form.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use bytes::BytesMut;
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+    use crate::network::wire::{
+        BeatRequest, ControlReply, ControlRequest, SnapshotFrame, SnapshotReply, decode, encode,
+    };
+    use crate::node::BeatSender;
+    use crate::raft::{Member, Membership, Payload, SnapshotMeta};
+
+    fn id(index: u64) -> LogId {
+        LogId::new_term_index(2, index)
+    }
+
+    fn leader() -> Vote {
+        Vote::new_committed(3, 300)
+    }
+
+    fn members() -> openraft::Membership<NodeId, Member> {
+        let member = Member {
+            name: "n".to_owned(),
+            http: "h".to_owned(),
+            raft: "r".to_owned(),
+        };
+        let voters = vec![BTreeSet::from([1]), BTreeSet::from([1, 4])];
+        let members = BTreeMap::from([(1, member), (4, Member::default())]);
+        openraft::Membership::new(voters, members).unwrap()
+    }
+
+    fn append(payloads: Vec<Payload>, committed: LogId) -> AppendEntriesRequest<TypeConfig> {
+        let entries = payloads.into_iter().zip(8..).map(|(payload, index)| Entry {
+            log_id: id(index),
+            payload,
+        });
+        AppendEntriesRequest {
+            vote: leader(),
+            prev_log_id: Some(id(7)),
+            entries: entries.collect(),
+            leader_commit: Some(committed),
+        }
+    }
+
+    /// The bytes are those of version 0.2.0. If they change, mixed clusters break.
+    #[track_caller]
+    fn assert_bytes<T: Serialize + DeserializeOwned>(message: &T, golden: &str) {
+        let bytes = encode(message).unwrap();
+        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, golden.replace(' ', ""));
+        let decoded: T = decode(&BytesMut::from(&*bytes)).unwrap();
+        assert_eq!(encode(&decoded).unwrap(), bytes);
+    }
+
+    #[test]
+    fn appends_have_these_bytes() {
+        let payloads = vec![Payload::Blank, Payload::Membership(members())];
+        assert_bytes(
+            &Encoded(append(payloads, id(6))),
+            "0301ac0201 010207 02 020800 020902 020101020104 0201016e0168017204000000 010206",
+        );
+        let replies: [(StreamAppendResult<TypeConfig>, &str); 4] = [
+            (Ok(None), "00 00"),
+            (Ok(Some(id(9))), "00 010209"),
+            (Err(StreamAppendError::Conflict(id(7))), "01 00 0207"),
+            (
+                Err(StreamAppendError::HigherVote(leader())),
+                "01 01 0301ac0201",
+            ),
+        ];
+        for (reply, golden) in replies {
+            assert_bytes(&Encoded(reply), golden);
+        }
+    }
+
+    #[test]
+    fn heartbeats_have_these_bytes() {
+        let heartbeat = BeatRequest {
+            rpc: append(Vec::new(), id(6)),
+            beat: BeatSender::default().next(|| None),
+        };
+        assert_bytes(
+            &ControlRequest::Heartbeat(heartbeat),
+            "00 0301ac0201 010207 00 010206 0000",
+        );
+        for (reply, golden) in [
+            (AppendEntriesResponse::Success, "00 00"),
+            (
+                AppendEntriesResponse::PartialSuccess(Some(id(7))),
+                "00 01 010207",
+            ),
+            (AppendEntriesResponse::Conflict, "00 02"),
+            (
+                AppendEntriesResponse::HigherVote(leader()),
+                "00 03 0301ac0201",
+            ),
+        ] {
+            assert_bytes(&ControlReply::Append(reply), golden);
+        }
+        let full = ControlReply::AppendWithoutRoom(AppendEntriesResponse::Success);
+        assert_bytes(&full, "04 00");
+        assert_bytes(&ControlReply::Stopped("x".to_owned()), "03 0178");
+    }
+
+    #[test]
+    fn votes_and_transfers_have_these_bytes() {
+        let (vote, last) = (Vote::new(4, 5), Some(id(9)));
+        let request = VoteRequest {
+            leadership_transfer: true,
+            ..VoteRequest::new(vote, last)
+        };
+        assert_bytes(&ControlRequest::Vote(request), "01 04010500 010209 01");
+        let request = VoteRequest::new(vote, None);
+        assert_bytes(&ControlRequest::PreVote(request), "02 04010500 00 00");
+        let reply = VoteResponse::new(vote, last, true);
+        assert_bytes(&ControlReply::Vote(reply), "01 04010500 01 010209");
+        let request = TransferLeaderRequest::new(leader(), 5, last);
+        assert_bytes(
+            &ControlRequest::TransferLeader(request),
+            "03 0301ac0201 05 010209",
+        );
+        let changed = TransferLeaderError::VoteChanged {
+            expected: leader(),
+            actual: vote,
+        };
+        let behind = TransferLeaderError::LogNotFlushed {
+            expected: last,
+            actual: None,
+        };
+        for (reply, golden) in [
+            (Ok(()), "02 00"),
+            (Err(changed), "02 01 00 0301ac0201 04010500"),
+            (Err(behind), "02 01 01 010209 00"),
+        ] {
+            assert_bytes(&ControlReply::TransferLeader(reply), golden);
+        }
+    }
+
+    #[test]
+    fn snapshot_transfers_have_these_bytes() {
+        let begin = SnapshotFrame::Begin {
+            vote: leader(),
+            meta: SnapshotMeta {
+                last_log_id: Some(id(9)),
+                last_membership: Membership::new(Some(id(3)), members()),
+            },
+            bytes: 12,
+        };
+        assert_bytes(
+            &begin,
+            "00 0301ac0201 010209 010203 020101020104 0201016e0168017204000000 00 0c",
+        );
+        assert_bytes(&SnapshotFrame::Chunk("ab".into()), "01 026162");
+        assert_bytes(&SnapshotFrame::End, "02");
+        let installed = SnapshotReply::Installed(SnapshotResponse::new(leader()));
+        assert_bytes(&installed, "00 0301ac0201");
+        assert_bytes(&SnapshotReply::Refused("x".to_owned()), "01 0178");
+        assert_bytes(&SnapshotReply::Has(12), "02 0c");
+    }
+
+    #[test]
+    fn a_commit_index_of_a_later_term_than_the_sender_is_ignored() {
+        let received = |term| {
+            let request = append(Vec::new(), LogId::new_term_index(term, 20));
+            let decoded = AppendEntriesRequest::<TypeConfig>::from_form(request.to_form());
+            decoded.unwrap().leader_commit
+        };
+        assert_eq!(received(3), Some(LogId::new_term_index(3, 20)));
+        assert_eq!(received(4), None);
+    }
+}

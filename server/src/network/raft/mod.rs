@@ -1,0 +1,10 @@
+//! Raft's messages: appends, heartbeats, votes and snapshots.
+
+mod append_session;
+pub(super) mod client;
+mod confirmed;
+mod control_link;
+mod messages;
+pub(super) mod server;
+pub(super) mod snapshot_transfer;
+mod unanswered;

@@ -1,0 +1,186 @@
+//! The receiving side of append and control connections.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+
+use conclave_shared::api::cluster::DiskState;
+use futures::{SinkExt, StreamExt};
+use openraft::raft::AppendEntriesResponse;
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use crate::clock;
+use crate::network::accept::server::PeerServices;
+use crate::network::wire::{
+    AppendRequest, BeatRequest, Connection, ControlReply, ControlRequest, decode, encode,
+    encode_control, receive_control,
+};
+use crate::node::{BeatReceiver, Consensus, Contact};
+use crate::raft::encoded::Encoded;
+use crate::raft::{NodeId, Payload};
+use crate::storage::{DiskSpace, Raft, Reservation, WriterRole, approximate_size, take_heartbeat};
+
+/// Feeds pipelined appends to Raft and answers them in order.
+pub(in crate::network) async fn append_session(
+    connection: Connection,
+    running: &PeerServices,
+) -> io::Result<()> {
+    let (mut sink, frames) = connection.split();
+    // Raft reads requests in its own task, which keeps the connection open until the request stream
+    // ends.
+    let ended = CancellationToken::new();
+    let _ended = ended.clone().drop_guard();
+    let under_way = Arc::new(Reservations::default());
+    let (disk, requested) = (running.disk.clone(), under_way.clone());
+    let syncs = running.consensus.syncs().clone();
+    // The session ends on an unreadable frame, or on entries that do not fit on the disk. openraft
+    // then backs off for up to a second before resending.
+    let requests = frames
+        .then(move |frame| {
+            let syncs = syncs.clone();
+            async move {
+                syncs.wait_for_room().await;
+                frame
+            }
+        })
+        .take_until(ended.cancelled_owned())
+        .map(|frame| frame.and_then(|frame| decode(&frame)).ok())
+        .map(|request| request.map(|Encoded::<AppendRequest>(request)| request))
+        .map(move |request| request.filter(|request| requested.admit(&disk, request)))
+        .take_while(|request| std::future::ready(request.is_some()))
+        .filter_map(std::future::ready);
+    let mut replies = std::pin::pin!(running.raft.stream_append(requests));
+    while let Some(reply) = replies.next().await {
+        under_way.answered();
+        let reply = reply.map_err(|fatal| io::Error::other(fatal.to_string()))?;
+        sink.send(encode(&Encoded(reply))?).await?;
+    }
+    sink.close().await
+}
+
+/// Disk space reserved for a session's unanswered requests, oldest first.
+#[derive(Default)]
+struct Reservations(Mutex<VecDeque<Option<Reservation>>>);
+
+impl Reservations {
+    /// Reserves disk space for a request; returns false if the disk is too full. Requests without
+    /// commands are always admitted, because a new leader must commit its first entry before it can
+    /// serve reads.
+    fn admit(&self, disk: &DiskSpace, request: &AppendRequest) -> bool {
+        let commands = request.entries.iter().map(|entry| &entry.payload);
+        let commands = commands.filter(|payload| matches!(payload, Payload::Normal(_)));
+        let (count, bytes) = commands.fold((0, 0), |(count, bytes), payload| {
+            (count + 1, bytes + approximate_size(payload))
+        });
+        let admitted = match count {
+            0 => Some(None),
+            _ => disk.admit(count, bytes, WriterRole::Follower).map(Some),
+        };
+        let is_admitted = admitted.is_some();
+        self.0.lock().extend(admitted);
+        is_admitted
+    }
+
+    fn answered(&self) {
+        drop(self.0.lock().pop_front());
+    }
+}
+
+/// Serves heartbeats, votes and leadership transfers from peer `from`, in order. When a connection
+/// that carried heartbeats closes, the leader may be dead, so this runs fast failover before it
+/// returns.
+pub(in crate::network) async fn control_session(
+    connection: Connection,
+    from: NodeId,
+    running: &PeerServices,
+) -> io::Result<()> {
+    let mut beats = None;
+    let ended = answer_control(connection, from, &mut beats, running).await;
+    if beats.is_some() {
+        running.handler.heartbeats_ended(from).await;
+    }
+    ended
+}
+
+/// Answers control requests until the connection ends. Sets `beats` on the first heartbeat.
+async fn answer_control(
+    mut connection: Connection,
+    from: NodeId,
+    beats: &mut Option<BeatReceiver>,
+    running: &PeerServices,
+) -> io::Result<()> {
+    let PeerServices {
+        raft,
+        consensus,
+        contact,
+        disk,
+        ..
+    } = running;
+    loop {
+        let (request, slow_sync) = receive_control(&mut connection).await?;
+        let reply = match request {
+            ControlRequest::Heartbeat(heartbeat) => {
+                consensus.syncs().note_member(from, slow_sync);
+                let beats = beats.get_or_insert_default();
+                match beat(heartbeat, beats, raft, contact).await {
+                    ControlReply::Append(reply) => {
+                        beats.replying();
+                        match disk.state() {
+                            DiskState::Ok => ControlReply::Append(reply),
+                            DiskState::Low | DiskState::Full => {
+                                ControlReply::AppendWithoutRoom(reply)
+                            }
+                        }
+                    }
+                    other => other,
+                }
+            }
+            other => control(other, raft, consensus).await,
+        };
+        let frame = encode_control(&reply, consensus.syncs().slowest())?;
+        connection.send(frame).await?;
+    }
+}
+
+async fn control(request: ControlRequest, raft: &Raft, consensus: &Consensus) -> ControlReply {
+    let reply = match request {
+        ControlRequest::Heartbeat(BeatRequest { rpc, .. }) => {
+            take_heartbeat(raft, rpc).await.map(ControlReply::Append)
+        }
+        ControlRequest::Vote(rpc) => raft.vote(rpc).await.map(ControlReply::Vote),
+        ControlRequest::PreVote(rpc) => {
+            consensus.answer_pre_vote(rpc).await.map(ControlReply::Vote)
+        }
+        ControlRequest::TransferLeader(rpc) => {
+            return match raft.handle_transfer_leader(rpc).await {
+                Ok(reply) => ControlReply::TransferLeader(reply),
+                Err(fatal) => ControlReply::Stopped(fatal.to_string()),
+            };
+        }
+    };
+    reply.unwrap_or_else(|error| ControlReply::Stopped(error.to_string()))
+}
+
+/// Answers a heartbeat and records the leader's freshness guarantee.
+async fn beat(
+    heartbeat: BeatRequest,
+    beats: &BeatReceiver,
+    raft: &Raft,
+    contact: &Contact,
+) -> ControlReply {
+    let BeatRequest { rpc, beat } = heartbeat;
+    let commit_index = rpc.leader_commit.map_or(0, |id| id.index());
+    let arrived = clock::now();
+    match take_heartbeat(raft, rpc).await {
+        Ok(reply) => {
+            // A refused heartbeat comes from a deposed leader and does not count as leader contact.
+            if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+                contact.record_contact(arrived, commit_index);
+                beats.received(beat, contact);
+            }
+            ControlReply::Append(reply)
+        }
+        Err(error) => ControlReply::Stopped(error.to_string()),
+    }
+}

@@ -1,0 +1,416 @@
+//! Requests to peers and their answers: one multiplexed connection per member, made on demand.
+
+use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::{BufMut, BytesMut};
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio_util::codec::FramedRead;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::join;
+use super::reverse::Callbacks;
+use crate::network::Addresses;
+use crate::network::dial::connect::Dialler;
+use crate::network::dial::progress::{LOOKS, Movement};
+use crate::network::wire::{
+    CallFrame, Connection, FRAME_BYTES, HANDSHAKE, LocalNode, Purpose, ReplyFrame, codec, decode,
+};
+use crate::node::{
+    CallError, MakeInvitation, PeerClient, PeerHandler, PeerReply, PeerRequest, ServiceError,
+};
+use crate::raft::{Member, NodeId};
+use crate::security::socket_of;
+use crate::util::encoding;
+
+/// Maximum requests queued per peer. Further requests are refused at once.
+const QUEUE: usize = 4_096;
+/// Maximum requests handled concurrently per peer.
+const CONCURRENT: usize = 4_096;
+/// Pause before a peer that could not be reached is dialled again.
+const RECONNECT: Duration = Duration::from_millis(50);
+/// Target size of one batched socket write.
+const WRITE_BYTES: usize = 256 << 10;
+
+type PeerResult = Result<PeerReply, ServiceError>;
+type ReplySender = oneshot::Sender<Result<PeerResult, CallError>>;
+
+struct PeerCall {
+    frame: CallFrame,
+    answer: ReplySender,
+}
+
+/// Requests in flight, by number. Dropping one reports it to its caller as lost.
+#[derive(Clone, Default)]
+struct PendingCalls(Arc<Mutex<HashMap<u64, ReplySender>>>);
+
+impl PendingCalls {
+    fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
+    fn fail_all(&self, reason: &str) {
+        for (_, answer) in self.0.lock().drain() {
+            // Sending fails only if the caller has stopped waiting.
+            drop(answer.send(Err(CallError::Lost(reason.to_owned()))));
+        }
+    }
+}
+
+/// Handle for sending requests to members; clones share the connections.
+#[derive(Clone)]
+pub struct Peers {
+    pub(in crate::network) dialler: Dialler,
+    callbacks: Callbacks,
+    links: Arc<Mutex<BTreeMap<NodeId, CallLink>>>,
+    numbers: Arc<AtomicU64>,
+    /// The runtime that serves the connections; the caller's thread may be busy with other work.
+    runtime: Handle,
+}
+
+struct CallLink {
+    queue: mpsc::Sender<PeerCall>,
+    /// Aborted when the last handle is dropped.
+    _task: AbortOnDropHandle<()>,
+}
+
+impl std::fmt::Debug for Peers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Peers")
+            .field("local", self.dialler.local())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Peers {
+    /// Returns a handle whose connections run on the current tokio runtime.
+    ///
+    /// # Panics
+    ///
+    /// If called outside a tokio runtime.
+    #[must_use]
+    pub fn new(local: LocalNode, addresses: Addresses) -> Self {
+        Self {
+            dialler: Dialler::new(local, addresses),
+            callbacks: Callbacks::default(),
+            links: Arc::default(),
+            numbers: Arc::default(),
+            runtime: Handle::current(),
+        }
+    }
+
+    /// Returns the connections that leaders have opened for this node's requests (see `callbacks`).
+    #[must_use]
+    pub fn callbacks(&self) -> Callbacks {
+        self.callbacks.clone()
+    }
+
+    fn queue(&self, to: NodeId) -> mpsc::Sender<PeerCall> {
+        let mut links = self.links.lock();
+        let link = links.entry(to).or_insert_with(|| {
+            let (queue, calls) = mpsc::channel(QUEUE);
+            let task = run_link(self.dialler.clone(), self.callbacks.clone(), to, calls);
+            CallLink {
+                queue,
+                _task: AbortOnDropHandle::new(self.runtime.spawn(task)),
+            }
+        });
+        link.queue.clone()
+    }
+
+    async fn ask(
+        &self,
+        to: NodeId,
+        request: PeerRequest,
+        timeout: Duration,
+    ) -> Result<PeerResult, CallError> {
+        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        let (answer, answered) = oneshot::channel();
+        let call = PeerCall {
+            frame: CallFrame { number, request },
+            answer,
+        };
+        if self.queue(to).try_send(call).is_err() {
+            return Err(CallError::NotSent(
+                "too many requests are queued for this peer".to_owned(),
+            ));
+        }
+        match tokio::time::timeout(timeout, answered).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(oneshot::error::RecvError { .. })) => {
+                Err(CallError::Lost("this node is stopping".to_owned()))
+            }
+            Err(_elapsed) => Err(CallError::Lost(format!("no answer within {timeout:?}"))),
+        }
+    }
+}
+
+impl PeerClient for Peers {
+    fn call(
+        &self,
+        to: NodeId,
+        request: PeerRequest,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<PeerResult, CallError>> {
+        Box::pin(self.ask(to, request, timeout))
+    }
+
+    fn invite(
+        &self,
+        raft_address: String,
+        make: MakeInvitation,
+    ) -> BoxFuture<'_, Result<(Member, NodeId), ServiceError>> {
+        Box::pin(join::invite(
+            self.dialler.local().clone(),
+            raft_address,
+            make,
+        ))
+    }
+}
+
+/// Maintains one connection to a member, opened on the first request.
+async fn run_link(
+    dialler: Dialler,
+    callbacks: Callbacks,
+    to: NodeId,
+    mut calls: mpsc::Receiver<PeerCall>,
+) {
+    let stall = dialler.local().stall();
+    while let Some(first) = calls.recv().await {
+        let direct = dialler.connect(to, None, Purpose::Forward, HANDSHAKE);
+        let head_start = 4 * dialler.local().round_trip;
+        match callbacks.beside(direct, head_start, to).await {
+            Ok(connection) => session(connection, first, &mut calls, stall).await,
+            Err(error) => {
+                let reason = format!("cannot connect: {error}");
+                refuse(first, &reason);
+                refuse_for(RECONNECT, &mut calls, &reason).await;
+            }
+        }
+    }
+}
+
+/// Fails all requests immediately during `pause`, so that callers do not keep dialling a dead peer.
+async fn refuse_for(pause: Duration, calls: &mut mpsc::Receiver<PeerCall>, reason: &str) {
+    let refuse_all = async {
+        while let Some(call) = calls.recv().await {
+            refuse(call, reason);
+        }
+    };
+    // Ends on timeout, or when the last handle is dropped.
+    drop(tokio::time::timeout(pause, refuse_all).await);
+}
+
+fn refuse(call: PeerCall, reason: &str) {
+    // Sending fails only if the caller has stopped waiting.
+    drop(call.answer.send(Err(CallError::NotSent(reason.to_owned()))));
+}
+
+/// Writes requests and reads replies until the connection breaks or makes no progress for `stall`.
+/// Unanswered requests then fail as lost; queued requests wait for the next connection.
+async fn session(
+    connection: Connection,
+    first: PeerCall,
+    calls: &mut mpsc::Receiver<PeerCall>,
+    stall: Duration,
+) {
+    let mut movement = Movement::of(socket_of(connection.get_ref()));
+    let (reader, mut writer) = split(connection);
+    let pending = PendingCalls::default();
+    let replies = read_replies(
+        FramedRead::new(reader, codec().new_codec()),
+        pending.clone(),
+    );
+    let mut replies = AbortOnDropHandle::new(tokio::spawn(replies));
+    let mut buffer = BytesMut::new();
+    let mut next = Some(first);
+    let reason = loop {
+        let call = match next.take() {
+            Some(call) => call,
+            None => tokio::select! {
+                call = calls.recv() => match call {
+                    Some(call) => call,
+                    None => break "this node is stopping".to_owned(),
+                },
+                ended = &mut replies => break match ended {
+                    Ok(error) => format!("connection lost: {error}"),
+                    Err(error) => error.to_string(),
+                },
+                () = tokio::time::sleep(stall / LOOKS), if !pending.is_empty() => {
+                    // A firewall may have dropped this connection's state while allowing new
+                    // connections.
+                    if movement.is_blocked(stall) {
+                        break format!("connection lost: nothing has arrived for {stall:?}");
+                    }
+                    continue;
+                }
+            },
+        };
+        if pending.is_empty() {
+            movement.record_progress();
+        }
+        gather(call, &mut buffer, &pending);
+        while buffer.len() < WRITE_BYTES {
+            let Ok(call) = calls.try_recv() else { break };
+            gather(call, &mut buffer, &pending);
+        }
+        if let Err(error) = movement
+            .within(stall, write_and_flush(&mut writer, &buffer))
+            .await
+        {
+            break format!("connection lost: {error}");
+        }
+        buffer.clear();
+    };
+    drop(replies);
+    pending.fail_all(&reason);
+}
+
+/// Splits a connection into a reader and a writer. The reader first yields any bytes that were
+/// buffered during the handshake.
+fn split(connection: Connection) -> (impl AsyncRead + Unpin, impl AsyncWrite + Unpin) {
+    let parts = connection.into_parts();
+    let (reader, writer) = tokio::io::split(parts.io);
+    (io::Cursor::new(parts.read_buf).chain(reader), writer)
+}
+
+/// Without the flush, TLS could hold back the last bytes until the next write.
+async fn write_and_flush(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    writer.write_all(bytes).await?;
+    writer.flush().await
+}
+
+/// Appends a request's frame to `buffer` and registers the caller in `pending`.
+fn gather(call: PeerCall, buffer: &mut BytesMut, pending: &PendingCalls) {
+    let PeerCall { frame, answer } = call;
+    match put_frame(buffer, &frame) {
+        Ok(()) => drop(pending.0.lock().insert(frame.number, answer)),
+        Err(error) => drop(answer.send(Err(CallError::NotSent(error.to_string())))),
+    }
+}
+
+/// Appends a length-delimited frame.
+fn put_frame<T: serde::Serialize>(buffer: &mut BytesMut, message: &T) -> io::Result<()> {
+    let start = buffer.len();
+    buffer.put_u32(0);
+    encoding::append(message, buffer)?;
+    let length = buffer.len() - start - 4;
+    if length > FRAME_BYTES {
+        buffer.truncate(start);
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            "the message exceeds the maximum frame size",
+        ));
+    }
+    let length = u32::try_from(length).map_err(io::Error::other)?;
+    buffer[start..start + 4].copy_from_slice(&length.to_be_bytes());
+    Ok(())
+}
+
+async fn read_replies<R: AsyncRead + Unpin>(
+    mut frames: FramedRead<R, tokio_util::codec::LengthDelimitedCodec>,
+    pending: PendingCalls,
+) -> io::Error {
+    loop {
+        let reply = match frames.next().await {
+            Some(Ok(frame)) => decode::<ReplyFrame>(&frame),
+            Some(Err(error)) => return error,
+            None => return io::ErrorKind::UnexpectedEof.into(),
+        };
+        match reply {
+            Ok(reply) => {
+                if let Some(answer) = pending.0.lock().remove(&reply.number) {
+                    // Sending fails only if the caller has stopped waiting.
+                    drop(answer.send(Ok(reply.result)));
+                }
+            }
+            Err(error) => return error,
+        }
+    }
+}
+
+/// How long a stopped node keeps replying, while its peers discover the new leader.
+const GOODBYE: Duration = Duration::from_millis(100);
+
+/// Serves requests concurrently and replies in any order. Shortly after `over` is cancelled, stops
+/// reading and returns once the last reply is written.
+pub(in crate::network) async fn serve_calls(
+    connection: Connection,
+    from: NodeId,
+    handler: Arc<dyn PeerHandler>,
+    over: &CancellationToken,
+) -> io::Result<()> {
+    let (reader, writer) = split(connection);
+    let frames = FramedRead::new(reader, codec().new_codec());
+    let ended = async {
+        over.cancelled().await;
+        tokio::time::sleep(GOODBYE).await;
+    };
+    let mut frames = std::pin::pin!(frames.take_until(ended));
+    let (replies, outgoing) = mpsc::channel(CONCURRENT);
+    let writer = AbortOnDropHandle::new(tokio::spawn(write_replies(writer, outgoing)));
+    let permits = Arc::new(Semaphore::new(CONCURRENT));
+    while let Some(frame) = frames.next().await {
+        let CallFrame { number, request } = decode(&frame?)?;
+        let permit = permits
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(io::Error::other)?;
+        let (replies, handler) = (replies.clone(), handler.clone());
+        // The task needs no timeout: every request has its own deadline.
+        tokio::spawn(async move {
+            let result = handler.handle(from, request).await;
+            // If the peer has disconnected, it must look up the outcome separately.
+            drop(replies.send(ReplyFrame { number, result }).await);
+            drop(permit);
+        });
+    }
+    if over.is_cancelled() {
+        drop(replies);
+        writer.await.map_err(io::Error::other)?;
+    }
+    Ok(())
+}
+
+async fn write_replies<W: AsyncWrite + Unpin>(
+    mut writer: W,
+    mut outgoing: mpsc::Receiver<ReplyFrame>,
+) {
+    let mut buffer = BytesMut::new();
+    while let Some(reply) = outgoing.recv().await {
+        put_reply(&mut buffer, &reply);
+        while buffer.len() < WRITE_BYTES {
+            let Ok(reply) = outgoing.try_recv() else {
+                break;
+            };
+            put_reply(&mut buffer, &reply);
+        }
+        if write_and_flush(&mut writer, &buffer).await.is_err() {
+            return; // the reading side ends with the connection
+        }
+        buffer.clear();
+    }
+}
+
+fn put_reply(buffer: &mut BytesMut, reply: &ReplyFrame) {
+    if let Err(error) = put_frame(buffer, reply) {
+        let result = Err(ServiceError::Internal(error.to_string()));
+        let short = ReplyFrame {
+            number: reply.number,
+            result,
+        };
+        if let Err(error) = put_frame(buffer, &short) {
+            tracing::error!(%error, "cannot encode a reply");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Transport for cluster formation: one request and one reply, both defined in `formation`.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use crate::formation::{FormRequest, Reply};
+use crate::network::dial::connect::dial;
+use crate::network::wire::{
+    Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose, receive,
+    send, within,
+};
+use crate::security::NodeSecurity;
+
+/// Handles formation requests in every phase of the node.
+pub type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
+
+/// Queries the identity and formation state of the node at an address.
+///
+/// # Errors
+///
+/// The node is unreachable, takes no part in formation, or uses another protocol version.
+pub async fn ask_forming(
+    address: &str,
+    question: &FormRequest,
+    limit: Duration,
+    security: Option<&Arc<NodeSecurity>>,
+) -> io::Result<Reply> {
+    let local = LocalNode {
+        name: question.member.name.clone(),
+        security: security.cloned(),
+        ..LocalNode::default()
+    };
+    let ask = async {
+        let hello = Handshake::new(Purpose::Form, &local, 0);
+        let (mut connection, answer) = dial(address, &hello, &local).await?;
+        let refusal = match answer.message {
+            HelloAck::Welcome => None,
+            HelloAck::Refused(reason) | HelloAck::NotYet(reason) => Some(reason),
+            HelloAck::Waiting(other) | HelloAck::Invited(other, _) => Some(format!(
+                "`{}` at that address is waiting to join a cluster",
+                other.name
+            )),
+        };
+        if let Some(reason) = refusal {
+            return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
+        }
+        send::<FormFrame>(&mut connection, question).await?;
+        receive::<FormReply>(&mut connection).await
+    };
+    // TLS adds one round trip to the three of this exchange.
+    within(
+        if security.is_some() {
+            limit * 4 / 3
+        } else {
+            limit
+        },
+        ask,
+    )
+    .await
+}
+
+pub(in crate::network) async fn answer(
+    mut connection: Connection,
+    answer: &FormHandler,
+) -> io::Result<()> {
+    send(&mut connection, &HelloAck::Welcome).await?;
+    let question: FormFrame = within(HANDSHAKE, receive(&mut connection)).await?;
+    let reply: FormReply = answer(question).await;
+    send(&mut connection, &reply).await
+}

@@ -1,0 +1,452 @@
+//! The service's interface to Raft: proposals, read indexes, leadership and membership. The rest of
+//! `node` never sees openraft's types or errors.
+
+mod changes;
+mod elections;
+mod facts;
+pub(super) mod log_retention;
+pub(super) mod round_trips;
+mod silence;
+mod submit;
+mod transfer;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use conclave_shared::api::cluster::DiskState;
+use conclave_shared::{ReadLevel, Role};
+use openraft::errors::{ForwardReason, LinearizableReadError, RaftError};
+use openraft::metrics::RaftServerMetrics;
+use openraft::rt::WatchReceiver;
+use openraft::{LinearizerOption, ReadPolicy, ServerState};
+use parking_lot::Mutex;
+
+use super::read::staleness::Freshness;
+use super::write::disk::FullDisks;
+use crate::mutants::{self, Mutant};
+use crate::raft::{Member, NodeId, RaftOptions, TypeConfig};
+use crate::runtime;
+use crate::state::Outcome;
+use crate::storage::{DiskSpace, PublishedState, Raft, SyncMonitor};
+use round_trips::RoundTrips;
+
+pub(super) use changes::Swap;
+use facts::MembershipVersion;
+pub(super) use facts::{Facts, Leader};
+
+/// Wakes when leadership, term or membership change.
+pub(super) type FactChanges =
+    openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
+
+/// Log positions, which change with every entry.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LogProgress {
+    pub last_log: u64,
+    pub committed: u64,
+    pub snapshot: u64,
+    pub purged: u64,
+}
+
+/// A follower as the leader sees it.
+#[derive(Debug, Clone, Copy)]
+pub struct Follower {
+    pub id: NodeId,
+    pub match_index: u64,
+    pub last_ack: Option<Duration>,
+}
+
+/// Why a proposal was refused or its outcome is unknown.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum ProposeError {
+    /// Not appended; the leader is elsewhere or unknown.
+    NotLeader,
+    /// Not appended: this leader is waiting for a quorum or transferring leadership.
+    Busy,
+    /// May or may not be applied.
+    Unknown(String),
+    /// Not appended: this leader's disk is full.
+    DiskFull,
+    /// Refused before it was appended.
+    Refused(String),
+}
+
+/// Why no read index was obtained. Reads have no effect, so a retry is always safe.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReadError {
+    NotLeader,
+    NoQuorum(String),
+}
+
+/// An applied proposal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct AppliedProposal {
+    pub index: u64,
+    pub term: u64,
+    pub outcome: Outcome,
+}
+
+/// Handle to Raft on this node; clones share it.
+#[derive(Clone)]
+pub struct Consensus {
+    raft: Raft,
+    id: NodeId,
+    lease: Duration,
+    /// Time that the winner of an election may need to connect and send its first heartbeat.
+    first_heartbeat: Duration,
+    election: Arc<Mutex<elections::Election>>,
+    /// Number of transfers that are waiting for their target to catch up.
+    pauses: Arc<AtomicUsize>,
+    syncs: SyncMonitor,
+    round_trips: RoundTrips,
+    first_quorum: Arc<Mutex<silence::FirstQuorum>>,
+    facts: Arc<ArcSwap<Facts>>,
+    /// Held while `facts` is rebuilt, so that an older value never overwrites a newer one.
+    refreshing: Arc<Mutex<()>>,
+    /// Raft's metrics channel has closed, possibly because Raft panicked.
+    ended: Arc<AtomicBool>,
+    published: Arc<PublishedState>,
+    disk: DiskSpace,
+    full_disks: FullDisks,
+}
+
+impl std::fmt::Debug for Consensus {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Consensus")
+            .field("id", &self.id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Consensus {
+    #[must_use]
+    pub fn new(
+        raft: Raft,
+        id: NodeId,
+        options: &RaftOptions,
+        published: Arc<PublishedState>,
+    ) -> Self {
+        let facts = Arc::new(ArcSwap::from_pointee(Facts::unknown()));
+        let this = Self {
+            raft,
+            id,
+            lease: options.lease(),
+            first_heartbeat: options.election_min / 2,
+            election: Arc::default(),
+            pauses: Arc::default(),
+            syncs: SyncMonitor::default(),
+            round_trips: RoundTrips::default(),
+            first_quorum: Arc::default(),
+            facts,
+            refreshing: Arc::default(),
+            ended: Arc::default(),
+            published,
+            disk: DiskSpace::default(),
+            full_disks: FullDisks::default(),
+        };
+        this.refresh_facts();
+        this
+    }
+
+    /// Sets the members' `-round-trip` values, from which each voter's lease is computed.
+    #[must_use]
+    pub fn among(mut self, round_trips: RoundTrips) -> Self {
+        self.round_trips = round_trips;
+        self
+    }
+
+    /// Returns the shortest lease among the voters: for this long, all of them refuse to elect
+    /// another leader.
+    pub(super) fn common_lease(&self) -> Duration {
+        self.fold_leases(Duration::min)
+    }
+
+    /// Returns the longest lease among the voters.
+    pub(super) fn longest_lease(&self) -> Duration {
+        self.fold_leases(Duration::max)
+    }
+
+    /// Combines this node's lease with those that the other voters grant.
+    fn fold_leases(&self, combine: fn(Duration, Duration) -> Duration) -> Duration {
+        let facts = self.facts.load();
+        let others = facts.voters.iter().filter(|id| **id != self.id);
+        let leases = others.map(|id| RaftOptions::for_round_trip(self.round_trips.of(*id)).lease());
+        leases.fold(self.lease, combine)
+    }
+
+    /// Limits proposals to the free disk space; `full_disks` tracks the other members' disks.
+    #[must_use]
+    pub fn on_disk(mut self, disk: DiskSpace, full_disks: FullDisks) -> Self {
+        self.disk = disk;
+        self.full_disks = full_disks;
+        self
+    }
+
+    /// Sets the monitor of the log's syncs.
+    #[must_use]
+    pub fn monitoring(mut self, syncs: SyncMonitor) -> Self {
+        self.syncs = syncs;
+        self
+    }
+
+    /// Returns the monitor of the log's syncs.
+    #[must_use]
+    pub const fn syncs(&self) -> &SyncMonitor {
+        &self.syncs
+    }
+
+    /// Returns this node's disk space tracker.
+    #[must_use]
+    pub const fn disk(&self) -> &DiskSpace {
+        &self.disk
+    }
+
+    /// Returns whether a member has disk space for entries, according to its last report to this
+    /// leader.
+    pub(super) fn has_room(&self, id: NodeId) -> bool {
+        if id == self.id {
+            return self.disk.state() == DiskState::Ok;
+        }
+        !self.full_disks.has(id)
+    }
+
+    /// Returns whether there is room on the disk for a snapshot.
+    pub(super) fn has_room_for_snapshot(&self) -> bool {
+        self.disk.fits(self.published.snapshot_estimate())
+    }
+
+    /// Returns this node's Raft id.
+    #[must_use]
+    pub const fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// Returns the last known leadership and membership.
+    #[must_use]
+    pub fn facts(&self) -> Arc<Facts> {
+        self.facts.load_full()
+    }
+
+    /// Returns the role in [`Self::facts`] without touching the reference count.
+    pub(super) fn last_known_role(&self) -> Role {
+        self.facts.load().role
+    }
+
+    /// Returns the applied state that the state machine publishes to readers.
+    #[must_use]
+    pub fn published(&self) -> &PublishedState {
+        &self.published
+    }
+
+    /// Waits for leadership, term or membership to change, then rebuilds `Facts`.
+    ///
+    /// Returns false when Raft has stopped.
+    pub(super) async fn next_facts(&self, changes: &mut FactChanges) -> bool {
+        let goes_on = changes.changed().await.is_ok();
+        if !goes_on {
+            self.ended.store(true, Ordering::Release);
+        }
+        self.refresh_facts();
+        goes_on
+    }
+
+    /// Returns a receiver for [`Self::next_facts`].
+    pub(super) fn fact_changes(&self) -> FactChanges {
+        self.raft.server_metrics()
+    }
+
+    /// Rebuilds the cached `Facts` from Raft's current metrics.
+    pub(super) fn refresh_facts(&self) {
+        let _order = self.refreshing.lock();
+        let metrics = self.raft.server_metrics().borrow_watched().clone();
+        self.election.lock().note(&metrics.vote);
+        let membership = metrics.membership_config.membership();
+        let members: BTreeMap<NodeId, Member> = membership
+            .nodes()
+            .map(|(id, member)| (*id, member.clone()))
+            .collect();
+        let role = match metrics.state {
+            ServerState::Leader => Role::Leader,
+            ServerState::Candidate => Role::Candidate,
+            ServerState::Follower => Role::Follower,
+            // Removal is detected by querying the peers: see `node::id_status`.
+            ServerState::Learner | ServerState::Shutdown => Role::Learner,
+        };
+        let leader = metrics.current_leader.and_then(|id| {
+            let member = members.get(&id)?.clone();
+            Some(Leader {
+                id,
+                name: member.name.as_str().into(),
+                member,
+            })
+        });
+        self.facts.store(Arc::new(Facts {
+            role,
+            term: metrics.vote.leader_id.term,
+            leader,
+            voters: membership.voter_ids().collect(),
+            joint: membership.get_joint_config().len() > 1,
+            version: MembershipVersion(*metrics.membership_config.log_id()),
+            members,
+        }));
+    }
+
+    /// Returns whether the committed membership contains this node.
+    pub(super) fn is_committed_member(&self) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.committed_membership_config.membership();
+        membership.nodes().any(|(id, _)| *id == self.id)
+    }
+
+    /// Returns whether a committed membership is known, and this id is not in it.
+    pub(super) fn is_committed_without(&self, id: NodeId) -> bool {
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let committed = &metrics.committed_membership_config;
+        let mut members = committed.membership().nodes();
+        committed.log_id().is_some() && members.all(|(member, _)| *member != id)
+    }
+
+    /// Returns log positions as Raft last reported them.
+    #[must_use]
+    pub fn progress(&self) -> LogProgress {
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        LogProgress {
+            last_log: metrics.last_log.map_or(0, |id| id.index()),
+            committed: metrics.local_committed.map_or(0, |id| id.index()),
+            snapshot: metrics.snapshot.map_or(0, |id| id.index()),
+            purged: metrics.purged.map_or(0, |id| id.index()),
+        }
+    }
+
+    /// Returns the followers' progress; empty unless this node leads.
+    #[must_use]
+    pub fn followers(&self) -> Vec<Follower> {
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        let Some(replication) = &metrics.replication else {
+            return Vec::new();
+        };
+        let acked = |id: &NodeId| {
+            let at = (*metrics.heartbeat.as_ref()?.get(id)?)?;
+            Some(openraft::Instant::elapsed(&*at))
+        };
+        replication
+            .iter()
+            .filter(|(id, _)| **id != self.id)
+            .map(|(id, matched)| Follower {
+                id: *id,
+                match_index: matched.map_or(0, |log_id| log_id.index()),
+                last_ack: acked(id),
+            })
+            .collect()
+    }
+
+    /// Returns the time since the start of the last heartbeat round that a quorum acknowledged.
+    ///
+    /// `None` unless this node is the leader and has committed an entry of its own term. Until then
+    /// its commit index may lag behind a previous leader's (Raft §5.4.2, §8).
+    #[must_use]
+    pub fn quorum_age(&self) -> Option<Duration> {
+        self.quorum().map(|(_, age)| age)
+    }
+
+    /// Returns the freshness guarantee that this node can give as leader.
+    #[must_use]
+    pub fn freshness(&self) -> Option<Freshness> {
+        // Read the age first, so that the state includes every write acknowledged before the round.
+        let (term, quorum_age) = self.quorum()?;
+        let position = self.published.position();
+        (position.applied_term == term).then_some(Freshness {
+            quorum_age,
+            covers: position.applied_index,
+        })
+    }
+
+    /// Returns this leader's term and the age of its newest quorum round.
+    pub(super) fn quorum(&self) -> Option<(u64, Duration)> {
+        let (committed_term, acked) = {
+            let metrics = self.raft.data_metrics();
+            let metrics = metrics.borrow_watched();
+            (
+                metrics.local_committed?.leader_id.term,
+                metrics.last_quorum_acked,
+            )
+        };
+        let server = self.raft.server_metrics();
+        let (own_term, alone) = {
+            let server = server.borrow_watched();
+            let configs = server.membership_config.membership().get_joint_config();
+            let mut voters = configs.iter().flatten();
+            let alone = voters.next() == Some(&self.id) && voters.all(|voter| *voter == self.id);
+            (
+                (server.state == ServerState::Leader).then_some(server.vote.leader_id.term)?,
+                alone,
+            )
+        };
+        match (committed_term == own_term, alone) {
+            (false, _) => None,
+            // A sole voter is its own quorum, so it needs no heartbeat replies.
+            (true, true) => Some((own_term, Duration::ZERO)),
+            (true, false) => Some((own_term, openraft::Instant::elapsed(&*acked?))),
+        }
+    }
+
+    /// Returns why Raft has stopped, if it has. After a panic the cause is not available.
+    #[must_use]
+    pub fn fatal(&self) -> Option<String> {
+        let metrics = self.raft.metrics();
+        let state = metrics.borrow_watched().running_state.clone();
+        let ended = || {
+            let ended = self.ended.load(Ordering::Acquire);
+            ended.then(|| {
+                "Raft stopped unexpectedly; see the earlier log lines for the cause".to_owned()
+            })
+        };
+        state.err().map(|error| error.to_string()).or_else(ended)
+    }
+
+    /// Returns the log index that a state must have applied to satisfy `level` as of this call.
+    /// This node has applied the index on return.
+    ///
+    /// Read index: Raft dissertation §6.4. At `default`, a quorum acknowledgement younger than half
+    /// a lease makes a new heartbeat round unnecessary. The other half of the lease is the margin
+    /// for clock drift.
+    pub async fn read_index(&self, level: ReadLevel) -> Result<u64, ReadError> {
+        let policy: LinearizerOption = match level {
+            ReadLevel::Stale => return Ok(0),
+            ReadLevel::Default => LinearizerOption::new(Some(self.common_lease() / 2), true)
+                .with_wait_timeout(self.lease),
+            ReadLevel::Consistent if mutants::is(Mutant::ReadWithoutQuorum) => {
+                return Ok(self.published.position().applied_index);
+            }
+            ReadLevel::Consistent => ReadPolicy::ReadIndex.into(),
+        };
+        let read = self.raft.ensure_linearizable(policy);
+        match runtime::timeout(self.lease, read).await {
+            Ok(Ok(read)) => Ok(read.index()),
+            Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
+                Err(match forward.reason {
+                    ForwardReason::NotLeader => ReadError::NotLeader,
+                    ForwardReason::LeaseExpired | ForwardReason::LeadershipTransfer => {
+                        ReadError::NoQuorum("the leader is waiting for a quorum".to_owned())
+                    }
+                })
+            }
+            Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(quorum)))) => {
+                let (answer, all) = (quorum.got.len(), self.facts().voters.len());
+                let reason =
+                    format!("only {answer} of {all} voters responded, including the leader");
+                Err(ReadError::NoQuorum(reason))
+            }
+            Ok(Err(error)) => Err(ReadError::NoQuorum(error.to_string())),
+            Err(_elapsed) => Err(ReadError::NoQuorum(
+                "timed out waiting for a quorum".to_owned(),
+            )),
+        }
+    }
+}

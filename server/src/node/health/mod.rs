@@ -1,0 +1,52 @@
+//! What a node knows of its own and its members' health.
+
+mod lag;
+pub(super) mod quorum;
+mod stalled_commits;
+mod stalled_followers;
+mod status;
+
+use std::sync::OnceLock;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use super::Node;
+use super::consensus::Facts;
+use crate::clock;
+use crate::raft::RaftOptions;
+
+/// What a node has observed of the cluster.
+pub(super) struct HealthState {
+    /// The term and time at which this node became leader; `None` while it is not the leader.
+    elected: Mutex<Option<(u64, Instant)>>,
+    /// The leader's view of its members.
+    attention: Mutex<quorum::QuorumMonitor>,
+    recent_log: Mutex<lag::RecentLog>,
+    commits: stalled_commits::Commits,
+    /// Reads the figures of the multi-master keys; set once, before requests are served.
+    multi_summary: OnceLock<status::MultiSource>,
+}
+
+impl HealthState {
+    pub(super) fn new(options: &RaftOptions) -> Self {
+        Self {
+            elected: Mutex::new(None),
+            attention: Mutex::default(),
+            recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
+            commits: stalled_commits::Commits::default(),
+            multi_summary: OnceLock::new(),
+        }
+    }
+}
+
+impl Node {
+    pub(super) fn note_election(&self, facts: &Facts) {
+        let mut elected = self.0.health.elected.lock();
+        match (self.is_leader(facts), *elected) {
+            (true, Some((term, _))) if term == facts.term => {}
+            (true, _) => *elected = Some((facts.term, clock::now())),
+            (false, _) => *elected = None,
+        }
+    }
+}

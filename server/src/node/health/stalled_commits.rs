@@ -1,0 +1,315 @@
+//! Detects a leader that cannot commit although a majority responds to heartbeats. This happens
+//! when the leader's links drop large packets, for example in a tunnel.
+//!
+//! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats,
+//! and refuses writes and reads that need a leader. When its lease expires, the other voters elect
+//! a new leader. A leadership transfer would not work, because openraft requires the successor to
+//! have the whole log. The leader resumes if no voter takes over or an entry commits.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use conclave_shared::MarkKind;
+use parking_lot::Mutex;
+
+use super::quorum::{has_majority, quorum};
+use crate::clock;
+use crate::node::consensus::Facts;
+use crate::node::{Node, ServiceError};
+
+/// Commits count as stalled after this long without progress, while entries are pending and a
+/// majority responds.
+const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// Minimum time between the starts of two heartbeat pauses; raised to four times the length of a
+/// pause if that is longer.
+const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
+/// Length of a heartbeat pause, in election timeouts. Allows for two elections, in case the first
+/// fails.
+const SILENT_FOR: u32 = 6;
+/// Grace period for a majority to respond after heartbeats resume.
+const ANSWERS_AFTER: Duration = Duration::from_secs(3);
+/// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
+const LOOKED_AWAY: Duration = Duration::from_secs(1);
+
+/// A sample of the leader's replication progress.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct LeadersLog {
+    term: u64,
+    committed: u64,
+    /// Highest index replicated to a majority of voters.
+    on_majority: u64,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct SilentPeriod {
+    began: Instant,
+    ended: Option<Instant>,
+}
+
+/// Stall detection state, used while this node is the leader.
+#[derive(Debug, Default)]
+pub(super) struct Commits {
+    watch: Mutex<CommitWatch>,
+    /// Whether heartbeats are paused. Mirrors `watch`, so that requests can check it without
+    /// locking.
+    is_silent: AtomicBool,
+}
+
+/// Tracks the leader's commit progress.
+#[derive(Debug, Default)]
+struct CommitWatch {
+    log: Option<LeadersLog>,
+    /// Since when entries have been pending without progress.
+    waits_since: Option<Instant>,
+    looked: Option<Instant>,
+    /// The most recent heartbeat pause.
+    silence: Option<SilentPeriod>,
+    is_reported: bool,
+    /// Extra time that commits may take because disks are slow.
+    allowance: Duration,
+}
+
+impl CommitWatch {
+    /// Samples the log. `last` is its last index; `has_quorum_contact` is true while a majority
+    /// responds.
+    fn look(&mut self, log: LeadersLog, last: u64, has_quorum_contact: bool, now: Instant) {
+        let looked = self.looked.replace(now);
+        let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
+        let is_same = self.log.replace(log) == Some(log);
+        // Missing responses are expected while heartbeats are paused.
+        let has_quorum_contact = has_quorum_contact || self.was_silent(now);
+        let waits = has_looked && is_same && has_quorum_contact && log.committed < last;
+        self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
+    }
+
+    /// Returns how long commits have been stalled, or `None` below the stall threshold.
+    fn stalled_for(&self, now: Instant) -> Option<Duration> {
+        let time = now.saturating_duration_since(self.waits_since?);
+        (time >= STALLED_AFTER + self.allowance).then_some(time)
+    }
+
+    fn is_silent(&self) -> bool {
+        self.silence.is_some_and(|silence| silence.ended.is_none())
+    }
+
+    fn was_silent(&self, now: Instant) -> bool {
+        self.silence.is_some_and(|silence| {
+            let ended = silence.ended;
+            ended.is_none_or(|at| now.saturating_duration_since(at) < ANSWERS_AFTER)
+        })
+    }
+
+    /// Returns whether a new heartbeat pause of length `most` may begin.
+    fn may_fall_silent(&self, most: Duration, now: Instant) -> bool {
+        let pause = SILENT_AGAIN_AFTER.max(4 * most);
+        self.silence
+            .is_none_or(|silence| now.saturating_duration_since(silence.began) >= pause)
+    }
+
+    fn fall_silent(&mut self, now: Instant) {
+        self.silence = Some(SilentPeriod {
+            began: now,
+            ended: None,
+        });
+    }
+
+    /// Returns whether heartbeats must resume: the pause has lasted `most`, or the stall is over.
+    fn must_speak(&self, most: Duration, now: Instant) -> bool {
+        let lasted = |silence: SilentPeriod| now.saturating_duration_since(silence.began) >= most;
+        self.is_silent() && (self.waits_since.is_none() || self.silence.is_some_and(lasted))
+    }
+
+    fn speak(&mut self, now: Instant) {
+        if let Some(silence) = &mut self.silence {
+            silence.ended.get_or_insert(now);
+        }
+    }
+}
+
+impl Node {
+    /// Checks for stalled commits and returns whether this node should send heartbeats. Call
+    /// frequently.
+    pub(in crate::node) fn mind_commits(&self, facts: &Facts) -> bool {
+        let now = clock::now();
+        let mut watch = self.0.health.commits.watch.lock();
+        if !self.is_leader(facts) {
+            if watch.is_silent() {
+                watch.speak(now);
+                self.set_silent(false);
+            }
+            (watch.waits_since, watch.is_reported) = (None, false);
+            return false;
+        }
+        let (log, last) = self.leaders_log(facts);
+        watch.allowance = self.0.consensus.syncs().allowance();
+        let lease = self.0.options.raft.lease();
+        let answered = self.0.consensus.last_quorum_answer();
+        watch.look(log, last, answered.is_some_and(|age| age <= lease), now);
+        let most = SILENT_FOR * self.0.consensus.longest_lease();
+        if watch.must_speak(most, now) {
+            watch.speak(now);
+            self.set_silent(false);
+            tracing::warn!("no other voter has taken over: this node remains the leader");
+        }
+        match watch.stalled_for(now) {
+            None if watch.is_reported => {
+                watch.is_reported = false;
+                tracing::info!("log entries are committed again");
+            }
+            Some(time) => {
+                if !watch.is_reported {
+                    watch.is_reported = true;
+                    self.report_stall(last - log.committed, time);
+                }
+                if watch.may_fall_silent(most, now) && self.can_be_followed(facts) {
+                    tracing::warn!(
+                        "pausing heartbeats so that a voter with better links can take over"
+                    );
+                    watch.fall_silent(now);
+                    self.set_silent(true);
+                }
+            }
+            None => {}
+        }
+        !watch.is_silent()
+    }
+
+    fn set_silent(&self, is_silent: bool) {
+        self.0
+            .health
+            .commits
+            .is_silent
+            .store(is_silent, Ordering::SeqCst);
+        self.0.consensus.send_heartbeats(!is_silent);
+    }
+
+    /// Fails with `NoLeader` while this leader has paused its heartbeats to let another voter take
+    /// over.
+    pub(in crate::node) fn check_not_silent(&self) -> Result<(), ServiceError> {
+        match self.0.health.commits.is_silent.load(Ordering::SeqCst) {
+            true => Err(self.no_leader(
+                "the leader cannot commit and is waiting for another voter to take over",
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns how long this leader's commits have been stalled; see
+    /// [`conclave_shared::NodeStatus::commit_stalled_ms`].
+    pub(super) fn commit_stalled_for(&self) -> Option<Duration> {
+        self.0.health.commits.watch.lock().stalled_for(clock::now())
+    }
+
+    fn leaders_log(&self, facts: &Facts) -> (LeadersLog, u64) {
+        let progress = self.0.consensus.progress();
+        let followers = self.0.consensus.followers();
+        let matched = followers
+            .iter()
+            .filter(|follower| facts.voters.contains(&follower.id))
+            .map(|follower| follower.match_index);
+        let mut matched: Vec<_> = matched.chain([progress.last_log]).collect();
+        matched.sort_unstable_by(|one, other| other.cmp(one));
+        let log = LeadersLog {
+            term: facts.term,
+            committed: progress.committed,
+            on_majority: matched.get(facts.voters.len() / 2).copied().unwrap_or(0),
+        };
+        (log, progress.last_log)
+    }
+
+    /// Returns whether enough other voters are reachable and have disk space to form a majority
+    /// without this leader.
+    fn can_be_followed(&self, facts: &Facts) -> bool {
+        let consensus = &self.0.consensus;
+        let others = facts.voters.iter().filter(|id| **id != consensus.id());
+        let able = others.filter(|id| self.answers(**id) && consensus.has_room(**id));
+        has_majority(&quorum(facts.voters.len() as u64, able.count() as u64))
+    }
+
+    fn report_stall(&self, entries: u64, time: Duration) {
+        tracing::warn!(
+            "nothing was committed for {time:.0?}: {entries} log entries are pending although a \
+             majority responds to heartbeats. The network may be dropping large packets: check \
+             the MTU between the nodes"
+        );
+        let text = format!("{} cannot commit", self.name());
+        self.0.options.metrics.mark(MarkKind::Leader, text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOOK: Duration = Duration::from_millis(50);
+    const SILENCE: Duration = Duration::from_secs(5);
+
+    const fn log(committed: u64, on_majority: u64) -> LeadersLog {
+        LeadersLog {
+            term: 3,
+            committed,
+            on_majority,
+        }
+    }
+
+    /// Samples a simulated log for the given duration, and returns the end time.
+    fn watch(
+        watch: &mut CommitWatch,
+        from: Instant,
+        time: Duration,
+        mut log: impl FnMut(u32) -> (LeadersLog, bool),
+    ) -> Instant {
+        let looks = u32::try_from(time.as_millis() / LOOK.as_millis()).unwrap();
+        for look in 1..=looks {
+            let (log, has_quorum_contact) = log(look);
+            watch.look(log, 100, has_quorum_contact, from + look * LOOK);
+        }
+        from + looks * LOOK
+    }
+
+    #[test]
+    fn a_log_that_moves_is_not_stalled_however_much_waits() {
+        let mut commits = CommitWatch::default();
+        let began = clock::now();
+        let ten = Duration::from_secs(10);
+        let now = watch(&mut commits, began, ten, |look| {
+            (log(u64::from(look / 50), 0), true)
+        });
+        assert_eq!(commits.stalled_for(now), None, "a commit each 2.5 s");
+        let now = watch(&mut commits, now, ten, |look| {
+            (log(9, u64::from(look / 50)), true)
+        });
+        assert_eq!(commits.stalled_for(now), None, "a majority catches up");
+        let now = watch(&mut commits, now, ten, |_| (log(100, 100), true));
+        assert_eq!(commits.stalled_for(now), None, "no entries are pending");
+        let now = watch(&mut commits, now, ten, |_| (log(99, 99), false));
+        assert_eq!(commits.stalled_for(now), None, "no majority responds");
+        let now = watch(&mut commits, now, ten, |_| (log(99, 99), true));
+        assert!(commits.stalled_for(now).unwrap() > STALLED_AFTER);
+        commits.allowance = ten;
+        assert_eq!(commits.stalled_for(now), None, "the disks are slow");
+        commits.allowance = Duration::ZERO;
+        commits.look(log(99, 99), 100, true, now + ten);
+        assert_eq!(commits.stalled_for(now + ten), None, "leader was frozen");
+    }
+
+    #[test]
+    fn a_silence_ends_with_a_commit_or_in_time_and_begins_no_sooner_than_30_s_after_the_last() {
+        let mut commits = CommitWatch::default();
+        let stuck = |_| (log(99, 99), true);
+        let now = watch(&mut commits, clock::now(), 2 * STALLED_AFTER, stuck);
+        assert!(commits.may_fall_silent(SILENCE, now) && !commits.must_speak(SILENCE, now));
+        commits.fall_silent(now);
+        // The stall is still tracked although the responses have stopped.
+        let silent = |_| (log(99, 99), false);
+        let later = watch(&mut commits, now, SILENCE - LOOK, silent);
+        assert!(!commits.must_speak(SILENCE, later));
+        assert!(commits.must_speak(SILENCE, later + LOOK));
+        commits.look(log(100, 100), 100, false, later + LOOK / 2);
+        assert!(commits.must_speak(SILENCE, later + LOOK / 2));
+        commits.speak(later + LOOK);
+        assert!(!commits.is_silent() && !commits.must_speak(SILENCE, later + LOOK));
+        assert!(!commits.may_fall_silent(SILENCE, now + SILENT_AGAIN_AFTER - LOOK));
+        assert!(commits.may_fall_silent(SILENCE, now + SILENT_AGAIN_AFTER));
+    }
+}

@@ -1,0 +1,253 @@
+//! Node and cluster status.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use conclave_shared::api::access::SecurityMode;
+use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
+use conclave_shared::api::multi::MultiSummary;
+use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
+
+use super::quorum::{SILENT, quorum};
+use crate::clock;
+use crate::node::consensus::Facts;
+use crate::node::{Node, PeerReply, PeerRequest};
+use crate::raft::{Member, NodeId};
+use crate::state::StateView;
+
+/// Longest wait for one member's status.
+const MEMBER_WAIT: Duration = Duration::from_millis(800);
+
+/// State machine statistics shown in the status.
+struct StateStats {
+    applied_index: u64,
+    revision: u64,
+    oldest_outcome: Option<u64>,
+    hash: u64,
+    keys: u64,
+    locks: u64,
+    bytes: u64,
+}
+
+impl StateStats {
+    fn of(view: &StateView) -> Self {
+        Self {
+            applied_index: view.applied_index,
+            revision: view.state.revision(),
+            oldest_outcome: view.oldest_outcome,
+            hash: view.hash(),
+            keys: view.state.len() as u64,
+            locks: view.state.locks().len() as u64,
+            bytes: view.state.bytes(),
+        }
+    }
+}
+
+pub(super) type MultiSource = Box<dyn Fn() -> MultiSummary + Send + Sync>;
+
+impl Node {
+    /// Attaches the source of the status's multi-master figures. Later calls are ignored.
+    pub fn attach_multi_summary(&self, source: impl Fn() -> MultiSummary + Send + Sync + 'static) {
+        drop(self.0.health.multi_summary.set(Box::new(source)));
+    }
+
+    /// Returns this node's status without contacting any peer.
+    #[must_use]
+    pub fn status(&self) -> NodeStatus {
+        let inner = &*self.0;
+        let facts = self.facts();
+        let progress = inner.consensus.progress();
+        let view = inner.consensus.published().read(StateStats::of);
+        let leads = self.is_leader(&facts);
+        let age = |duration: Option<Duration>| duration.map(clock::millis);
+        NodeStatus {
+            node: inner.name.to_string(),
+            id: inner.consensus.id(),
+            cluster_id: inner.options.cluster.to_string(),
+            env: inner.options.env.clone(),
+            role: facts.role,
+            term: facts.term,
+            leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
+            last_log_index: progress.last_log,
+            commit_index: progress.committed,
+            applied_index: view.applied_index,
+            snapshot_index: progress.snapshot,
+            purged_index: progress.purged,
+            revision: view.revision,
+            oldest_revision: Some(inner.consensus.published().events().oldest()),
+            oldest_outcome: view.oldest_outcome,
+            state_hash: StateHash {
+                revision: view.revision,
+                hash: format!("{:016x}", view.hash),
+            },
+            quorum_ack_age_ms: age(inner.consensus.quorum_age()),
+            commit_stalled_ms: age(self.commit_stalled_for()),
+            leader_contact_age_ms: age((!leads)
+                .then(|| self.contact().since_last_contact())
+                .flatten()),
+            followers: self.follower_progress(&facts),
+            members: facts
+                .members
+                .iter()
+                .map(|(id, m)| address(&facts, *id, m))
+                .collect(),
+            foreign_peers: inner.foreign_peers.shown(),
+            watchers: inner.options.metrics.watchers(),
+            locks: view.locks,
+            keys: view.keys,
+            bytes: view.bytes,
+            uptime_ms: clock::millis(clock::since(inner.started)),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            ui_build: inner.options.ui_build.to_owned(),
+            read_only: inner.options.read_only,
+            round_trip_ms: clock::millis(inner.options.raft.round_trip),
+            disk: inner.consensus.disk().status(),
+            memory: Some(self.memory_status(&facts)),
+            multi: inner.health.multi_summary.get().map(|source| source()),
+            slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
+                .filter(|ms| *ms > 0),
+            security: Some(match inner.options.secret_id {
+                Some(_) => SecurityMode::Secured,
+                None => SecurityMode::Open,
+            }),
+            secret_id: inner.options.secret_id.clone(),
+            exposed: inner.options.is_exposed,
+            joint: facts.joint,
+            now_ms: clock::wall_ms(),
+        }
+    }
+
+    fn follower_progress(&self, facts: &Facts) -> Vec<FollowerProgress> {
+        let followers = self.0.consensus.followers().into_iter();
+        followers
+            .filter_map(|follower| {
+                Some(FollowerProgress {
+                    node: facts.members.get(&follower.id)?.name.clone(),
+                    id: follower.id,
+                    match_index: follower.match_index,
+                    last_ack_ms: follower.last_ack.map(clock::millis),
+                    silent_ms: clock::millis(self.silence(follower.id)),
+                    behind: self.is_behind(&follower),
+                })
+            })
+            .collect()
+    }
+
+    /// Collects every member's status. An unreachable member does not fail the result.
+    pub async fn cluster(&self) -> ClusterStatus {
+        let facts = self.facts();
+        let asked = facts
+            .members
+            .iter()
+            .map(|(id, member)| self.ask(&facts, *id, member));
+        let mut members = futures::future::join_all(asked).await;
+        mark_dead(&mut members);
+        let voters = facts.voters.len() as u64;
+        let behind = behind(&members);
+        for member in members.iter_mut().filter(|member| member.reachable) {
+            if behind.contains(&member.address.id) {
+                member.state = MemberState::Behind;
+            }
+        }
+        let healthy = members
+            .iter()
+            .filter(|member| member.state == MemberState::Ok && member.address.voter)
+            .count() as u64;
+        ClusterStatus {
+            leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
+            term: facts.term,
+            quorum: quorum(voters, healthy),
+            members,
+        }
+    }
+
+    async fn ask(&self, facts: &Facts, id: NodeId, member: &Member) -> MemberStatus {
+        let address = address(facts, id, member);
+        let answer = if id == self.0.consensus.id() {
+            Ok(self.status())
+        } else {
+            self.ask_peer(id).await
+        };
+        match answer {
+            Ok(status) => MemberStatus {
+                address,
+                role: Some(status.role),
+                reachable: true,
+                state: MemberState::Ok,
+                status: Some(status),
+                error: None,
+                last_heard_ms: Some(0),
+            },
+            Err(error) => MemberStatus {
+                last_heard_ms: self.last_contact_with(facts, id).map(clock::millis),
+                address,
+                role: None,
+                reachable: false,
+                state: MemberState::Unreachable,
+                status: None,
+                error: Some(error),
+            },
+        }
+    }
+
+    pub(in crate::node) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, String> {
+        match self
+            .0
+            .peers
+            .call(id, PeerRequest::Status, MEMBER_WAIT)
+            .await
+        {
+            Ok(Ok(PeerReply::Status(json))) => {
+                serde_json::from_slice(&json).map_err(|error| error.to_string())
+            }
+            Ok(Ok(_)) => Err("unexpected reply".to_owned()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    fn last_contact_with(&self, facts: &Facts, id: NodeId) -> Option<Duration> {
+        if facts.leader.as_ref().is_some_and(|leader| leader.id == id) {
+            return self.contact().since_last_contact();
+        }
+        self.0
+            .consensus
+            .followers()
+            .into_iter()
+            .find(|f| f.id == id)?
+            .last_ack
+    }
+}
+
+/// Returns the members that are behind, according to the leader of the newest term.
+fn behind(members: &[MemberStatus]) -> BTreeSet<NodeId> {
+    let statuses = members.iter().filter_map(|member| member.status.as_ref());
+    let leaders = statuses.filter(|status| status.role == Role::Leader);
+    let followers = leaders.max_by_key(|status| status.term);
+    let followers = followers.into_iter().flat_map(|leader| &leader.followers);
+    let behind = followers.filter(|follower| follower.behind);
+    behind.map(|follower| follower.id).collect()
+}
+
+/// Marks unreachable members as dead if the leader has had no contact for too long.
+fn mark_dead(members: &mut [MemberStatus]) {
+    let statuses = members.iter().filter_map(|member| member.status.as_ref());
+    let followers = statuses.flat_map(|status| &status.followers);
+    let dead = followers.filter(|follower| follower.silent_ms > clock::millis(SILENT));
+    let dead: BTreeSet<_> = dead.map(|follower| follower.node.clone()).collect();
+    for member in members.iter_mut().filter(|member| !member.reachable) {
+        if dead.contains(&member.address.node) {
+            member.state = MemberState::Dead;
+        }
+    }
+}
+
+fn address(facts: &Facts, id: NodeId, member: &Member) -> MemberAddress {
+    MemberAddress {
+        node: member.name.clone(),
+        id,
+        http: member.http.clone(),
+        raft: member.raft.clone(),
+        voter: facts.voters.contains(&id),
+    }
+}

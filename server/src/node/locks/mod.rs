@@ -1,0 +1,444 @@
+//! Serves lock requests: waits for grants and renews lock sessions for connected clients.
+//!
+//! A claim is a holder's or waiter's session. The queue is replicated state, and waiters watch it
+//! for changes. The serving node renews the claims of its open connections in batches, through the
+//! leader. If the node dies, they expire by TTL. A partitioned node reports a claim as lost as soon
+//! as it may have expired.
+
+mod hold;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use conclave_shared::limits;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
+use crate::clock;
+use crate::events::EventBatch;
+use crate::runtime;
+use crate::state::{Change, ClaimChange, LockChangeKind, LockName, Op, Outcome, SessionId};
+
+pub use hold::Hold;
+
+/// Longest interval between renewal checks.
+const IDLE: Duration = Duration::from_secs(1);
+/// Shortest interval between renewal checks, so that renewals are batched.
+const TOGETHER: Duration = Duration::from_millis(50);
+/// Pause before a renewal or a release that found no leader is tried again.
+const AGAIN: Duration = Duration::from_millis(200);
+/// Maximum number and total size of the changes that `follow_claims` reads at once.
+const TAKE: usize = 256;
+const TAKE_BYTES: usize = 256 << 10;
+
+/// The local view of a claim that this node renews.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClaimState {
+    Waiting,
+    Holds {
+        token: u64,
+    },
+    /// The claim has ended, or may have expired because no renewal succeeded within its TTL.
+    Lost,
+}
+
+/// The claims that this node keeps alive.
+#[derive(Debug, Default)]
+pub(super) struct ClaimRenewer {
+    claims: Mutex<BTreeMap<SessionId, RenewedClaim>>,
+    numbers: AtomicU64,
+    added: Notify,
+}
+
+#[derive(Debug)]
+struct RenewedClaim {
+    /// Distinguishes this entry from that of a later request for the same claim.
+    number: u64,
+    lock: LockName,
+    ttl: Duration,
+    /// When the next renewal is due.
+    due: Instant,
+    /// When the last successful acquire or renewal was sent. The claim lasts at least one TTL from
+    /// then.
+    confirmed: Instant,
+    claim_state: watch::Sender<ClaimState>,
+}
+
+/// Keeps renewing a claim. Dropping the guard stops the renewals but does not release the claim.
+#[derive(Debug)]
+pub struct RenewalGuard {
+    keeper: Arc<ClaimRenewer>,
+    session: SessionId,
+    number: u64,
+    claim_state: watch::Receiver<ClaimState>,
+}
+
+impl Drop for RenewalGuard {
+    fn drop(&mut self) {
+        let mut claims = self.keeper.claims.lock();
+        let is_own = |kept: &RenewedClaim| kept.number == self.number;
+        if claims.get(&self.session).is_some_and(is_own) {
+            claims.remove(&self.session);
+        }
+    }
+}
+
+impl RenewalGuard {
+    /// Returns whether a later request has taken over renewing this claim.
+    fn is_superseded(&self) -> bool {
+        self.claim_state.has_changed().is_err()
+    }
+
+    /// Returns the time from which the claim is guaranteed to last one TTL, or `None` if a later
+    /// request has taken over renewing it.
+    fn confirmed(&self) -> Option<Instant> {
+        let claims = self.keeper.claims.lock();
+        let kept = claims.get(&self.session);
+        kept.filter(|kept| kept.number == self.number)
+            .map(|kept| kept.confirmed)
+    }
+
+    /// Waits until the claim's state differs from `known`, and returns the new state. Cancel safe.
+    pub async fn changed(&mut self, known: ClaimState) -> ClaimState {
+        match self
+            .claim_state
+            .wait_for(|claim_state| *claim_state != known)
+            .await
+        {
+            Ok(claim_state) => *claim_state,
+            // Another request for the same claim has replaced this one.
+            Err(_closed) => ClaimState::Lost,
+        }
+    }
+}
+
+/// A client's request to acquire a lock.
+#[derive(Debug)]
+pub struct ClaimRequest {
+    pub lock: LockName,
+    pub owner: Arc<str>,
+    pub ttl_ms: u64,
+    /// The session of an existing claim to resume, keeping its queue position or fencing token.
+    pub session: Option<SessionId>,
+    /// How long to wait in the queue; zero never queues.
+    pub wait: Duration,
+}
+
+impl Node {
+    /// Claims a lock and waits for the grant.
+    ///
+    /// Returns `LockGranted`, or `LockQueued` on timeout, in which case the claim stays in the
+    /// queue for its TTL. `frame` carries the request id, the client's label and the routing; its
+    /// operation is not used. A dropped future leaves the claim in the queue until its TTL expires.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::write`].
+    pub async fn acquire(
+        &self,
+        claim: ClaimRequest,
+        frame: WriteRequest,
+    ) -> Result<Answer<Outcome>, ServiceError> {
+        let began = clock::now();
+        let (lock, ttl) = (claim.lock, Duration::from_millis(claim.ttl_ms));
+        let op = Op::AcquireLock {
+            lock: lock.clone(),
+            owner: claim.owner,
+            ttl_ms: claim.ttl_ms,
+            session: claim.session,
+            queue: !claim.wait.is_zero(),
+        };
+        let mut answer = self.write(WriteRequest { op, ..frame }).await?;
+        let (mut confirmed, mut is_fresh) = (began, !answer.meta.replayed);
+        loop {
+            let left = claim.wait.saturating_sub(clock::since(began));
+            let session = match answer.value {
+                Outcome::LockQueued { session, .. } if !is_fresh || !left.is_zero() => session,
+                // A replayed grant may have expired since.
+                Outcome::LockGranted { session, .. } if !is_fresh => session,
+                _ => return Ok(answer),
+            };
+            let mut is_last = false;
+            if is_fresh {
+                let mut keeping =
+                    self.keep(lock.clone(), session, ttl, confirmed, ClaimState::Waiting);
+                // The local view may be stale. The renewal below returns the real state and
+                // restarts the TTL.
+                let (Ok(_) | Err(runtime::Elapsed)) =
+                    runtime::timeout(left, keeping.changed(ClaimState::Waiting)).await;
+                is_last = keeping.is_superseded();
+                confirmed = keeping.confirmed().unwrap_or(confirmed);
+            }
+            let asked = clock::now();
+            match self.as_it_stands(&lock, session, &answer.meta).await {
+                Ok(now) if is_last => return Ok(now),
+                Ok(now) => (answer, confirmed) = (now, asked),
+                // The renewal failed. Retry for up to one TTL, then return `LockQueued` anyway: the
+                // client needs the session id, even if the claim may have expired.
+                Err(error) if matches!(answer.value, Outcome::LockQueued { .. }) => {
+                    let is_removed = matches!(error, ServiceError::Removed);
+                    if is_last || is_removed || clock::since(confirmed) >= ttl {
+                        return Ok(answer);
+                    }
+                    runtime::sleep(AGAIN.min(left)).await;
+                }
+                Err(error) => {
+                    let request_id = answer.meta.request_id.ok_or(error)?;
+                    let reason =
+                        "the lock was granted, but this node cannot confirm that it is still held";
+                    return Err(ServiceError::OutcomeUnknown {
+                        request_id,
+                        reason: reason.to_owned(),
+                    });
+                }
+            }
+            is_fresh = true;
+        }
+    }
+
+    /// Renews a claim and returns its current state, under the id of the request that created it.
+    async fn as_it_stands(
+        &self,
+        lock: &LockName,
+        session: SessionId,
+        made: &AnswerMeta,
+    ) -> Result<Answer<Outcome>, ServiceError> {
+        let lock = lock.clone();
+        let again = WriteRequest::own(Op::RenewLock { lock, session });
+        let mut now = self.write(again).await?;
+        now.meta.request_id.clone_from(&made.request_id);
+        now.meta.replayed = made.replayed;
+        Ok(now)
+    }
+
+    /// Starts renewing a claim. `first` is its initial state, which this node may not have applied
+    /// yet.
+    fn keep(
+        &self,
+        lock: LockName,
+        session: SessionId,
+        ttl: Duration,
+        confirmed: Instant,
+        first: ClaimState,
+    ) -> RenewalGuard {
+        let (sender, claim_state) = watch::channel(first);
+        let keeper = self.0.claims.clone();
+        let number = keeper.numbers.fetch_add(1, Ordering::Relaxed);
+        let kept = RenewedClaim {
+            number,
+            lock,
+            ttl,
+            due: confirmed + ttl / 3,
+            confirmed,
+            claim_state: sender,
+        };
+        keeper.claims.lock().insert(session, kept);
+        // Catch up on changes applied before the insert; `follow_claims` handles later ones.
+        self.look_up(session);
+        keeper.added.notify_one();
+        RenewalGuard {
+            keeper,
+            session,
+            number,
+            claim_state,
+        }
+    }
+
+    /// Refreshes a tracked claim from the applied state.
+    fn look_up(&self, session: SessionId) {
+        let claims = self.0.claims.claims.lock();
+        let Some(kept) = claims.get(&session) else {
+            return;
+        };
+        let found = self.0.consensus.published().read(|view| {
+            let lock = view.state.locks().get(&kept.lock);
+            match lock {
+                Some(lock) if lock.holder.session == session => {
+                    Some(ClaimState::Holds { token: lock.token })
+                }
+                Some(lock) if lock.position(session).is_some() => Some(ClaimState::Waiting),
+                // The session id is the index of the log entry that created the claim.
+                _ => (view.applied_index >= session.0).then_some(ClaimState::Lost),
+            }
+        });
+        if let Some(found) = found {
+            kept.note(found);
+        }
+    }
+}
+
+impl RenewedClaim {
+    fn note(&self, found: ClaimState) {
+        self.claim_state.send_if_modified(|claim_state| {
+            let is_news = *claim_state != found && *claim_state != ClaimState::Lost;
+            if is_news {
+                *claim_state = found;
+            }
+            is_news
+        });
+    }
+}
+
+/// Tracks the state of the claims that this node renews. Runs until it is dropped.
+pub(super) async fn follow_claims(node: Node) {
+    let events = node.0.consensus.published().events().clone();
+    let mut cursor = events.applied();
+    loop {
+        match events.take(cursor, TAKE, TAKE_BYTES).await {
+            Ok(EventBatch::Changes(entries)) => {
+                let claims = node.0.claims.claims.lock();
+                for entry in &entries {
+                    cursor = entry.revision();
+                    for change in &entry.set().changes {
+                        if let Change::Lock(change) = change
+                            && let Some(kept) = claims.get(&change.session)
+                            && let Some(claim_state) = claim_state_after(change)
+                        {
+                            kept.note(claim_state);
+                        }
+                    }
+                }
+            }
+            Ok(EventBatch::UpTo(applied)) => {
+                cursor = cursor.max(applied);
+                events.changed(cursor).await;
+            }
+            Ok(EventBatch::Gone { .. }) | Err(_) => {
+                cursor = events.applied();
+                let kept: Vec<_> = node.0.claims.claims.lock().keys().copied().collect();
+                for session in kept {
+                    node.look_up(session);
+                }
+            }
+        }
+        runtime::yield_now().await;
+    }
+}
+
+/// Returns a claim's state after a change. Ignores `Queued`: this node tracks a claim only after it
+/// was queued or granted, so that change is always outdated.
+fn claim_state_after(change: &ClaimChange) -> Option<ClaimState> {
+    match change.kind {
+        LockChangeKind::Queued => None,
+        LockChangeKind::Granted => change.token.map(|token| ClaimState::Holds { token }),
+        LockChangeKind::Released
+        | LockChangeKind::Expired
+        | LockChangeKind::Broken
+        | LockChangeKind::Left => Some(ClaimState::Lost),
+    }
+}
+
+/// Renews the tracked claims. Runs until dropped.
+pub(super) async fn keep_claims(node: Node) {
+    loop {
+        let (due, next) = node.0.claims.take_due();
+        for batch in due.chunks(limits::CLAIMS_PER_RENEWAL) {
+            // Detached, so that a slow renewal does not delay the others. The write timeout bounds
+            // it.
+            runtime::detach(renew(node.clone(), batch.to_vec()));
+        }
+        let wait = next.clamp(TOGETHER, IDLE);
+        let (Ok(()) | Err(runtime::Elapsed)) =
+            runtime::timeout(wait, node.0.claims.added.notified()).await;
+    }
+}
+
+impl ClaimRenewer {
+    /// Returns the claims due for renewal, and the time until the next renewal or possible expiry.
+    fn take_due(&self) -> (Vec<(LockName, SessionId)>, Duration) {
+        let now = clock::now();
+        let (mut due, mut next) = (Vec::new(), IDLE);
+        for (session, kept) in self.claims.lock().iter_mut() {
+            // Report the claim as lost slightly early, so that the client is notified before the
+            // claim expires even if the next check runs late.
+            let lost_at = kept.confirmed + kept.ttl.saturating_sub(2 * TOGETHER);
+            if lost_at <= now {
+                kept.note(ClaimState::Lost);
+            }
+            if *kept.claim_state.borrow() == ClaimState::Lost {
+                continue;
+            }
+            if kept.due <= now + TOGETHER {
+                due.push((kept.lock.clone(), *session));
+                kept.due = now + kept.ttl / 3;
+            }
+            let look = kept.due.min(lost_at);
+            next = next.min(look.saturating_duration_since(now));
+        }
+        (due, next)
+    }
+
+    fn confirm(
+        &self,
+        batch: &[(LockName, SessionId)],
+        lost: &[(LockName, SessionId)],
+        at: Instant,
+    ) {
+        let mut claims = self.claims.lock();
+        for claim in batch {
+            if let Some(kept) = claims.get_mut(&claim.1) {
+                if lost.contains(claim) {
+                    kept.note(ClaimState::Lost);
+                } else {
+                    kept.confirmed = kept.confirmed.max(at);
+                }
+            }
+        }
+    }
+}
+
+async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
+    let began = clock::now();
+    let claims = batch.clone();
+    let request = WriteRequest::own(Op::KeepClaims { claims });
+    match node.write(request).await {
+        Ok(Answer {
+            value: Outcome::ClaimsKept { lost },
+            ..
+        }) => node.0.claims.confirm(&batch, &lost, began),
+        Ok(answer) => {
+            tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal");
+        }
+        // `keep_claims` retries. A claim counts as lost if no renewal succeeds within its TTL.
+        Err(error) => tracing::debug!(%error, "lock sessions were not renewed: {error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Registers a claim that expires in `left`, before its renewal is due.
+    fn claim(keeper: &ClaimRenewer, left: Duration) -> watch::Receiver<ClaimState> {
+        let now = clock::now();
+        let ttl = Duration::from_secs(10);
+        let (claim_state, cursor) = watch::channel(ClaimState::Holds { token: 7 });
+        let kept = RenewedClaim {
+            number: 0,
+            lock: LockName::try_from("lock").unwrap(),
+            ttl,
+            due: now + left + IDLE,
+            confirmed: now + left - ttl,
+            claim_state,
+        };
+        keeper.claims.lock().insert(SessionId(7), kept);
+        cursor
+    }
+
+    #[test]
+    fn a_claim_that_cannot_be_renewed_is_lost_before_its_time_is_over() {
+        let keeper = ClaimRenewer::default();
+        let cursor = claim(&keeper, Duration::from_millis(300));
+        let (_, next) = keeper.take_due();
+        assert_eq!(*cursor.borrow(), ClaimState::Holds { token: 7 });
+        assert!(next <= Duration::from_millis(200), "{next:?}");
+
+        // The claim would expire before the next check.
+        let cursor = claim(&keeper, TOGETHER);
+        keeper.take_due();
+        assert_eq!(*cursor.borrow(), ClaimState::Lost);
+    }
+}

@@ -1,0 +1,318 @@
+//! Adding members and updating their addresses. The leader applies one change at a time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use conclave_shared::{ReadLevel, limits};
+
+use crate::clock;
+use crate::mutants::{self, Mutant};
+use crate::node::consensus::{Facts, Leader, ProposeError};
+use crate::node::health::quorum::SILENT;
+use crate::node::{
+    CallError, Invitation, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply, PeerRequest,
+    Routing, ServiceError,
+};
+use crate::raft::{Member, NodeId};
+use crate::runtime;
+use crate::state::{Op, Outcome};
+
+/// Longest wait for another membership change to end.
+const TURN_WAIT: Duration = Duration::from_secs(10);
+/// Longest wait for the leader to add a member.
+const JOIN_WAIT: Duration = Duration::from_secs(25);
+
+impl Node {
+    /// Adds a member, locally or through the leader. It starts as a learner and is promoted
+    /// automatically once it has caught up.
+    ///
+    /// # Errors
+    ///
+    /// `NameInUse`, `NotWaiting`, `MembershipConflict`, `NoLeader`; the membership is unchanged.
+    pub async fn add_member(&self, request: JoinRequest) -> Result<JoinOutcome, ServiceError> {
+        check_request(&request)?;
+        let deadline = clock::now() + self.leader_wait();
+        let request = &request;
+        let here = |_| self.add_here(request.clone());
+        let at_leader = |leader| async move {
+            let join = PeerRequest::Join(request.clone());
+            match self.ask_leader(&leader, join, JOIN_WAIT).await? {
+                PeerReply::Joined(joined) => Ok(joined),
+                _ => Err(unexpected()),
+            }
+        };
+        self.here_or_at_leader(Routing::Forward, |_| deadline, here, at_leader)
+            .await
+    }
+
+    /// Waits, without a timeout, until a committed membership contains this node.
+    pub async fn added(&self) {
+        let mut changes = self.0.consensus.fact_changes();
+        while !self.0.consensus.is_committed_member() {
+            if !self.0.consensus.next_facts(&mut changes).await {
+                // Raft has stopped, so this node will never become a member.
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Returns whether the last known committed membership contains this node.
+    #[must_use]
+    pub fn is_added(&self) -> bool {
+        self.0.consensus.is_committed_member()
+    }
+
+    /// Returns whether a committed membership is known and does not contain `id`.
+    #[must_use]
+    pub fn is_nobodys(&self, id: NodeId) -> bool {
+        self.0.consensus.is_committed_without(id)
+    }
+
+    pub(in crate::node) async fn ask_leader(
+        &self,
+        leader: &Leader,
+        request: PeerRequest,
+        wait: Duration,
+    ) -> Result<PeerReply, ServiceError> {
+        match self.0.peers.call(leader.id, request, wait).await {
+            Ok(answer) => answer,
+            Err(CallError::NotSent(reason)) => {
+                Err(self.no_leader(&format!("`{}`: {reason}", leader.name)))
+            }
+            Err(CallError::Lost(reason)) => {
+                let reason = format!("leader `{}`: {reason}", leader.name);
+                Err(ServiceError::ChangeUnfinished(reason))
+            }
+        }
+    }
+
+    /// Adds a member. This node must be the leader.
+    pub(in crate::node) async fn add_here(
+        &self,
+        request: JoinRequest,
+    ) -> Result<JoinOutcome, ServiceError> {
+        check_request(&request)?;
+        let _turn = self.turn().await?;
+        let facts = self.leading()?;
+        let taken = match self.may_take_name(&facts, &request) {
+            Ok(taken) => taken,
+            Err(refusal) => return Err(self.refused(&facts, refusal).await),
+        };
+        let make = self.invitation_for(request.name.clone());
+        let (member, id) = self.0.peers.invite(request.raft.clone(), make).await?;
+        let joined = JoinOutcome {
+            id,
+            cluster_id: self.0.options.cluster.to_string(),
+            leader: self.0.name.to_string(),
+        };
+        if let Some(known) = facts.members.get(&id) {
+            // A previous leader already added the node, which has not noticed yet. Its address may
+            // have changed.
+            if *known != member {
+                let changed = self.0.consensus.update_member(&facts, id, member).await;
+                changed.map_err(|error| self.change_error(error))?;
+            }
+            return Ok(joined);
+        }
+        // The old voter stays until the new member has caught up and replaces it.
+        let gone = taken.into_iter().filter(|old| !facts.voters.contains(old));
+        let added = self
+            .0
+            .consensus
+            .add_learner(&facts, (id, member.clone()), gone.collect());
+        added.await.map_err(|error| self.change_error(error))?;
+        tracing::info!(node = %member.name, node.id = id, "added learner {member} with id {id}");
+        Ok(joined)
+    }
+
+    pub(in crate::node) async fn turn(
+        &self,
+    ) -> Result<tokio::sync::MutexGuard<'_, ()>, ServiceError> {
+        match runtime::timeout(TURN_WAIT, self.0.members.turn.lock()).await {
+            Ok(turn) => Ok(turn),
+            Err(runtime::Elapsed) => Err(ServiceError::MembershipConflict(format!(
+                "another membership change did not finish within {TURN_WAIT:?}"
+            ))),
+        }
+    }
+
+    pub(in crate::node) fn leading(&self) -> Result<std::sync::Arc<Facts>, ServiceError> {
+        let facts = self.facts();
+        match self.is_leader(&facts) {
+            true => Ok(facts),
+            false => Err(self.no_leader("the contacted node is not the leader")),
+        }
+    }
+
+    /// Returns `refusal` only after confirming that this node is still the leader of the same
+    /// membership: a deposed leader's view may be outdated. A `MembershipConflict` needs no
+    /// confirmation, as its cause may be a lost quorum.
+    pub(in crate::node) async fn refused(
+        &self,
+        facts: &Facts,
+        refusal: ServiceError,
+    ) -> ServiceError {
+        if matches!(refusal, ServiceError::MembershipConflict(_)) {
+            return refusal;
+        }
+        if let Err(failure) = self.next_round(ReadLevel::Consistent).await {
+            return failure;
+        }
+        self.0.consensus.refresh_facts();
+        match self.leading() {
+            Ok(now) if (now.term, now.version) == (facts.term, facts.version) => refusal,
+            Ok(_) => self.no_leader("the membership changed during the request"),
+            Err(failure) => failure,
+        }
+    }
+
+    /// Checks that no live member has the name. Returns the members to replace.
+    fn may_take_name(
+        &self,
+        facts: &Facts,
+        request: &JoinRequest,
+    ) -> Result<BTreeSet<NodeId>, ServiceError> {
+        let mut taken = BTreeSet::new();
+        for (id, member) in facts.members_named(&request.name) {
+            let refuse = |why: &str| {
+                let name = &request.name;
+                Err(ServiceError::NameInUse(format!(
+                    "`{name}` is a member at {}: {why}",
+                    member.raft
+                )))
+            };
+            if id == self.0.consensus.id() {
+                return refuse("it is the current leader");
+            }
+            if !request.replace && self.dead_for(id) <= SILENT {
+                return refuse(
+                    "choose another -id, or wait until that member has been unreachable for 10 s",
+                );
+            }
+            taken.insert(id);
+        }
+        Ok(taken)
+    }
+
+    /// Returns a callback that checks the dialled node's name and allocates an id, unless the node
+    /// already has one.
+    fn invitation_for(&self, name: String) -> MakeInvitation {
+        let this = self.clone();
+        Box::new(move |member: Member, has: Option<NodeId>| {
+            Box::pin(async move {
+                if member.name != name {
+                    return Err(ServiceError::NotWaiting {
+                        raft: member.raft,
+                        reason: format!("the node there is `{}`, not `{name}`", member.name),
+                    });
+                }
+                let had = this.facts().member_named(&name).map(|(id, _)| id);
+                let id = match has.or(had.filter(|_| mutants::is(Mutant::IdReused))) {
+                    Some(id) => id,
+                    None => this.allocate_id(&name).await?,
+                };
+                Ok(Invitation {
+                    cluster: this.0.options.cluster,
+                    id,
+                    leader: this.0.name.to_string(),
+                })
+            })
+        })
+    }
+
+    /// Allocates a new Raft id through the log. Skips ids up to the maximum number of voters, which
+    /// are reserved for founding members.
+    async fn allocate_id(&self, name: &str) -> Result<NodeId, ServiceError> {
+        loop {
+            let proposal = self.own_proposal(Op::AllocateNode { name: name.into() });
+            match self.propose(proposal, None).await?.value {
+                Outcome::NodeAllocated { id } if id <= limits::VOTERS as u64 => {}
+                Outcome::NodeAllocated { id } => return Ok(id),
+                outcome => {
+                    return Err(ServiceError::Internal(format!(
+                        "unexpected outcome of a node id allocation: {outcome:?}"
+                    )));
+                }
+            }
+        }
+    }
+
+    pub(super) fn change_error(&self, error: ProposeError) -> ServiceError {
+        match error {
+            ProposeError::NotLeader | ProposeError::Busy => {
+                self.no_leader("the leader changed during the request")
+            }
+            ProposeError::Unknown(reason) => ServiceError::ChangeUnfinished(reason),
+            ProposeError::Refused(reason) => ServiceError::MembershipConflict(reason),
+            ProposeError::DiskFull => ServiceError::DiskFull,
+        }
+    }
+
+    /// Updates a member's addresses. This node must be the leader.
+    pub(in crate::node) async fn update_here(
+        &self,
+        id: NodeId,
+        member: Member,
+    ) -> Result<(), ServiceError> {
+        let _turn = self.turn().await?;
+        let facts = self.leading()?;
+        match facts.members.get(&id) {
+            None => Err(ServiceError::MemberNotFound(member.name)),
+            Some(known) if *known == member => Ok(()),
+            Some(known) => {
+                tracing::info!(%known, %member, "`{}` has moved: {member}", member.name);
+                let changed = self.0.consensus.update_member(&facts, id, member).await;
+                changed.map_err(|error| self.change_error(error))
+            }
+        }
+    }
+
+    /// Updates this node's addresses in the membership if they are outdated. Returns true once they
+    /// match.
+    ///
+    /// A leader elected while this node was down cannot reach its new address, so every member is
+    /// tried in turn.
+    pub(in crate::node) async fn announce_addresses(&self) -> bool {
+        let (id, own) = (self.0.consensus.id(), &self.0.options.member);
+        let facts = self.0.consensus.facts();
+        match facts.members.get(&id) {
+            Some(known) if known == own => return true,
+            Some(_) => {}
+            None => return false,
+        }
+        if self.is_leader(&facts) {
+            return self.update_here(id, own.clone()).await.is_ok();
+        }
+        for other in facts.members.keys().filter(|other| **other != id) {
+            let update = PeerRequest::UpdateMember {
+                id,
+                member: own.clone(),
+            };
+            match self.0.peers.call(*other, update, TURN_WAIT).await {
+                Ok(Ok(_)) => return true,
+                Ok(Err(error)) => tracing::debug!(%error, "cannot announce the new addresses"),
+                Err(error) => tracing::debug!(%error, "cannot announce the new addresses"),
+            }
+        }
+        false
+    }
+}
+
+pub(in crate::node) fn unexpected() -> ServiceError {
+    ServiceError::Internal("unexpected reply from the leader".to_owned())
+}
+
+fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {
+    let invalid = |text: String| Err(ServiceError::InvalidArgument(text));
+    if request.name.is_empty() || request.name.len() > limits::NODE_NAME_BYTES {
+        let limit = limits::NODE_NAME_BYTES;
+        return invalid(format!(
+            "node name `{}` must be 1 to {limit} bytes long",
+            request.name
+        ));
+    }
+    match request.raft.rsplit_once(':') {
+        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(()),
+        _ => invalid(format!("raft address `{}` is not host:port", request.raft)),
+    }
+}

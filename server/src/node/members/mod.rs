@@ -1,0 +1,21 @@
+//! Membership: adding, promoting and removing members. The leader makes one change at a time.
+
+pub(super) mod add;
+#[cfg(not(feature = "simulation"))]
+pub(super) mod older_copy;
+mod removal;
+mod removed;
+pub(super) mod tasks;
+
+use std::sync::atomic::AtomicBool;
+
+use tokio::sync::Mutex;
+
+/// The state of membership changes.
+#[derive(Default)]
+pub(super) struct MembershipState {
+    /// Serializes membership changes.
+    turn: Mutex<()>,
+    /// This node was removed from the cluster, which is permanent.
+    is_removed: AtomicBool,
+}

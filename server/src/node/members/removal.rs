@@ -1,0 +1,381 @@
+//! Removing and promoting members, leaving the cluster, and dry runs.
+//!
+//! The leader applies a change only if the membership is unchanged since planning. A leader that is
+//! being removed first transfers leadership, and its successor removes it.
+
+use std::time::Duration;
+
+use conclave_shared::api::cluster::{MemberAction, MemberPlan, QuorumStatus};
+use conclave_shared::{ReadLevel, limits};
+
+use super::add::unexpected;
+use crate::clock;
+use crate::node::consensus::{Facts, Swap};
+use crate::node::health::quorum::has_majority;
+use crate::node::{
+    ChangeRequest, MemberRef, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError,
+};
+use crate::raft::NodeId;
+
+/// Longest wait for the leader to apply a change, including the wait for a previous change.
+const ANSWER_WAIT: Duration = Duration::from_secs(22);
+/// How long to keep retrying a change while the leader is changing.
+const SEARCH: Duration = Duration::from_secs(8);
+
+/// A planned change and the reason for refusing it, if any.
+struct PlannedChange {
+    plan: MemberPlan,
+    refusal: Option<ServiceError>,
+    swap: Swap,
+}
+
+impl Node {
+    /// Removes or promotes a member, here or through the leader. A dry run only returns the plan.
+    ///
+    /// # Errors
+    ///
+    /// `MemberNotFound`, `LastVoter`, `WouldLoseQuorum`, `AlreadyVoter`, `TooManyVoters`,
+    /// `MembershipConflict`, `NoLeader`: nothing has changed. `ChangeUnfinished`: the outcome is
+    /// unknown.
+    pub async fn change_member(
+        &self,
+        mut request: ChangeRequest,
+    ) -> Result<MemberPlan, ServiceError> {
+        if !request.dry_run
+            && let Some(id) = self.meant_by(&request).await
+        {
+            // A retry must not hit a new member that has taken the name meanwhile.
+            request.target = MemberRef::Id(id);
+        }
+        let end = clock::now() + SEARCH;
+        let mut deadline = clock::now() + self.leader_wait();
+        let extended = |facts: &Facts| {
+            if facts.leader.is_some() {
+                // A leadership transfer may be in progress.
+                deadline = end.min(clock::now() + self.leader_wait());
+            }
+            deadline
+        };
+        let request = &request;
+        let at_leader = |leader| async move {
+            let change = PeerRequest::Change(request.clone());
+            match self.ask_leader(&leader, change, ANSWER_WAIT).await? {
+                PeerReply::Changed(json) => serde_json::from_slice(&json)
+                    .map_err(|error| ServiceError::Internal(error.to_string())),
+                _ => Err(unexpected()),
+            }
+        };
+        let here = |_| self.change_here(request);
+        let plan = self
+            .here_or_at_leader(Routing::Forward, extended, here, at_leader)
+            .await?;
+        let removed = plan.done && plan.action == MemberAction::Remove;
+        if removed && plan.id == self.0.consensus.id() {
+            self.note_left();
+        }
+        Ok(plan)
+    }
+
+    /// Resolves the target to an id. A name needs a `consistent` read, because the local membership
+    /// may be outdated, even on a leader. Returns `None` without a quorum; the leader then resolves
+    /// the name.
+    async fn meant_by(&self, request: &ChangeRequest) -> Option<NodeId> {
+        if matches!(request.target, MemberRef::Name(_)) {
+            let fresh = ReadOptions::level(ReadLevel::Consistent);
+            self.view(&fresh).await.ok()?;
+            self.0.consensus.refresh_facts();
+        }
+        find(&self.facts(), request).ok()
+    }
+
+    /// Removes this node from its cluster.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::change_member`].
+    pub async fn leave(&self) -> Result<MemberPlan, ServiceError> {
+        self.change_member(ChangeRequest {
+            action: MemberAction::Remove,
+            target: MemberRef::Id(self.0.consensus.id()),
+            force: false,
+            dry_run: false,
+        })
+        .await
+    }
+
+    /// Applies a membership change. This node must be the leader.
+    pub(in crate::node) async fn change_here(
+        &self,
+        request: &ChangeRequest,
+    ) -> Result<MemberPlan, ServiceError> {
+        let _turn = self.turn().await?;
+        let facts = self.leading()?;
+        let planned = self.plan(&facts, request);
+        let PlannedChange {
+            mut plan,
+            refusal,
+            swap,
+        } = match planned {
+            Ok(planned) => planned,
+            Err(refusal) => return Err(self.refused(&facts, refusal).await),
+        };
+        let in_doubt = matches!(
+            refusal,
+            Some(ServiceError::WouldLoseQuorum(_) | ServiceError::MembershipConflict(_))
+        );
+        if in_doubt && self.is_new() {
+            return Err(self.no_leader("the new leader does not have its followers' status yet"));
+        }
+        if request.dry_run {
+            return Ok(plan);
+        }
+        match refusal {
+            Some(ServiceError::WouldLoseQuorum(_)) if request.force => {
+                tracing::warn!("forced: {}", plan.text);
+            }
+            Some(refusal) => return Err(self.refused(&facts, refusal).await),
+            None => {}
+        }
+        if swap.voters_gone.contains(&self.0.consensus.id()) {
+            let successor = self.hand_over_to_anybody(&facts).await?;
+            let reason = format!(
+                "the leader transferred leadership to `{successor}` before its own removal"
+            );
+            return Err(self.no_leader(&reason));
+        }
+        let changed = self.0.consensus.swap(&facts, swap).await;
+        changed.map_err(|error| self.change_error(error))?;
+        plan.done = true;
+        tracing::info!("{}", plan.text);
+        Ok(plan)
+    }
+
+    fn plan(&self, facts: &Facts, request: &ChangeRequest) -> Result<PlannedChange, ServiceError> {
+        let id = find(facts, request)?;
+        let is_voter = facts.voters.contains(&id);
+        let mut swap = Swap::default();
+        match request.action {
+            MemberAction::Remove if is_voter => drop(swap.voters_gone.insert(id)),
+            MemberAction::Remove => drop(swap.learners_gone.insert(id)),
+            MemberAction::Promote if is_voter => {}
+            MemberAction::Promote => swap = facts.promotion(id),
+        }
+        let before = self.tally(&facts.voters);
+        let after = self.tally(&swap.voters_after(facts));
+        let conflict = |text: &str| Some(ServiceError::MembershipConflict(text.to_owned()));
+        let refusal = match request.action {
+            MemberAction::Remove if is_voter => self.removal_refused(facts, id, &after),
+            MemberAction::Remove => None,
+            MemberAction::Promote => self.promotion_refused(facts, id),
+        };
+        let refusal = match refusal {
+            None | Some(ServiceError::WouldLoseQuorum(_)) if facts.joint => {
+                conflict("a previous leader's membership change is still in progress")
+            }
+            // The change would stay in the log and take effect at an unpredictable time.
+            None | Some(ServiceError::WouldLoseQuorum(_)) if !has_majority(&before) => {
+                conflict("no majority of the voters is healthy: restore a majority first")
+            }
+            refusal => refusal,
+        };
+        let plan = MemberPlan {
+            action: request.action,
+            node: facts.name_of(id),
+            id,
+            done: false,
+            allowed: refusal.is_none(),
+            refusal: refusal.as_ref().map(ServiceError::code),
+            text: in_words(request.action, &facts.name_of(id), &before, &after),
+            before,
+            after,
+        };
+        Ok(PlannedChange {
+            plan,
+            refusal,
+            swap,
+        })
+    }
+
+    fn removal_refused(
+        &self,
+        facts: &Facts,
+        id: NodeId,
+        after: &QuorumStatus,
+    ) -> Option<ServiceError> {
+        let name = facts.name_of(id);
+        if facts.voters.len() == 1 {
+            let text = format!("`{name}` is the only voter and cannot be removed");
+            return Some(ServiceError::LastVoter(text));
+        }
+        let (voters, healthy) = (after.voters, after.healthy);
+        if !has_majority(after) {
+            return Some(ServiceError::WouldLoseQuorum(format!(
+                "without `{name}` only {healthy} of {voters} voters would be healthy, and nothing \
+                 could be written until more are; `force=true` removes it anyway"
+            )));
+        }
+        let rest: Vec<_> = facts
+            .voters
+            .iter()
+            .copied()
+            .filter(|it| *it != id)
+            .collect();
+        (!self.can_commit(&rest)).then(|| {
+            ServiceError::WouldLoseQuorum(format!(
+                "without `{name}` nothing could be written until a voter that is behind has \
+                 caught up; `force=true` removes it anyway"
+            ))
+        })
+    }
+
+    fn promotion_refused(&self, facts: &Facts, id: NodeId) -> Option<ServiceError> {
+        let refusal = cannot_be_voter(facts, id);
+        refusal.or_else(|| {
+            let name = facts.name_of(id);
+            let text = format!("`{name}` has not caught up; it becomes a voter when it has");
+            (!self.is_caught_up(id)).then_some(ServiceError::MembershipConflict(text))
+        })
+    }
+}
+
+/// Returns why a member cannot become a voter, regardless of its replication progress.
+fn cannot_be_voter(facts: &Facts, id: NodeId) -> Option<ServiceError> {
+    let (name, most) = (facts.name_of(id), limits::VOTERS);
+    if facts.voters.contains(&id) {
+        let text = format!("`{name}` is a voter already");
+        return Some(ServiceError::AlreadyVoter(text));
+    }
+    // The same change removes any older member with this name.
+    let after = facts.promotion(id).voters_after(facts);
+    (after.len() > most).then(|| {
+        let text =
+            format!("the cluster already has the maximum of {most} voters: remove one first");
+        ServiceError::TooManyVoters(text)
+    })
+}
+
+fn find(facts: &Facts, request: &ChangeRequest) -> Result<NodeId, ServiceError> {
+    match &request.target {
+        MemberRef::Id(id) if facts.members.contains_key(id) => Ok(*id),
+        MemberRef::Id(id) => Err(ServiceError::MemberNotFound(format!("id {id}"))),
+        MemberRef::Name(name) => {
+            let named: Vec<_> = facts.members_named(name).map(|(id, _)| id).collect();
+            let voter = named.iter().rfind(|id| facts.voters.contains(id));
+            let meant = match request.action {
+                // Once the newer member votes, the older one is already being removed.
+                MemberAction::Remove => voter.or(named.first()),
+                MemberAction::Promote => named.last(),
+            };
+            let meant = meant.copied();
+            meant.ok_or_else(|| ServiceError::MemberNotFound(name.clone()))
+        }
+    }
+}
+
+/// Describes a change for the operator.
+fn in_words(
+    action: MemberAction,
+    name: &str,
+    before: &QuorumStatus,
+    after: &QuorumStatus,
+) -> String {
+    let verb = match action {
+        MemberAction::Remove => "removing",
+        MemberAction::Promote => "promoting",
+    };
+    let side = |quorum: &QuorumStatus| {
+        let QuorumStatus {
+            voters, healthy, ..
+        } = quorum;
+        let outlook = match quorum.can_lose {
+            _ if !has_majority(quorum) => "no quorum".to_owned(),
+            0 => "can lose none".to_owned(),
+            n => format!("can lose {n}"),
+        };
+        format!("{healthy} of {voters} voters healthy, {outlook}")
+    };
+    let (was, is) = (side(before), side(after));
+    let even = after.voters.is_multiple_of(2) && after.voters > 0 && after.voters != before.voters;
+    let advice = if even {
+        "; an even number of voters tolerates no more failures than the odd number below it"
+    } else {
+        ""
+    };
+    format!("{verb} `{name}`: before, {was}; after, {is}{advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::health::quorum::quorum;
+    use crate::raft::Member;
+
+    fn member(id: NodeId, name: &str) -> (NodeId, Member) {
+        let name = name.to_owned();
+        let member = Member {
+            name,
+            ..Member::default()
+        };
+        (id, member)
+    }
+
+    #[test]
+    fn who_is_removed_by_name_while_another_takes_it_over() {
+        let request = ChangeRequest {
+            action: MemberAction::Remove,
+            target: MemberRef::Name("n3".to_owned()),
+            force: false,
+            dry_run: false,
+        };
+        let meant = |voters: &[NodeId]| {
+            let members = [member(1, "n1"), member(3, "n3"), member(20, "n3")];
+            let facts = Facts {
+                members: members.into(),
+                voters: voters.to_vec(),
+                ..Facts::unknown()
+            };
+            find(&facts, &request).unwrap()
+        };
+        assert_eq!(meant(&[1, 3]), 3, "the new member is still a learner");
+        assert_eq!(meant(&[1, 3, 20]), 20, "the old member is being removed");
+        assert_eq!(meant(&[1]), 3, "both members are learners");
+    }
+
+    #[test]
+    fn a_full_cluster_has_a_place_for_who_takes_over_a_voters_name() {
+        let mut members: Vec<_> = (1..=7).map(|id| member(id, &format!("n{id}"))).collect();
+        members.extend([member(20, "n3"), member(21, "n8")]);
+        let facts = Facts {
+            members: members.into_iter().collect(),
+            voters: (1..=7).collect(),
+            ..Facts::unknown()
+        };
+        assert_eq!(cannot_be_voter(&facts, 20), None);
+        let refusal = cannot_be_voter(&facts, 21);
+        assert!(
+            matches!(refusal, Some(ServiceError::TooManyVoters(_))),
+            "{refusal:?}"
+        );
+        let refusal = cannot_be_voter(&facts, 3);
+        assert!(
+            matches!(refusal, Some(ServiceError::AlreadyVoter(_))),
+            "{refusal:?}"
+        );
+    }
+
+    #[test]
+    fn the_words_say_both_sides_and_warn_of_even_numbers() {
+        let text = in_words(MemberAction::Remove, "n2", &quorum(3, 3), &quorum(2, 2));
+        assert_eq!(
+            text,
+            "removing `n2`: before, 3 of 3 voters healthy, can lose 1; after, 2 of 2 voters \
+             healthy, can lose none; an even number of voters tolerates no more failures than the \
+             odd number below it"
+        );
+        let text = in_words(MemberAction::Remove, "n2", &quorum(3, 2), &quorum(2, 1));
+        assert!(
+            text.contains("after, 1 of 2 voters healthy, no quorum"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,171 @@
+//! The leader's background membership tasks: finish interrupted changes, promote learners, report
+//! dead members and, if configured, remove them.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use conclave_shared::{MarkKind, limits};
+
+use crate::clock;
+use crate::node::Node;
+use crate::node::consensus::{Facts, Swap};
+use crate::node::health::quorum::SILENT;
+use crate::raft::NodeId;
+use crate::runtime;
+
+/// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
+const TURN: Duration = Duration::from_secs(3);
+/// Voters that must remain after a dead voter is removed. A smaller cluster tolerates no failure.
+const MIN_VOTERS: usize = 3;
+/// How long the number of voters must stay even before a warning is logged.
+const EVEN_FOR: Duration = Duration::from_secs(30);
+
+/// The last logged member states, so that only changes are logged.
+#[derive(Debug, Default)]
+pub(in crate::node) struct LoggedMembers {
+    dead: BTreeSet<NodeId>,
+    /// Set while the number of voters is even: that number, since when it has applied, and whether
+    /// the warning was logged.
+    even: Option<(usize, Instant, bool)>,
+}
+
+impl Node {
+    pub(in crate::node) fn report_members(&self, facts: &Facts, logged: &mut LoggedMembers) {
+        for (id, member) in &facts.members {
+            let (name, silence) = (&member.name, self.silence(*id));
+            if silence > SILENT && logged.dead.insert(*id) {
+                let kind = if facts.voters.contains(id) {
+                    "voter"
+                } else {
+                    "learner"
+                };
+                tracing::warn!(
+                    node.id = id,
+                    "the {kind} `{name}` at {} has not answered for {} s",
+                    member.raft,
+                    SILENT.as_secs()
+                );
+                let text = format!("{name} is unreachable");
+                self.0.options.metrics.mark(MarkKind::Member, text);
+            } else if silence <= SILENT && logged.dead.remove(id) {
+                tracing::info!(node.id = id, "`{name}` is reachable again");
+            }
+        }
+        logged.dead.retain(|id| facts.members.contains_key(id));
+        let voters = facts.voters.iter();
+        let dead = voters.filter(|id| logged.dead.contains(id)).count();
+        self.0.options.metrics.dead_voters(dead);
+        self.advise(facts, logged);
+    }
+
+    fn advise(&self, facts: &Facts, logged: &mut LoggedMembers) {
+        let voters = facts.voters.len();
+        match &mut logged.even {
+            _ if facts.joint || voters % 2 == 1 => logged.even = None,
+            Some((count, since, is_logged)) if *count == voters => {
+                if !*is_logged && clock::since(*since) > EVEN_FOR {
+                    *is_logged = true;
+                    tracing::warn!(
+                        "{voters} voters tolerate no more failures than {}: add or remove a voter",
+                        voters - 1
+                    );
+                }
+            }
+            _ => logged.even = Some((voters, clock::now(), false)),
+        }
+    }
+
+    /// Applies the next pending membership change, if any.
+    pub(in crate::node) async fn keep_membership(&self) {
+        let Ok(_turn) = runtime::timeout(TURN, self.0.members.turn.lock()).await else {
+            return;
+        };
+        // Read under the lock, so that the membership cannot change concurrently.
+        let facts = self.facts();
+        if !self.is_leader(&facts) {
+            return;
+        }
+        let changed = if facts.joint {
+            let finished = self.0.consensus.finish_change(&facts).await;
+            if finished.is_ok() {
+                tracing::info!("finished a membership change that an earlier leader began");
+            }
+            finished
+        } else {
+            let due = self.next_promotion(&facts);
+            let Some(swap) = due.or_else(|| self.next_dead_removal(&facts)) else {
+                return;
+            };
+            self.0.consensus.swap(&facts, swap).await
+        };
+        if let Err(error) = changed {
+            tracing::debug!(?error, "automatic membership change failed; will retry");
+        }
+    }
+
+    /// Plans the promotion of a learner that has caught up. It replaces older members with the same
+    /// name.
+    fn next_promotion(&self, facts: &Facts) -> Option<Swap> {
+        let caught_up = |id: &NodeId| self.is_caught_up(*id);
+        let mut learners = facts.learners().filter(|(id, _)| caught_up(id));
+        learners.find_map(|(id, _)| {
+            let swap = facts.promotion(id);
+            let voters = swap.voters_after(facts);
+            let me = self.0.consensus.id();
+            let fits = voters.len() <= limits::VOTERS && voters.contains(&me);
+            let sides = [&facts.voters, &voters];
+            let agreed = sides.iter().all(|voters| self.can_commit(voters));
+            (fits && agreed && !self.spends_the_margin(facts, &voters)).then_some(swap)
+        })
+    }
+
+    /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new
+    /// voter would then be one more node that must not fail.
+    fn spends_the_margin(&self, facts: &Facts, voters: &[NodeId]) -> bool {
+        let needs_more = voters.len() / 2 > facts.voters.len() / 2;
+        needs_more && facts.voters.iter().any(|id| !self.is_healthy(*id))
+    }
+
+    /// Plans the removal of a member that has been dead for `-remove-dead-after`. An up-to-date
+    /// learner replaces a dead voter.
+    fn next_dead_removal(&self, facts: &Facts) -> Option<Swap> {
+        let after = self.0.options.raft.remove_dead_after?;
+        let is_dead = |id: &NodeId| self.dead_for(*id) > after;
+        let dead_voter = facts.voters.iter().copied().find(is_dead);
+        let without_it = dead_voter.map(|dead| Swap {
+            promoted: facts
+                .learners()
+                .map(|(id, _)| id)
+                .find(|id| self.is_caught_up(*id)),
+            voters_gone: [dead].into(),
+            learners_gone: BTreeSet::new(),
+        });
+        // A dead voter that must stay does not block the removal of a dead learner.
+        let swap = match without_it.filter(|swap| swap.voters_after(facts).len() >= MIN_VOTERS) {
+            Some(swap) => swap,
+            None => Swap {
+                learners_gone: [facts.learners().map(|(id, _)| id).find(is_dead)?].into(),
+                ..Swap::default()
+            },
+        };
+        // Without a majority the change would stay uncommitted until the dead member returns.
+        let sides = [facts.voters.clone(), swap.voters_after(facts)];
+        if !sides.iter().all(|voters| self.can_commit(voters)) {
+            return None;
+        }
+        for id in swap.voters_gone.iter().chain(&swap.learners_gone) {
+            let (name, silence) = (facts.name_of(*id), self.silence(*id));
+            let successor = swap.promoted.map(|id| facts.name_of(id));
+            match successor {
+                Some(successor) => tracing::warn!(
+                    "removing `{name}`, which has not answered for {silence:.0?}; `{successor}` \
+                     replaces it"
+                ),
+                None => {
+                    tracing::warn!("removing `{name}`, which has not answered for {silence:.0?}")
+                }
+            }
+        }
+        Some(swap)
+    }
+}

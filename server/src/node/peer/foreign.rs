@@ -1,0 +1,73 @@
+//! Tracks nodes of other clusters that dial this node. This means that an address was reused, so
+//! the status lists them.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use conclave_shared::api::cluster::ForeignPeer;
+use parking_lot::Mutex;
+
+use crate::clock;
+use crate::raft::{ClusterId, NodeId};
+
+/// Maximum foreign nodes kept; the least recently seen is evicted.
+const MOST: usize = 16;
+/// How long a foreign node is listed after its last connection attempt.
+const SHOWN_FOR: Duration = Duration::from_secs(60 * 60);
+
+/// A node of another cluster that has been refused here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ForeignNode {
+    pub name: String,
+    pub id: NodeId,
+    pub cluster: ClusterId,
+    pub address: SocketAddr,
+}
+
+/// Recently refused foreign nodes, newest first.
+#[derive(Debug, Default)]
+pub(in crate::node) struct ForeignPeers(Mutex<VecDeque<(ForeignNode, Instant)>>);
+
+impl ForeignPeers {
+    pub(in crate::node) fn note(&self, stranger: ForeignNode) {
+        let mut seen = self.0.lock();
+        seen.retain(|(old, _)| (old.cluster, old.id) != (stranger.cluster, stranger.id));
+        seen.truncate(MOST - 1);
+        seen.push_front((stranger, clock::now()));
+    }
+
+    pub(in crate::node) fn shown(&self) -> Vec<ForeignPeer> {
+        let seen = self.0.lock();
+        seen.iter()
+            .filter(|(_, at)| clock::since(*at) < SHOWN_FOR)
+            .map(|(stranger, at)| ForeignPeer {
+                node: stranger.name.clone(),
+                address: stranger.address.to_string(),
+                cluster_id: stranger.cluster.to_string(),
+                age_ms: clock::millis(clock::since(*at)),
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stranger_is_shown_once_and_not_more_than_a_few_are_kept() {
+        let peers = ForeignPeers::default();
+        for id in 0..40 {
+            peers.note(ForeignNode {
+                name: format!("n{}", id % 20),
+                id: id % 20,
+                cluster: ClusterId([1; 16]),
+                address: "127.0.0.1:1".parse().unwrap(),
+            });
+        }
+        let shown = peers.shown();
+        assert_eq!(shown.len(), MOST);
+        assert_eq!((&*shown[0].node, &*shown[15].node), ("n19", "n4"));
+    }
+}

@@ -1,0 +1,103 @@
+//! Handles requests from peers.
+
+use std::net::SocketAddr;
+
+use futures::future::BoxFuture;
+
+use crate::node::{
+    ForeignNode, JoinOutcome, JoinRequest, Node, PeerHandler, PeerReply, PeerRequest, ServiceError,
+};
+use crate::raft::NodeId;
+
+impl PeerHandler for Node {
+    fn handle(
+        &self,
+        from: NodeId,
+        request: PeerRequest,
+    ) -> BoxFuture<'_, Result<PeerReply, ServiceError>> {
+        Box::pin(self.answer_peer(from, request))
+    }
+
+    fn join(
+        &self,
+        from: SocketAddr,
+        request: JoinRequest,
+    ) -> BoxFuture<'_, Result<JoinOutcome, ServiceError>> {
+        tracing::info!(%from, node = %request.name, "`{}` asks to join", request.name);
+        Box::pin(self.add_member(request))
+    }
+
+    fn heartbeats_ended(&self, leader: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(self.campaign_after_lease(leader))
+    }
+
+    fn waits_to_be_added(&self) -> bool {
+        !self.is_added() && !self.is_removed()
+    }
+
+    fn refused(&self, stranger: ForeignNode) {
+        self.0.foreign_peers.note(stranger);
+    }
+}
+
+impl Node {
+    async fn answer_peer(
+        &self,
+        from: NodeId,
+        request: PeerRequest,
+    ) -> Result<PeerReply, ServiceError> {
+        match request {
+            PeerRequest::Write(proposal) => {
+                let room = self.reserve_memory(&proposal.op)?;
+                let written = self.propose(proposal, Some(room)).await;
+                let written = written.map_err(|error| self.error_for(from, error));
+                written.map(PeerReply::Written)
+            }
+            PeerRequest::Get {
+                key,
+                min_revision,
+                wait,
+            } => self
+                .get_for_peer(&key, min_revision, wait)
+                .await
+                .map(PeerReply::Got),
+            PeerRequest::GetConsistent {
+                key,
+                min_revision,
+                wait,
+            } => self
+                .get_consistent_for_peer(&key, min_revision, wait)
+                .await
+                .map(PeerReply::Got),
+            PeerRequest::ReadIndex { level } => self
+                .read_index_for_peer(level)
+                .await
+                .map(PeerReply::ReadIndex),
+            PeerRequest::Status => serde_json::to_vec(&self.status())
+                .map(PeerReply::Status)
+                .map_err(|error| ServiceError::Internal(error.to_string())),
+            PeerRequest::Join(request) => self.add_here(request).await.map(PeerReply::Joined),
+            PeerRequest::TransferLeader { to } => self
+                .transfer_here(to.as_deref())
+                .await
+                .map(PeerReply::Transferred),
+            PeerRequest::UpdateMember { id, member } if id == from => self
+                .update_here(id, member)
+                .await
+                .map(|()| PeerReply::Updated),
+            PeerRequest::Change(request) => {
+                let plan = self.change_here(&request).await?;
+                serde_json::to_vec(&plan)
+                    .map(PeerReply::Changed)
+                    .map_err(|error| ServiceError::Internal(error.to_string()))
+            }
+            PeerRequest::IdStatus { id } => self
+                .member_state_for_peer(from, id)
+                .await
+                .map(PeerReply::IdStatus),
+            PeerRequest::UpdateMember { id, .. } => Err(ServiceError::InvalidArgument(format!(
+                "node {from} must not change the addresses of node {id}"
+            ))),
+        }
+    }
+}

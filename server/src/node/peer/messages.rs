@@ -1,0 +1,162 @@
+//! Requests between nodes other than Raft's own, and the two traits that connect them to the peer
+//! protocol.
+//!
+//! `network` implements [`PeerClient`] and calls a [`PeerHandler`]; neither side depends on the
+//! other's implementation. The wire format identifies fields and variants by position. New variants
+//! must be added at the end; any other change requires a new protocol version.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_shared::ReadLevel;
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+use crate::node::{
+    Answer, ChangeRequest, ForeignNode, IdStatus, JoinOutcome, JoinRequest, ServiceError,
+};
+use crate::raft::{ClusterId, Member, NodeId};
+use crate::state::{Guard, Key, Op, Outcome, Record, RequestId};
+
+/// A write forwarded to the leader, which adds the timestamps.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Proposal {
+    pub request_id: RequestId,
+    /// The origin node's applied index when it received the write.
+    pub taken_at: u64,
+    /// Name of the node that received the write from its client.
+    pub origin: Arc<str>,
+    pub client: Option<Arc<str>>,
+    pub guard: Option<Guard>,
+    pub op: Op,
+}
+
+/// A request from one node to another.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum PeerRequest {
+    /// The receiver proposes the write or replies `NoLeader`. It never forwards the write again.
+    Write(Proposal),
+    /// A read of one key at `default` on the leader.
+    Get {
+        key: Key,
+        min_revision: Option<u64>,
+        wait: Duration,
+    },
+    /// Requests the log index that a node must apply before serving a read at `level`.
+    ReadIndex {
+        level: ReadLevel,
+    },
+    Status,
+    Join(JoinRequest),
+    TransferLeader {
+        to: Option<String>,
+    },
+    /// The sender's addresses have changed.
+    UpdateMember {
+        id: NodeId,
+        member: Member,
+    },
+    /// Removes or promotes a member, possibly as a dry run.
+    Change(ChangeRequest),
+    /// Checks whether `id` is still a member. Sent by that node, and forwarded to the leader.
+    IdStatus {
+        id: NodeId,
+    },
+    /// A read of one key at `consistent` on the leader, for a node whose disk is full.
+    GetConsistent {
+        key: Key,
+        min_revision: Option<u64>,
+        wait: Duration,
+    },
+}
+
+/// The answer to each [`PeerRequest`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum PeerReply {
+    Written(Answer<Outcome>),
+    Got(Answer<Option<Arc<Record>>>),
+    ReadIndex(u64),
+    /// `NodeStatus` as JSON, so that nodes of different versions understand each other.
+    Status(Vec<u8>),
+    Joined(JoinOutcome),
+    Transferred(String),
+    Updated,
+    /// `MemberPlan` as JSON.
+    Changed(Vec<u8>),
+    IdStatus(IdStatus),
+}
+
+/// Why a request to a peer got no response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CallError {
+    /// The request never left this node: it had no effect.
+    #[error("not sent: {0}")]
+    NotSent(String),
+    /// The request was sent but no response came: its outcome is unknown (invariant 9).
+    #[error("no answer: {0}")]
+    Lost(String),
+}
+
+/// A leader's invitation to a node that is waiting to join.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    pub cluster: ClusterId,
+    /// The Raft id allocated to the invited node's data directory.
+    pub id: NodeId,
+    /// Name of the inviting leader.
+    pub leader: String,
+}
+
+/// Builds the invitation for a waiting node, reusing the id from an unfinished earlier join if
+/// there is one. Runs on the leader.
+pub type MakeInvitation = Box<
+    dyn FnOnce(Member, Option<NodeId>) -> BoxFuture<'static, Result<Invitation, ServiceError>>
+        + Send
+        + Sync,
+>;
+
+/// Sends requests to peers. Implemented by the peer protocol.
+pub trait PeerClient: Send + Sync {
+    /// Sends a request to a member. Dropping the future does not cancel the request.
+    fn call(
+        &self,
+        to: NodeId,
+        request: PeerRequest,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Result<PeerReply, ServiceError>, CallError>>;
+
+    /// Invites the node at an address, and returns the node and its id. The node must be empty and
+    /// waiting to join, or invited earlier but never added.
+    fn invite(
+        &self,
+        raft_address: String,
+        make: MakeInvitation,
+    ) -> BoxFuture<'_, Result<(Member, NodeId), ServiceError>>;
+}
+
+/// Handles requests from peers. Implemented by the service.
+pub trait PeerHandler: Send + Sync {
+    fn handle(
+        &self,
+        from: NodeId,
+        request: PeerRequest,
+    ) -> BoxFuture<'_, Result<PeerReply, ServiceError>>;
+
+    /// Handles a join request from a node that has no Raft id yet.
+    fn join(
+        &self,
+        from: SocketAddr,
+        request: JoinRequest,
+    ) -> BoxFuture<'_, Result<JoinOutcome, ServiceError>>;
+
+    /// Called when the heartbeat connection from `leader` closes. May wait out the lease and start
+    /// an election.
+    fn heartbeats_ended(&self, leader: NodeId) -> BoxFuture<'_, ()>;
+
+    /// Returns true while this node is neither in a committed membership nor known to be removed.
+    fn waits_to_be_added(&self) -> bool;
+
+    /// Records a refused connection from a node of another cluster.
+    fn refused(&self, stranger: ForeignNode);
+}

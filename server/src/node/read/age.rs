@@ -1,0 +1,86 @@
+//! Reads the state together with a bound on its age, and describes that in an answer.
+
+use std::time::Duration;
+
+use conclave_shared::{ReadLevel, Role};
+use smol_str::SmolStr;
+
+use super::staleness::Contact;
+use crate::clock;
+use crate::node::consensus::Facts;
+use crate::node::{AnswerMeta, Node, Timing};
+use crate::state::{Position, StateView};
+
+/// A value read from the state, with its log position and maximum age.
+pub(in crate::node) struct DatedRead<T> {
+    pub(in crate::node) value: T,
+    pub(in crate::node) position: Position,
+    pub(in crate::node) age: Option<Duration>,
+}
+
+impl Node {
+    /// Returns the record of leader contact, which the peer protocol updates.
+    #[must_use]
+    pub fn contact(&self) -> &Contact {
+        &self.0.reads.contact
+    }
+
+    /// Reads this node's state with a bound on its age. A leader uses its latest quorum round;
+    /// other nodes use the last recorded freshness guarantee.
+    pub(in crate::node) fn read_with_age<T>(
+        &self,
+        read: impl FnOnce(&StateView) -> T,
+    ) -> DatedRead<T> {
+        // Read the quorum round before the state: a later round does not prove that an earlier
+        // state was current. Read the clock before both, so that any pause in between adds to the
+        // age.
+        let asked = clock::now();
+        let leads = self.0.consensus.last_known_role() == Role::Leader;
+        let round = leads.then(|| self.0.consensus.quorum()).flatten();
+        let published = self.0.consensus.published();
+        // The state stays locked until its age is known. Otherwise a reader of a newer state could
+        // advance the bound in between, and this older state would get the newer state's age.
+        published.read(|view| {
+            let (value, position) = (read(view), view.position());
+            let led = round
+                .filter(|(term, _)| *term == position.applied_term)
+                .map(|(_, age)| age + clock::since(asked));
+            DatedRead {
+                value,
+                position,
+                age: led.or_else(|| self.contact().age(position.applied_index)),
+            }
+        })
+    }
+
+    /// Records the latest quorum round, to bound staleness after losing leadership. Call
+    /// frequently.
+    pub(in crate::node) fn note_own_round(&self) {
+        let asked = clock::now();
+        if let Some(freshness) = self.0.consensus.freshness() {
+            self.contact().led(asked, freshness);
+        }
+    }
+
+    pub(in crate::node) fn meta<T>(
+        &self,
+        facts: &Facts,
+        level: ReadLevel,
+        dated: &DatedRead<T>,
+    ) -> AnswerMeta {
+        AnswerMeta {
+            revision: dated.position.revision,
+            level,
+            term: facts.term,
+            applied_index: dated.position.applied_index,
+            log_time_ms: dated.position.log_time_ms,
+            served_by: SmolStr::new(&self.0.name),
+            leader: facts.leader.as_ref().map(|leader| leader.name.clone()),
+            last_contact: dated.age,
+            forwarded: false,
+            request_id: None,
+            replayed: false,
+            timing: Timing::default(),
+        }
+    }
+}

@@ -1,0 +1,488 @@
+//! Change streams: the events that a watcher receives, their order and their cost.
+//!
+//! Each watcher tracks the last revision that it has sent, its resume point. It reads later changes
+//! from `events` and sends them as fast as its client reads. It never blocks writes and buffers
+//! only one small batch (`TAKE_BYTES`). Its guarantees are etcd's: ordered, unique, reliable,
+//! atomic, resumable, bookmarkable (etcd, "API guarantees", watch APIs). [`WatchEvent::Reset`] or
+//! [`WatchEvent::Lagged`] reports every gap.
+
+pub mod heartbeat;
+mod resume;
+mod slots;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use conclave_shared::NodeStatus;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use smol_str::SmolStr;
+
+use super::{Node, ServiceError};
+use crate::clock;
+use crate::events::{ChangeKind, EventBatch, Events, Filter, Selection};
+use crate::metrics::WatcherGauge;
+use crate::mutants::{self, Mutant};
+use crate::runtime;
+use crate::state::{Key, Lock, LockName, Record, StateView};
+use heartbeat::ClusterSample;
+use slots::Slots;
+
+/// Maximum concurrent streams per node.
+const WATCHERS: u64 = 2_048;
+/// Changes per batch. Small, because the batch of a stalled client stays in memory.
+const TAKE: usize = 64;
+const TAKE_BYTES: usize = 16 << 10;
+/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one
+/// system call per watcher.
+const GATHER_EACH: Duration = Duration::from_micros(20);
+const GATHER_MOST: Duration = Duration::from_millis(20);
+/// Delays below the timer resolution are skipped.
+const GATHER_LEAST: Duration = Duration::from_millis(1);
+/// Maximum keys or locks in one `StatePart`.
+const STATE: usize = 64;
+/// Time limit for sending the full state after a `Reset`, because the view being sent keeps old
+/// data in memory. A slower client gets `Lagged`.
+const STATE_LIMIT: Duration = Duration::from_secs(120);
+/// A client that has received no event id for this long is sent a progress event as a resume point.
+const PROGRESS: Duration = Duration::from_secs(5);
+/// Longest interval between checks for a leader change.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// What a client wants to watch.
+#[derive(Debug, Clone)]
+pub struct WatchRequest {
+    pub filter: Filter,
+    /// Starts after this revision; `None` starts with the next change.
+    pub since: Option<u64>,
+    /// Sends the current state instead when `since` has been compacted.
+    pub reset_when_gone: bool,
+    /// Sends an event on every leader change.
+    pub leader: bool,
+    /// Sends the node and cluster status at this interval.
+    pub heartbeat: Option<Duration>,
+}
+
+/// An event sent to a watcher.
+#[derive(Debug)]
+pub enum WatchEvent {
+    /// The first event, with the initial resume point.
+    Hello(WatchStart),
+    /// Changes in revision order; there is at least one.
+    Changes(Arc<Selection>),
+    /// Everything up to this revision has been sent.
+    Progress(u64),
+    /// The changes after `since` are no longer kept: the matching state follows, as of `revision`.
+    Reset { revision: u64, oldest: u64 },
+    /// One part of the state that follows a `Reset`.
+    State(StatePart),
+    /// The state is complete; changes after this revision follow.
+    Synced(u64),
+    /// The leader has changed or was lost.
+    Leader { leader: Option<SmolStr>, term: u64 },
+    /// This node's current status and the most recently collected cluster status.
+    Heartbeat(Box<NodeStatus>, Arc<ClusterSample>),
+    /// The last event: the changes after `resume` were compacted before the client read them, or
+    /// `resume` is ahead of the cluster.
+    Lagged { resume: u64, oldest: u64 },
+}
+
+/// The starting point of a stream.
+#[derive(Debug, Clone)]
+pub struct WatchStart {
+    pub node: Arc<str>,
+    pub leader: Option<SmolStr>,
+    pub term: u64,
+    /// The revision of the node's state.
+    pub revision: u64,
+    /// The resume point if the connection closes before any further event.
+    pub resume_point: u64,
+    /// The oldest available revision.
+    pub oldest: u64,
+}
+
+/// One part of the state, sorted by name.
+#[derive(Debug, Default)]
+pub struct StatePart {
+    pub revision: u64,
+    pub log_time_ms: u64,
+    pub keys: Vec<(Key, Arc<Record>)>,
+    pub locks: Vec<(LockName, Lock)>,
+}
+
+/// One client's stream.
+pub struct Watch {
+    node: Node,
+    events: Events,
+    request: WatchRequest,
+    stage: WatchStage,
+    /// Every change up to this revision was sent or filtered out.
+    sent_upto: u64,
+    /// When the client was last sent an event id.
+    id_given: Instant,
+    /// The client is up to date; new changes are batched until this time.
+    gathers_until: Option<Instant>,
+    heartbeat_due: Instant,
+    /// The cluster status query in progress. An unreachable member makes it slow, so changes do not
+    /// wait for it.
+    sampling: Option<BoxFuture<'static, Arc<ClusterSample>>>,
+    /// The result of the cluster status query, to be sent next.
+    sample: Option<Arc<ClusterSample>>,
+    /// Whether the resume point is outside this cluster's history. `None` until a quorum can decide.
+    is_foreign: Option<bool>,
+    leader: (Option<SmolStr>, u64),
+    _counted: WatcherGauge,
+}
+
+enum WatchStage {
+    Hello(WatchStart),
+    /// The resume point is unavailable, so the next event is `Reset`.
+    Reset,
+    State(Box<StateCursor>),
+    Follow,
+    Ended,
+}
+
+/// An immutable view of the state, sent in parts.
+struct StateCursor {
+    view: Arc<StateView>,
+    began: Instant,
+    /// The key at which the next part starts; `None` once all keys are sent.
+    keys_from: Option<String>,
+    locks_from: Option<String>,
+}
+
+/// What a node's watchers share.
+#[derive(Default)]
+pub(super) struct WatchState {
+    /// The cluster status for heartbeats. The lock is held while a new one is collected.
+    heartbeat: tokio::sync::Mutex<Option<Arc<ClusterSample>>>,
+    facts_changed: tokio::sync::Notify,
+}
+
+impl WatchState {
+    /// Wakes the streams, because the leader has changed or is lost.
+    pub(super) fn wake(&self) {
+        self.facts_changed.notify_waiters();
+    }
+}
+
+impl std::fmt::Debug for Watch {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Watch")
+            .field("request", &self.request)
+            .field("sent_upto", &self.sent_upto)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Streams the changes applied on this node, from now on or after revision `since`.
+    ///
+    /// # Errors
+    ///
+    /// An error with the code `revision_gone` if `since` is unavailable, unless the client requested
+    /// a reset instead. `TooManyStreams` at the stream limit. `Removed` on a removed node, unless
+    /// the client requested heartbeats. Cancel safe.
+    pub async fn watch(&self, request: WatchRequest) -> Result<Watch, ServiceError> {
+        if self.is_removed() && request.heartbeat.is_none() {
+            return Err(ServiceError::Removed);
+        }
+        let metrics = &self.0.options.metrics;
+        if metrics.watchers() >= WATCHERS {
+            return Err(ServiceError::TooManyStreams { most: WATCHERS });
+        }
+        let counted = metrics.watcher();
+        let events = self.0.consensus.published().events().clone();
+        let facts = self.facts();
+        let leader = facts.leader.as_ref().map(|leader| leader.name.clone());
+        let mut sent_upto = request.since.unwrap_or_else(|| events.applied());
+        if mutants::is(Mutant::ResumeOffByOne) && request.since.is_some() {
+            sent_upto += 1;
+        }
+        let hello = WatchStart {
+            node: self.0.name.clone(),
+            leader: leader.clone(),
+            term: facts.term,
+            revision: self.0.consensus.published().position().revision,
+            resume_point: sent_upto,
+            oldest: events.oldest(),
+        };
+        let is_foreign = match self.check_resume_point(request.since, &hello).await {
+            Ok(is_checked) => is_checked.then_some(false),
+            Err(_unavailable) if request.reset_when_gone => Some(true),
+            Err(error) => return Err(error),
+        };
+        let now = clock::now();
+        Ok(Watch {
+            node: self.clone(),
+            events,
+            stage: WatchStage::Hello(hello),
+            is_foreign,
+            sent_upto,
+            id_given: now,
+            gathers_until: None,
+            heartbeat_due: now,
+            sampling: None,
+            sample: None,
+            leader: (leader, facts.term),
+            request,
+            _counted: counted,
+        })
+    }
+}
+
+impl Watch {
+    /// Waits for the next event; `None` after the last.
+    ///
+    /// Not cancel safe: dropping the future can lose changes.
+    ///
+    /// # Errors
+    ///
+    /// The history on disk cannot be read.
+    pub async fn next(&mut self) -> Result<Option<WatchEvent>, ServiceError> {
+        match std::mem::replace(&mut self.stage, WatchStage::Follow) {
+            WatchStage::Hello(hello) => {
+                if self.is_foreign == Some(true) {
+                    self.stage = WatchStage::Reset;
+                }
+                Ok(Some(WatchEvent::Hello(hello)))
+            }
+            WatchStage::Reset => Ok(Some(self.reset())),
+            WatchStage::State(telling) => Ok(Some(self.tell_state(telling))),
+            // A removed node receives no more changes. Only streams with heartbeats stay open.
+            WatchStage::Follow if self.node.is_removed() && self.request.heartbeat.is_none() => {
+                self.stage = WatchStage::Ended;
+                Ok(None)
+            }
+            WatchStage::Follow => self.follow().await.map(Some),
+            WatchStage::Ended => {
+                self.stage = WatchStage::Ended;
+                Ok(None)
+            }
+        }
+    }
+
+    fn reset(&mut self) -> WatchEvent {
+        let published = self.node.0.consensus.published();
+        let view = Arc::new(published.read(StateView::clone));
+        let revision = view.applied_index;
+        self.stage = WatchStage::State(Box::new(StateCursor {
+            view,
+            began: clock::now(),
+            keys_from: Some(String::new()),
+            locks_from: Some(String::new()),
+        }));
+        WatchEvent::Reset {
+            revision,
+            oldest: self.events.oldest(),
+        }
+    }
+
+    /// Returns the next part of the state, or `Synced` after the last.
+    fn tell_state(&mut self, mut telling: Box<StateCursor>) -> WatchEvent {
+        if clock::since(telling.began) > STATE_LIMIT {
+            return self.lag(self.events.oldest());
+        }
+        let filter = &self.request.filter;
+        let state = &telling.view.state;
+        let mut part = StatePart {
+            revision: state.revision(),
+            log_time_ms: state.log_time_ms(),
+            ..StatePart::default()
+        };
+        if let Some(from) = telling
+            .keys_from
+            .take()
+            .filter(|_| filter.has(ChangeKind::Put))
+        {
+            let (mut walked, mut bytes) = (0, 0);
+            for (key, record) in state.from(&from) {
+                if walked == 16 * STATE || part.keys.len() == STATE || bytes > TAKE_BYTES {
+                    telling.keys_from = Some(key.to_string());
+                    break;
+                }
+                walked += 1;
+                if filter.has_name(key) {
+                    bytes += record.value.len();
+                    part.keys.push((key.clone(), record.clone()));
+                }
+            }
+        } else if let Some(from) = telling
+            .locks_from
+            .take()
+            .filter(|_| filter.has(ChangeKind::Lock))
+        {
+            for (name, lock) in state.locks().from(&from) {
+                if part.locks.len() == STATE {
+                    telling.locks_from = Some(name.to_string());
+                    break;
+                }
+                if filter.has_name(name) {
+                    part.locks.push((name.clone(), lock.clone()));
+                }
+            }
+        } else {
+            self.sent_upto = telling.view.applied_index;
+            self.is_foreign = Some(false);
+            self.id_given = clock::now();
+            return WatchEvent::Synced(self.sent_upto);
+        }
+        self.stage = WatchStage::State(telling);
+        WatchEvent::State(part)
+    }
+
+    /// Ends the stream because its resume point is compacted or ahead of the cluster.
+    fn lag(&mut self, oldest: u64) -> WatchEvent {
+        self.stage = WatchStage::Ended;
+        WatchEvent::Lagged {
+            resume: self.sent_upto,
+            oldest,
+        }
+    }
+
+    async fn follow(&mut self) -> Result<WatchEvent, ServiceError> {
+        loop {
+            if let Some(event) = self.due() {
+                return Ok(event);
+            }
+            if self.gathers_until.is_some_and(|until| clock::now() < until) {
+                self.wait().await;
+                continue;
+            }
+            self.gathers_until = None;
+            let slots = self.slots();
+            let before = slots.map(|slots| slots.began(clock::now()));
+            let (filter, sent_upto) = (&self.request.filter, self.sent_upto);
+            let taken = self
+                .events
+                .select(sent_upto, filter, before, TAKE, TAKE_BYTES);
+            match taken
+                .await
+                .map_err(|error| ServiceError::Internal(error.to_string()))?
+            {
+                EventBatch::Changes(selection) => {
+                    self.sent_upto = selection.upto();
+                    if selection.is_all() {
+                        self.gathers_until = slots.map(|slots| slots.end(clock::now()));
+                    }
+                    if !selection.entries().is_empty() {
+                        self.id_given = clock::now();
+                        return Ok(WatchEvent::Changes(selection));
+                    }
+                    runtime::yield_now().await;
+                }
+                EventBatch::UpTo(applied) => {
+                    if self.is_foreign.is_none() {
+                        self.is_foreign = self.node.is_ahead_of_all(Some(self.sent_upto)).await;
+                    }
+                    match self.is_foreign {
+                        Some(true) if self.request.reset_when_gone => return Ok(self.reset()),
+                        Some(true) => return Ok(self.lag(self.events.oldest())),
+                        Some(false) | None => {}
+                    }
+                    self.sent_upto = self.sent_upto.max(applied);
+                    self.wait().await;
+                }
+                EventBatch::Gone { .. } if mutants::is(Mutant::SilentLag) => {
+                    self.sent_upto = self.events.applied();
+                }
+                EventBatch::Gone { oldest } => return Ok(self.lag(oldest)),
+            }
+        }
+    }
+
+    /// Returns an event that must be sent before any further change.
+    fn due(&mut self) -> Option<WatchEvent> {
+        if self.request.leader {
+            let facts = self.node.facts();
+            let now = (
+                facts.leader.as_ref().map(|leader| leader.name.clone()),
+                facts.term,
+            );
+            if now != self.leader {
+                self.leader = now.clone();
+                let (leader, term) = now;
+                return Some(WatchEvent::Leader { leader, term });
+            }
+        }
+        let now = clock::now();
+        if let Some(interval) = self.request.heartbeat
+            && now >= self.heartbeat_due
+            && self.sampling.is_none()
+        {
+            self.heartbeat_due = now + interval;
+            self.sampling = Some(self.node.heartbeat());
+        }
+        if self.sample.is_none()
+            && let Some(sampling) = &mut self.sampling
+        {
+            self.sample = sampling.now_or_never();
+        }
+        if let Some(sample) = self.sample.take() {
+            self.sampling = None;
+            let status = Box::new(self.node.status());
+            return Some(WatchEvent::Heartbeat(status, sample));
+        }
+        if now.duration_since(self.id_given) >= PROGRESS {
+            self.id_given = now;
+            return Some(WatchEvent::Progress(self.sent_upto));
+        }
+        None
+    }
+
+    /// Returns the time slots for batching changes; `None` when there are too few watchers to
+    /// batch.
+    fn slots(&self) -> Option<Slots> {
+        let watchers = self.node.0.options.metrics.watchers();
+        let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);
+        let length = length.min(GATHER_MOST);
+        (length >= GATHER_LEAST).then_some(Slots {
+            origin: self.node.0.started,
+            length,
+        })
+    }
+
+    /// Waits until an event may be ready.
+    async fn wait(&mut self) {
+        let mut until = self.id_given + PROGRESS;
+        if self.request.heartbeat.is_some() && self.sampling.is_none() {
+            until = until.min(self.heartbeat_due);
+        }
+        let mut limit = until.saturating_duration_since(clock::now());
+        if self.request.leader {
+            limit = limit.min(LOOK);
+        }
+        if self.is_foreign.is_none() {
+            limit = limit.min(LOOK / 10);
+        }
+        let (slots, gathers_until) = (self.slots(), self.gathers_until);
+        let facts_changed = self.node.0.watches.facts_changed.notified();
+        let sampling = &mut self.sampling;
+        let sample = async {
+            match sampling {
+                Some(sampling) => sampling.await,
+                None => std::future::pending().await,
+            }
+        };
+        let changes = async {
+            if gathers_until.is_none() {
+                self.events.changed(self.sent_upto).await;
+            }
+            let now = clock::now();
+            let end = gathers_until.or_else(|| slots.map(|slots| slots.end(now)));
+            if let Some(rest) = end.and_then(|end| end.checked_duration_since(now)) {
+                runtime::sleep(rest).await;
+            }
+        };
+        let something = async {
+            tokio::select! {
+                sample = sample => self.sample = Some(sample),
+                () = changes => {}
+                () = facts_changed, if self.request.leader => {}
+            }
+        };
+        // A timeout is not an error: it means that a periodic check or event is due.
+        let (Ok(()) | Err(runtime::Elapsed)) = runtime::timeout(limit, something).await;
+    }
+}

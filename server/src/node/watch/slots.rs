@@ -1,0 +1,47 @@
+//! Time slots that align event batches across all watchers of a node.
+
+use std::time::{Duration, Instant};
+
+/// Divides time into slots of equal length. The changes made in one slot are sent during the next,
+/// so that all watchers get the same batch.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Slots {
+    pub(in crate::node) origin: Instant,
+    /// Must not be zero.
+    pub(in crate::node) length: Duration,
+}
+
+impl Slots {
+    /// Returns the start of the slot that contains `now`.
+    pub(in crate::node) fn began(self, now: Instant) -> Instant {
+        let since = now.saturating_duration_since(self.origin).as_nanos();
+        let into = since % self.length.as_nanos();
+        now - Duration::from_nanos(u64::try_from(into).unwrap_or(0))
+    }
+
+    /// Returns the end of the slot that contains `now`.
+    pub(in crate::node) fn end(self, now: Instant) -> Instant {
+        self.began(now) + self.length
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock;
+
+    #[test]
+    fn moments_of_one_slot_have_one_beginning_and_one_end() {
+        let origin = clock::now();
+        let slots = Slots {
+            origin,
+            length: Duration::from_millis(20),
+        };
+        let at = |ms| origin + Duration::from_millis(ms);
+        for ms in [40, 41, 59] {
+            assert_eq!(slots.began(at(ms)), at(40), "{ms}");
+            assert_eq!(slots.end(at(ms)), at(60), "{ms}");
+        }
+        assert_eq!(slots.began(at(60)), at(60));
+    }
+}

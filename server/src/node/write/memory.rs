@@ -1,0 +1,167 @@
+//! Refuses writes that add data once the state fills the smallest member's memory limit. All
+//! members hold the same state, so they would otherwise run out of memory together.
+//!
+//! The leader decides before it proposes. Applying never refuses, so replication and restarts work
+//! with a state of any size.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use conclave_shared::api::access::REVOCATION_KEYS;
+use conclave_shared::api::cluster::MemoryStatus;
+use parking_lot::RwLock;
+
+use crate::memory::MemoryLimit;
+use crate::node::consensus::Facts;
+use crate::node::{Node, ServiceError};
+use crate::raft::NodeId;
+use crate::state::{Command, Op};
+
+/// Room above the capacity for new locks, so that a job that deletes keys can take its lock.
+const LOCK_BYTES: u64 = 8 << 20;
+/// Revocations up to this size are never refused.
+const REVOCATION_BYTES: usize = 4 << 10;
+
+/// This node's limit and those that members have announced; clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct MemoryLimits {
+    own: Option<MemoryLimit>,
+    /// Has no entry for a member of version 0.2.0, and `None` for one without a limit.
+    announced: Arc<RwLock<BTreeMap<NodeId, Option<MemoryLimit>>>>,
+    /// Estimated memory of the multi-master keys, bytes.
+    multi_bytes: Arc<AtomicU64>,
+}
+
+impl MemoryLimits {
+    /// `multi_bytes` is kept current by the multi-master store.
+    #[must_use]
+    pub fn new(own: Option<MemoryLimit>, multi_bytes: Arc<AtomicU64>) -> Self {
+        Self {
+            own,
+            announced: Arc::default(),
+            multi_bytes,
+        }
+    }
+
+    /// Returns this node's limit.
+    #[must_use]
+    pub const fn own(&self) -> Option<MemoryLimit> {
+        self.own
+    }
+
+    /// Records a member's announcement.
+    pub fn note(&self, id: NodeId, limit: Option<MemoryLimit>) {
+        self.announced.write().insert(id, limit);
+    }
+
+    /// Records that a member runs a version that announces nothing.
+    pub fn forget(&self, id: NodeId) {
+        self.announced.write().remove(&id);
+    }
+}
+
+impl Node {
+    /// Returns the member with the smallest capacity, and its limit.
+    fn smallest_limit(&self, facts: &Facts) -> Option<(NodeId, MemoryLimit)> {
+        let limits = &self.0.options.memory;
+        let announced = limits.announced.read();
+        let members = announced
+            .iter()
+            .filter(|(id, _)| facts.members.contains_key(id));
+        let all = members.map(|(id, limit)| (*id, *limit));
+        let all = [(self.0.consensus.id(), limits.own)].into_iter().chain(all);
+        all.filter_map(|(id, limit)| Some((id, limit?)))
+            .min_by_key(|(id, limit)| (limit.capacity, *id))
+    }
+
+    fn used_memory(&self) -> u64 {
+        let published = self.0.consensus.published();
+        let multi = self.0.options.memory.multi_bytes.load(Ordering::Relaxed);
+        published.read(|view| view.state.footprint()) + multi
+    }
+
+    /// Fails if the state and `pending` more bytes fill the capacity and `extra` more bytes.
+    fn check_capacity(&self, facts: &Facts, pending: u64, extra: u64) -> Result<(), ServiceError> {
+        let Some((id, limit)) = self.smallest_limit(facts) else {
+            return Ok(());
+        };
+        let used = self.used_memory().saturating_add(pending);
+        if used < limit.capacity.saturating_add(extra) {
+            return Ok(());
+        }
+        Err(ServiceError::MemoryFull {
+            node: facts.name_of(id),
+            limit: limit.bytes,
+            capacity: limit.capacity,
+            used,
+        })
+    }
+
+    /// Checks that multi-master keys may grow while `pending` bytes are on their way from members.
+    ///
+    /// # Errors
+    ///
+    /// `MemoryFull`.
+    pub fn check_memory(&self, pending: u64) -> Result<(), ServiceError> {
+        self.check_capacity(&self.0.consensus.facts(), pending, 0)
+    }
+
+    /// Checks that a command may be proposed while other proposals of `pending` bytes are in flight.
+    pub(super) fn check_memory_for(
+        &self,
+        facts: &Facts,
+        command: &Command,
+        pending: u64,
+    ) -> Result<(), ServiceError> {
+        let op = &command.op;
+        let extra = match op {
+            Op::Put { .. } | Op::PutMany { .. } | Op::Transaction(_) if op.may_put_below("") => 0,
+            Op::AcquireLock { .. } => LOCK_BYTES,
+            _ => return Ok(()),
+        };
+        self.check_capacity(facts, pending, extra).or_else(|full| {
+            let published = self.0.consensus.published();
+            let is_revocation = op.may_put_below(REVOCATION_KEYS) && op.bytes() <= REVOCATION_BYTES;
+            // A retry must get its first outcome, not "never applied".
+            let is_retry = published.settled(&command.request_id).is_some();
+            let state = published.read(|view| view.state.clone());
+            match is_revocation || is_retry || !state.grows_by(command) {
+                true => Ok(()),
+                false => Err(full),
+            }
+        })
+    }
+
+    /// Adapts an error for the member that forwarded a write. Version 0.2.0 knows only one error
+    /// with the status 507.
+    pub(in crate::node) fn error_for(&self, member: NodeId, error: ServiceError) -> ServiceError {
+        let is_known = || self.0.options.memory.announced.read().contains_key(&member);
+        match error {
+            ServiceError::MemoryFull { .. } if !is_known() => ServiceError::DiskFull,
+            error => error,
+        }
+    }
+
+    pub(in crate::node) fn memory_status(&self, facts: &Facts) -> MemoryStatus {
+        let (smallest, used_bytes) = (self.smallest_limit(facts), self.used_memory());
+        MemoryStatus {
+            limit_bytes: self.0.options.memory.own.map(|limit| limit.bytes),
+            used_bytes,
+            capacity_bytes: smallest.map(|(_, limit)| limit.capacity),
+            limited_by: smallest.map(|(id, _)| facts.name_of(id)),
+            full: smallest.is_some_and(|(_, limit)| used_bytes >= limit.capacity),
+        }
+    }
+
+    /// Logs when the state begins or ceases to fill the capacity.
+    pub(in crate::node) fn report_memory(&self, facts: &Facts, was_full: &mut bool) {
+        let checked = self.check_capacity(facts, 0, 0);
+        match (&checked, *was_full) {
+            (Err(error), false) => tracing::warn!("writes that add data are refused: {error}"),
+            (Ok(()), true) => tracing::info!("the memory limit has room for more data again"),
+            _ => {}
+        }
+        *was_full = checked.is_err();
+    }
+}

@@ -1,0 +1,301 @@
+//! Writes: proposed locally or forwarded to the leader. A write with an unknown outcome is never
+//! resent.
+
+pub(super) mod disk;
+mod log_clock;
+pub(super) mod memory;
+mod outcomes;
+pub(super) mod proposals;
+mod request_ids;
+pub(super) mod revision_lists;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_shared::ReadLevel;
+use tokio::sync::Semaphore;
+
+use super::consensus::{Consensus, Leader, ProposeError};
+use super::{
+    Answer, CallError, Node, NodeOptions, PeerReply, PeerRequest, Proposal, ReadOptions,
+    ServiceError, WriteRequest,
+};
+use crate::clock;
+use crate::metrics::ProposalResult;
+use crate::mutants::{self, Mutant};
+use crate::runtime;
+use crate::state::{Command, Op, Outcome, Rejection, RequestId};
+use log_clock::LogClock;
+use proposals::{MemoryPermit, Proposals};
+use request_ids::RequestIds;
+
+/// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
+const WRITE_KIB: usize = 64 << 10;
+/// Proposal timeout on fast disks, after which the outcome is reported as unknown.
+const WRITE_WAIT: Duration = Duration::from_secs(5);
+
+/// The state of writes.
+pub(super) struct WriteState {
+    log_clock: LogClock,
+    free_kib: Arc<Semaphore>,
+    proposals: Proposals,
+    request_ids: RequestIds,
+}
+
+impl WriteState {
+    pub(super) fn new(options: &NodeOptions, consensus: Consensus) -> Self {
+        let metrics = options.metrics.clone();
+        let proposals = Proposals::new(move |commands| {
+            let consensus = consensus.clone();
+            metrics.batch(commands.len());
+            Box::pin(async move { consensus.submit(commands).await })
+        });
+        Self {
+            log_clock: LogClock::default(),
+            free_kib: Arc::new(Semaphore::new(WRITE_KIB)),
+            proposals,
+            request_ids: RequestIds::new(options.secret_id.is_some()),
+        }
+    }
+}
+
+impl Node {
+    /// Proposes a write, locally or through the leader, and waits until it is applied.
+    ///
+    /// A rejection by the state machine is an outcome, not an error (invariant 2).
+    ///
+    /// # Errors
+    ///
+    /// `NoLeader`, `Overloaded`, `DiskFull`, `MemoryFull`, `Redirect`: certainly not applied. `OutcomeUnknown`:
+    /// may have been applied (invariant 9). Dropping the future does not cancel a proposal.
+    pub async fn write(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
+        let memory = self.reserve_memory(&request.op)?;
+        let mut proposal = self.own_proposal(request.op);
+        if let Some(id) = request.request_id {
+            proposal.request_id = id;
+        }
+        proposal.client = request.client;
+        proposal.guard = request.guard;
+        let deadline = clock::now() + self.leader_wait();
+        loop {
+            let here = |_| self.propose(proposal.clone(), Some(memory.clone()));
+            let at_leader = |leader| self.forward_write(leader, proposal.clone());
+            let written = self.here_or_at_leader(request.routing, |_| deadline, here, at_leader);
+            match written.await {
+                Err(ServiceError::OutcomeUnknown { .. }) if mutants::is(Mutant::RetryWithoutId) => {
+                    proposal.request_id = self.new_request_id();
+                }
+                written => return written,
+            }
+        }
+    }
+
+    pub(super) fn new_request_id(&self) -> RequestId {
+        self.0.writes.request_ids.make()
+    }
+
+    /// Evaluates a write as a dry run against a `consistent` view. Nothing is proposed.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::get`](Node::get). Cancel safe.
+    pub async fn try_out(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
+        let options = ReadOptions {
+            routing: request.routing,
+            ..ReadOptions::level(ReadLevel::Consistent)
+        };
+        let Answer { value: view, meta } = self.view(&options).await?;
+        let proposal = self.own_proposal(request.op);
+        let command = Command {
+            log_time_ms: view.state.log_time_ms(),
+            wall_time_ms: clock::wall_ms(),
+            request_id: proposal.request_id,
+            taken_at: proposal.taken_at,
+            origin: proposal.origin,
+            client: request.client,
+            guard: request.guard,
+            op: proposal.op,
+        };
+        // A dry run may touch many keys, so it must not block the async threads.
+        let index = view.applied_index + 1;
+        let tried = runtime::blocking(move || view.state.try_out(index, &command)).await;
+        let value = tried.map_err(|error| ServiceError::Internal(error.to_string()))?;
+        Ok(Answer { value, meta })
+    }
+
+    /// Returns the proposal timeout, which is longer while disks are slow.
+    fn write_wait(&self) -> Duration {
+        WRITE_WAIT + self.0.consensus.syncs().allowance()
+    }
+
+    /// Returns an internal proposal, which has no client.
+    pub(super) fn own_proposal(&self, op: Op) -> Proposal {
+        Proposal {
+            request_id: self.new_request_id(),
+            taken_at: self.0.consensus.published().position().applied_index,
+            origin: self.0.name.clone(),
+            client: None,
+            guard: None,
+            op,
+        }
+    }
+
+    /// Returns the current log time for the leader of `term`.
+    pub(super) fn log_time_ms(&self, term: u64) -> u64 {
+        let published = self.0.consensus.published();
+        let applied = || published.position().log_time_ms;
+        self.0.writes.log_clock.now_ms(term, applied)
+    }
+
+    /// Proposes on this node. Fails with `NoLeader` unless this node is a leader with a quorum, and
+    /// with `DiskFull` if there is no disk space for the entry.
+    pub(super) async fn propose(
+        &self,
+        proposal: Proposal,
+        room: Option<MemoryPermit>,
+    ) -> Result<Answer<Outcome>, ServiceError> {
+        let facts = self.facts();
+        if !self.is_leader(&facts) {
+            return Err(self.no_leader("no leader is known"));
+        }
+        self.check_not_silent()?;
+        self.check_disk_space(&facts)?;
+        let (request_id, taken_at) = (proposal.request_id.clone(), proposal.taken_at);
+        let command = Command {
+            log_time_ms: self.log_time_ms(facts.term),
+            wall_time_ms: clock::wall_ms(),
+            request_id: proposal.request_id,
+            taken_at: proposal.taken_at,
+            origin: proposal.origin,
+            client: proposal.client,
+            guard: proposal.guard,
+            op: proposal.op,
+        };
+        self.check_memory_for(&facts, &command, self.pending_beside(room.as_ref()))?;
+        let began = clock::now();
+        if mutants::is(Mutant::EventBeforeCommit) {
+            self.0.consensus.published().announce(&command);
+        }
+        let limit = || self.write_wait();
+        let result = self.0.writes.proposals.propose(command, room, limit).await;
+        self.0
+            .options
+            .metrics
+            .proposed(outcome_label(&result), clock::since(began));
+        let applied = result.map_err(|error| self.proposal_error(error, &request_id))?;
+        let (outcome, replayed) = match applied.outcome {
+            Outcome::Rejected(Rejection::Forgotten { requested }) => {
+                let applied = taken_at;
+                return Err(ServiceError::NotCaughtUp { requested, applied });
+            }
+            Outcome::Replayed(first) => (*first, true),
+            outcome => (outcome, false),
+        };
+        let dated = self.read_with_age(|_view| ());
+        let mut meta = self.meta(&facts, ReadLevel::Consistent, &dated);
+        meta.revision = changed_at(&outcome).unwrap_or(meta.revision);
+        meta.applied_index = applied.index;
+        meta.term = applied.term;
+        meta.request_id = Some(request_id);
+        meta.replayed = replayed;
+        meta.timing.commit = Some(clock::since(began));
+        Ok(Answer {
+            value: outcome,
+            meta,
+        })
+    }
+
+    fn proposal_error(&self, error: ProposeError, request_id: &RequestId) -> ServiceError {
+        match error {
+            ProposeError::NotLeader => self.no_leader("this node is no longer the leader"),
+            ProposeError::Busy => self.no_leader("the leader is waiting for a quorum"),
+            ProposeError::DiskFull => ServiceError::DiskFull,
+            ProposeError::Unknown(reason) => ServiceError::OutcomeUnknown {
+                request_id: request_id.clone(),
+                reason,
+            },
+            ProposeError::Refused(reason) => ServiceError::Internal(reason),
+        }
+    }
+
+    async fn forward_write(
+        &self,
+        leader: Leader,
+        proposal: Proposal,
+    ) -> Result<Answer<Outcome>, ServiceError> {
+        let began = clock::now();
+        let request_id = proposal.request_id.clone();
+        let request = PeerRequest::Write(proposal);
+        // A little longer than the leader's own timeout, so that its response can still arrive.
+        let limit = self.write_wait() + self.leader_wait();
+        match self.0.peers.call(leader.id, request, limit).await {
+            Ok(Ok(PeerReply::Written(mut answer))) => {
+                answer.meta.forwarded = true;
+                answer.meta.timing.forward = Some(clock::since(began));
+                Ok(answer)
+            }
+            Ok(Ok(_)) => Err(ServiceError::OutcomeUnknown {
+                request_id,
+                reason: "unexpected reply to a write".to_owned(),
+            }),
+            Ok(Err(error)) => Err(error),
+            Err(CallError::NotSent(reason)) => {
+                Err(self.no_leader(&format!("`{}`: {reason}", leader.name)))
+            }
+            Err(CallError::Lost(reason)) => Err(ServiceError::OutcomeUnknown {
+                request_id,
+                reason: format!("leader `{}`: {reason}", leader.name),
+            }),
+        }
+    }
+
+    /// Returns the size of the proposals in flight other than `own`, in bytes.
+    fn pending_beside(&self, own: Option<&MemoryPermit>) -> u64 {
+        let free =
+            self.0.writes.free_kib.available_permits() + own.map_or(0, |it| it.num_permits());
+        (WRITE_KIB.saturating_sub(free) as u64) << 10
+    }
+
+    /// Reserves memory for a proposal, or fails with `Overloaded`.
+    pub(super) fn reserve_memory(&self, op: &Op) -> Result<MemoryPermit, ServiceError> {
+        let kib = (op.bytes() >> 10) + 1;
+        let kib = u32::try_from(kib.min(WRITE_KIB)).unwrap_or(u32::MAX);
+        let room = self.0.writes.free_kib.clone().try_acquire_many_owned(kib);
+        room.map(Arc::new)
+            .map_err(|_no_room| ServiceError::Overloaded)
+    }
+}
+
+fn outcome_label<T>(result: &Result<T, ProposeError>) -> ProposalResult {
+    match result {
+        Ok(_) => ProposalResult::Committed,
+        Err(
+            ProposeError::NotLeader
+            | ProposeError::Busy
+            | ProposeError::DiskFull
+            | ProposeError::Refused(_),
+        ) => ProposalResult::Refused,
+        Err(ProposeError::Unknown(_)) => ProposalResult::Unknown,
+    }
+}
+
+/// Returns the revision of the outcome's change; `None` when nothing was changed.
+fn changed_at(outcome: &Outcome) -> Option<u64> {
+    match outcome {
+        Outcome::Put { stamps, .. } => Some(stamps.mod_revision),
+        Outcome::PutMany { revision, .. }
+        | Outcome::Deleted { revision, .. }
+        | Outcome::DeletedPrefix { revision, .. }
+        | Outcome::Transaction { revision, .. }
+        | Outcome::LockReleased { revision } => Some(*revision),
+        Outcome::LockGranted { .. }
+        | Outcome::LockQueued { .. }
+        | Outcome::ClaimsKept { .. }
+        | Outcome::Ticked { .. }
+        | Outcome::Nothing
+        | Outcome::NodeAllocated { .. }
+        | Outcome::Rejected(_)
+        | Outcome::Settlement(_)
+        | Outcome::Replayed(_) => None,
+    }
+}

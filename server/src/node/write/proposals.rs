@@ -1,0 +1,286 @@
+//! Batches proposals, so that the cost of a quorum round, its disk syncs and its task wake-ups is
+//! paid once per batch.
+//!
+//! One batch is in flight at a time, and proposals that arrive meanwhile form the next. A single
+//! writer is never delayed, and batches grow with the number of writers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+
+use crate::node::consensus::{AppliedProposal, ProposeError};
+use crate::runtime::{self, Elapsed, Task};
+use crate::state::Command;
+
+/// Maximum proposals queued for the next batch. `WRITE_KIB` limits their total size.
+const WAITING: usize = 65_536;
+/// Maximum proposals per batch.
+const BATCH: usize = 512;
+/// After this time a slow batch (no quorum, high latency) stops blocking the next one.
+const PATIENCE: Duration = Duration::from_millis(50);
+
+const QUEUED: u8 = 0;
+const SUBMITTED: u8 = 1;
+const WITHDRAWN: u8 = 2;
+
+/// The outcomes of a batch, in proposal order.
+pub(in crate::node) type Outcomes = BoxStream<'static, Result<AppliedProposal, ProposeError>>;
+
+struct QueuedProposal {
+    command: Command,
+    writer: Proposer,
+    /// Resolves the race between submitting the proposal and withdrawing it on timeout.
+    stage: Arc<AtomicU8>,
+}
+
+/// A command's share of the memory budget for proposals. It stays reserved even if the writer gives
+/// up.
+pub(super) type MemoryPermit = Arc<OwnedSemaphorePermit>;
+
+/// The caller waiting for an outcome, and the memory reserved until then.
+struct Proposer {
+    answer: oneshot::Sender<Result<AppliedProposal, ProposeError>>,
+    _room: Option<MemoryPermit>,
+}
+
+/// Batches proposals in a background task. Dropping this value stops the task.
+#[derive(Debug)]
+pub(super) struct Proposals {
+    queue: mpsc::Sender<QueuedProposal>,
+    _task: Task,
+}
+
+impl Proposals {
+    /// Starts batching. `submit` passes a batch to Raft and returns a stream of its outcomes.
+    pub(super) fn new(
+        submit: impl Fn(Vec<Command>) -> BoxFuture<'static, Outcomes> + Send + Sync + 'static,
+    ) -> Self {
+        let (queue, waiting) = mpsc::channel(WAITING);
+        Self {
+            queue,
+            _task: runtime::spawn(gather(submit, waiting)),
+        }
+    }
+
+    /// Proposes a command and waits at most `limit` for the outcome. Holds `room` until the outcome
+    /// is known.
+    ///
+    /// Dropping the future does not withdraw the proposal.
+    pub(super) async fn propose(
+        &self,
+        command: Command,
+        room: Option<MemoryPermit>,
+        limit: impl Fn() -> Duration + Send,
+    ) -> Result<AppliedProposal, ProposeError> {
+        let (answer, outcome) = oneshot::channel();
+        let stage = Arc::new(AtomicU8::new(QUEUED));
+        let waiting = QueuedProposal {
+            command,
+            writer: Proposer {
+                answer,
+                _room: room,
+            },
+            stage: stage.clone(),
+        };
+        if self.queue.try_send(waiting).is_err() {
+            return Err(ProposeError::Busy);
+        }
+        match runtime::timeout_growing(limit, outcome).await {
+            Ok(Ok(outcome)) => outcome,
+            Ok(Err(oneshot::error::RecvError { .. })) => {
+                Err(ProposeError::Unknown("this node is stopping".to_owned()))
+            }
+            Err(limit) => match advance(&stage, WITHDRAWN) {
+                true => Err(ProposeError::Busy),
+                false => Err(ProposeError::Unknown(format!(
+                    "not committed within {limit:?}"
+                ))),
+            },
+        }
+    }
+}
+
+/// Marks a queued proposal as submitted or withdrawn; false if it was no longer queued.
+fn advance(stage: &AtomicU8, to: u8) -> bool {
+    stage
+        .compare_exchange(QUEUED, to, Ordering::AcqRel, Ordering::Acquire)
+        .is_ok()
+}
+
+async fn gather(
+    submit: impl Fn(Vec<Command>) -> BoxFuture<'static, Outcomes>,
+    mut waiting: mpsc::Receiver<QueuedProposal>,
+) {
+    let mut gathered = Vec::new();
+    while waiting.recv_many(&mut gathered, BATCH).await > 0 {
+        let (commands, writers): (Vec<_>, Vec<_>) = gathered
+            .drain(..)
+            .filter(|one| advance(&one.stage, SUBMITTED))
+            .map(|one| (one.command, one.writer))
+            .unzip();
+        if commands.is_empty() {
+            continue;
+        }
+        // Always terminates, because Raft reports an outcome for every proposal.
+        let mut settling = Box::pin(settle(submit(commands).await, writers));
+        if let Err(Elapsed) = runtime::timeout(PATIENCE, settling.as_mut()).await {
+            runtime::detach(settling);
+        }
+    }
+}
+
+async fn settle(outcomes: Outcomes, writers: Vec<Proposer>) {
+    // The stream ends early when Raft stops.
+    let mut outcomes = outcomes.fuse();
+    for writer in writers {
+        let outcome = outcomes.next().await;
+        let outcome =
+            outcome.unwrap_or_else(|| Err(ProposeError::Unknown("raft has stopped".to_owned())));
+        // Sending fails only if the writer has stopped waiting.
+        drop(writer.answer.send(outcome));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+    use parking_lot::Mutex;
+    use tokio::sync::Semaphore;
+
+    use super::*;
+    use crate::state::{Op, Outcome, RequestId};
+
+    fn command() -> Command {
+        Command {
+            log_time_ms: 0,
+            wall_time_ms: 0,
+            request_id: RequestId::new("r").unwrap(),
+            taken_at: 0,
+            origin: "n".into(),
+            client: None,
+            guard: None,
+            op: Op::AllocateNode { name: "n".into() },
+        }
+    }
+
+    fn applied(index: u64) -> AppliedProposal {
+        AppliedProposal {
+            index,
+            term: 1,
+            outcome: Outcome::Nothing,
+        }
+    }
+
+    #[tokio::test]
+    async fn what_arrives_while_a_batch_is_under_way_is_the_next_batch() {
+        let gate = Arc::new(Semaphore::new(0));
+        let sizes = Arc::new(Mutex::new(Vec::new()));
+        let proposals = Arc::new(Proposals::new({
+            let (gate, sizes) = (gate.clone(), sizes.clone());
+            move |commands| {
+                sizes.lock().push(commands.len());
+                let gate = gate.clone();
+                Box::pin(async move {
+                    let outcomes = stream::iter(0..commands.len() as u64).then(move |index| {
+                        let gate = gate.clone();
+                        async move {
+                            gate.acquire().await.unwrap().forget();
+                            Ok(applied(index))
+                        }
+                    });
+                    Box::pin(outcomes) as Outcomes
+                })
+            }
+        }));
+        let propose = |proposals: &Arc<Proposals>| {
+            let proposals = proposals.clone();
+            tokio::spawn(async move { proposals.propose(command(), None, || Duration::MAX).await })
+        };
+        let mut writers = vec![propose(&proposals)];
+        while sizes.lock().is_empty() {
+            tokio::task::yield_now().await;
+        }
+        for _ in 0..20 {
+            writers.push(propose(&proposals));
+        }
+        for _ in 0..50 {
+            tokio::task::yield_now().await; // all of them are queued now
+        }
+        gate.add_permits(100);
+        for writer in writers {
+            assert!(writer.await.unwrap().is_ok());
+        }
+        assert_eq!(*sizes.lock(), [1, 20]);
+    }
+
+    #[tokio::test]
+    async fn a_raft_that_stops_within_a_batch_leaves_its_rest_unknown() {
+        let gate = Arc::new(Semaphore::new(0));
+        let proposals = Arc::new(Proposals::new({
+            let gate = gate.clone();
+            move |_commands| {
+                let gate = gate.clone();
+                // Like Raft's own stream, this stream must not be polled after it ends.
+                let once = stream::unfold(true, move |goes_on| {
+                    let gate = gate.clone();
+                    async move {
+                        gate.acquire().await.unwrap().forget();
+                        goes_on.then_some((Ok(applied(1)), false))
+                    }
+                });
+                Box::pin(async { Box::pin(once) as Outcomes })
+            }
+        }));
+        let propose = |proposals: &Arc<Proposals>| {
+            let proposals = proposals.clone();
+            tokio::spawn(async move { proposals.propose(command(), None, || Duration::MAX).await })
+        };
+        let first = propose(&proposals);
+        gate.add_permits(1);
+        assert!(first.await.unwrap().is_ok());
+        let batch: Vec<_> = (0..3).map(|_| propose(&proposals)).collect();
+        gate.add_permits(100);
+        for writer in batch {
+            let outcome = writer.await.unwrap();
+            assert!(
+                matches!(&outcome, Ok(_) | Err(ProposeError::Unknown(_))),
+                "{outcome:?}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_proposal_given_up_in_the_queue_was_certainly_not_made() {
+        let made = Arc::new(Mutex::new(0));
+        let proposals = Proposals::new({
+            let made = made.clone();
+            move |commands| {
+                *made.lock() += commands.len();
+                Box::pin(async { Box::pin(stream::pending()) as Outcomes })
+            }
+        });
+        let limit = || Duration::from_millis(1);
+        let first = proposals.propose(command(), None, limit).await;
+        assert!(matches!(first, Err(ProposeError::Unknown(_))), "{first:?}");
+        let next = proposals.propose(command(), None, limit).await;
+        assert!(matches!(next, Err(ProposeError::Busy)), "{next:?}");
+        assert_eq!(*made.lock(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_writer_that_gives_up_frees_no_room() {
+        let proposals =
+            Proposals::new(|_commands| Box::pin(async { Box::pin(stream::pending()) as Outcomes }));
+        let all = Arc::new(Semaphore::new(1));
+        let room = all.clone().try_acquire_owned().unwrap();
+        let limit = || Duration::from_millis(1);
+        let outcome = proposals.propose(command(), Some(Arc::new(room)), limit);
+        assert!(outcome.await.is_err());
+        assert_eq!(all.available_permits(), 0, "the proposal is still pending");
+    }
+}

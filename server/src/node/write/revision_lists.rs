@@ -1,0 +1,102 @@
+//! Writes whose condition is a list of revisions, such as `If-Match: "2", "7"`.
+//!
+//! A log entry can require only one revision. A consistent read picks it from the list, and the
+//! state machine checks it again when it applies the write.
+
+use conclave_shared::ReadLevel;
+
+use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
+use crate::state::{Op, Outcome};
+
+/// No key ever has this revision, so a write that requires it fails with the current record.
+const NO_REVISION: u64 = 0;
+
+/// The revisions that a key may have for a write to be applied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RevisionList {
+    OneOf(Vec<u64>),
+    /// The key has none of these revisions, or does not exist.
+    NoneOf(Vec<u64>),
+}
+
+impl RevisionList {
+    /// Returns the revision that the log entry requires, given the key's current revision.
+    fn pick(&self, current: Option<u64>) -> Option<u64> {
+        let listed = |list: &[u64]| current.filter(|revision| list.contains(revision));
+        match self {
+            Self::OneOf(list) => listed(list).or(Some(NO_REVISION)),
+            // An unlisted revision needs no check at apply time: revisions only grow, so the key
+            // cannot return to a revision that the client has seen.
+            Self::NoneOf(list) => listed(list).map(|_| NO_REVISION),
+        }
+    }
+
+    /// Returns every result that [`Self::pick`] can have.
+    fn picks(&self) -> impl Iterator<Item = Option<u64>> {
+        let (Self::OneOf(list) | Self::NoneOf(list)) = self;
+        let currents = list.iter().copied().map(Some).chain([None]);
+        currents.map(|current| self.pick(current))
+    }
+}
+
+impl Node {
+    /// As [`Self::write`], for a put or a delete that may have a list of revisions as a further
+    /// condition.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::write`] and [`Self::get`].
+    pub async fn write_if(
+        &self,
+        mut request: WriteRequest,
+        revisions: Option<RevisionList>,
+    ) -> Result<Answer<Outcome>, ServiceError> {
+        if let Some(revisions) = revisions {
+            // Boxed, so that the rare case does not enlarge the future of every write.
+            request.op = Box::pin(self.with_one_revision(&request, &revisions)).await?;
+        }
+        self.write(request).await
+    }
+
+    async fn with_one_revision(
+        &self,
+        request: &WriteRequest,
+        revisions: &RevisionList,
+    ) -> Result<Op, ServiceError> {
+        let key = match &request.op {
+            Op::Put { put, .. } => &put.key,
+            Op::Delete { key, .. } => key,
+            _ => {
+                return Err(ServiceError::Internal(
+                    "a list of revisions needs a put or a delete".to_owned(),
+                ));
+            }
+        };
+        let requiring = |revision| {
+            let mut op = request.op.clone();
+            if let Op::Put { condition, .. } | Op::Delete { condition, .. } = &mut op {
+                condition.mod_revision = revision;
+            }
+            op
+        };
+        let options = ReadOptions {
+            routing: request.routing,
+            ..ReadOptions::level(ReadLevel::Consistent)
+        };
+        let current = self.get(&options, key).await?.value;
+        // A retry must produce the same operation as its first attempt, even if the key has changed
+        // since. Otherwise it would be rejected for reusing the request id.
+        if let Some(id) = &request.request_id
+            && let Some(first) = self.request_outcome(id).await?.value
+            && let Some(op) = revisions
+                .picks()
+                .map(requiring)
+                .find(|op| first.is_for(op, request.guard.as_ref()))
+        {
+            return Ok(op);
+        }
+        Ok(requiring(
+            revisions.pick(current.map(|record| record.mod_revision)),
+        ))
+    }
+}

@@ -1,0 +1,11 @@
+//! Small helpers that depend on no other module.
+
+pub(crate) mod encoding;
+#[cfg(not(feature = "simulation"))]
+pub(crate) mod hosts;
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(not(feature = "simulation"))]
+pub(crate) mod text;
+#[cfg(not(feature = "simulation"))]
+pub(crate) mod units;

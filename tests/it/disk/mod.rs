@@ -1,0 +1,14 @@
+//! Full, slow and damaged disks, snapshots, backups and recovery.
+
+mod broken_snapshots;
+mod damage;
+mod disk_full;
+mod failed_sync;
+mod history_limits;
+mod large_snapshots;
+mod multi_backup;
+mod power;
+mod recovery;
+mod restored_revisions;
+mod slow_disks;
+mod stalled_disks;

@@ -1,0 +1,20 @@
+//! The guarantees of reads, writes, locks and watches under faults.
+
+mod chaos;
+mod clock_jumps;
+mod etcd;
+mod failures;
+mod gaps;
+mod increments;
+mod isolation;
+mod kills;
+mod linearizable;
+mod lock_connection_ttl;
+mod lock_faults;
+mod multi_master;
+mod requests_faults;
+mod tokens;
+mod ttl;
+mod unread_follower;
+mod watch_faults;
+mod watch_gaps;

@@ -1,0 +1,16 @@
+//! Forming a cluster, and changing its members and its leader.
+
+mod behind;
+mod changes;
+mod discovery;
+mod discovery_pace;
+mod failed_transfers;
+mod forgotten_flags;
+mod formation;
+mod joins_cut_off;
+mod members_churn;
+mod members_wrong;
+mod moved_addresses;
+mod moving;
+mod old_leaders;
+mod older_copies;

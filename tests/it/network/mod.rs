@@ -1,0 +1,15 @@
+//! Slow, broken and abandoned connections, and proxies.
+
+mod distance;
+mod forgotten_connections;
+mod half_open;
+mod idle_streams;
+mod large_messages;
+mod one_link;
+mod proxies;
+mod slow_links;
+mod stalled_requests;
+mod stalled_watchers;
+mod unreachable_leader;
+mod vanish;
+mod waiting_streams;

@@ -1,0 +1,14 @@
+//! A node as a program: start, settings, signals, limits, packages and upgrades.
+
+mod documented;
+mod lost_log_lines;
+mod memory_limit;
+mod metrics_faults;
+mod ordinary_settings;
+mod packaging;
+mod random_input;
+mod rolling;
+mod secured_start;
+mod signals;
+mod startup;
+mod systemd;

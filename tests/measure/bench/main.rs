@@ -1,0 +1,228 @@
+//! `conclave-bench`: benchmarks three nodes on this machine, alone or against etcd or another
+//! build.
+//!
+//! A row with errors shows their count and one example.
+#![expect(clippy::print_stdout, reason = "prints the results")]
+
+mod beside;
+mod etcd;
+mod grpc;
+mod histogram;
+mod http;
+mod http2;
+mod load;
+mod median;
+mod options;
+mod profile;
+mod protobuf;
+mod rows;
+mod stalled;
+mod stamped;
+mod stamps;
+mod table;
+mod target;
+mod watch;
+mod watching;
+
+use std::io::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use tokio::runtime::Runtime;
+
+use load::{BenchLoad, BenchOp};
+use options::Options;
+use rows::{BenchRow, LOAD, MULTI_MASTER, rows};
+use table::{Pairs, RowResult};
+use target::Target;
+
+/// Pause before each measurement against etcd, so that the previous system can finish writing.
+const SETTLE: Duration = Duration::from_millis(500);
+/// Sampling period for idle CPU usage.
+const IDLE: Duration = Duration::from_secs(5);
+
+fn main() -> Result<()> {
+    let options = Options::checked()?;
+    // Node management and load generation alternate on this thread.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    if let Some(other) = &options.beside {
+        return beside::run(&runtime, &options, other);
+    }
+    if let Some(binary) = &options.binary {
+        use_binary(binary)?;
+    }
+    let target = runtime.block_on(Target::open(&options))?;
+    let device = target::measure_device(options.value_bytes)?;
+    println!(
+        "device: append + fdatasync of {} bytes: p50 {} ms, p99 {} ms",
+        options.value_bytes,
+        table::milliseconds(device.percentile(50)),
+        table::milliseconds(device.percentile(99)),
+    );
+    println!(
+        "{} nodes, {} keys, values of {} bytes, {} s per row",
+        target.addresses.len(),
+        options.keys,
+        options.value_bytes,
+        options.seconds.as_secs()
+    );
+    match (options.streams.stalled, options.streams.watchers) {
+        (Some(count), _) => return stalled::measure(&runtime, &options, &target, count),
+        (_, Some(count)) => return watching::measure(&runtime, &options, &target, &[count]),
+        _ if options.streams.watch => {
+            return watching::measure(&runtime, &options, &target, &[1, 100, 1_000]);
+        }
+        _ => {}
+    }
+    match &options.etcd {
+        None => alone(&runtime, &options, target),
+        Some(binary) => {
+            println!(
+                "beside {}, {} of each row, in turns",
+                etcd::version(binary)?,
+                options.repeat
+            );
+            let etcd = runtime.block_on(Target::open_etcd(binary, options.value_bytes))?;
+            beside_etcd(&runtime, &options, [target, etcd])
+        }
+    }
+}
+
+/// Re-executes the bench with `CONCLAVE_BIN` set to `binary`. The harness reads that variable, and
+/// a running process must not modify its own environment.
+fn use_binary(binary: &Path) -> Result<()> {
+    use std::os::unix::process::CommandExt as _;
+    let binary = binary
+        .canonicalize()
+        .with_context(|| binary.display().to_string())?;
+    let position = |arg: &String| Path::new(arg).canonicalize().ok() != Some(binary.clone());
+    let args = std::env::args().skip(1).filter(position);
+    let own = std::env::current_exe()?;
+    let error = std::process::Command::new(own)
+        .args(args)
+        .env("CONCLAVE_BIN", &binary)
+        .exec();
+    Err(error).context("cannot re-execute the bench")
+}
+
+fn alone(runtime: &Runtime, options: &Options, mut target: Target) -> Result<()> {
+    println!();
+    table::header();
+    table::row(LOAD, &measure(runtime, &mut target, options, LOAD)?);
+    let loaded = target.resident_bytes();
+    for row in chosen(options) {
+        table::row(row, &measure(runtime, &mut target, options, row)?);
+        std::io::stdout().flush()?;
+    }
+    println!();
+    table::memory(target.name, "after loading", &loaded);
+    table::memory(target.name, "at the end", &target.resident_bytes());
+    profile_puts(runtime, options, &mut target)
+}
+
+/// Compares Conclave with etcd.
+fn beside_etcd(runtime: &Runtime, options: &Options, mut targets: [Target; 2]) -> Result<()> {
+    println!();
+    table::header_beside_etcd();
+    let mut all = Vec::new();
+    let empty: Vec<_> = targets.iter().map(Target::resident_bytes).collect();
+    let mut loaded: Vec<Vec<(String, u64)>> = Vec::new();
+    for row in std::iter::once(LOAD).chain(chosen(options)) {
+        let pairs = measure_both(runtime, options, &mut targets, row)?;
+        table::row_beside_etcd(&pairs);
+        std::io::stdout().flush()?;
+        all.push(pairs);
+        if row.operation == BenchOp::Load {
+            loaded = targets.iter().map(Target::resident_bytes).collect();
+        }
+    }
+    table::cpu_beside_etcd(&all);
+    println!();
+    let before: Vec<_> = targets.iter().map(Target::cpu_time).collect();
+    runtime.block_on(async { tokio::time::sleep(IDLE).await });
+    for (target, before) in targets.iter().zip(before) {
+        table::idle(target.name, used_since(before, target), IDLE);
+    }
+    for ((target, empty), loaded) in targets.iter().zip(&empty).zip(&loaded) {
+        table::memory(target.name, "before loading", empty);
+        table::memory(target.name, "after loading", loaded);
+        table::memory(target.name, "at the end", &target.resident_bytes());
+    }
+    let [conclave, _etcd] = &mut targets;
+    profile_puts(runtime, options, conclave)
+}
+
+fn profile_puts(runtime: &Runtime, options: &Options, target: &mut Target) -> Result<()> {
+    let mut clients = [1, 64].into_iter().filter(|_| options.profile);
+    clients.try_for_each(|clients| profile::print(runtime, options, target, clients))
+}
+
+fn chosen(options: &Options) -> impl Iterator<Item = BenchRow> {
+    rows()
+        .into_iter()
+        .chain(options.etcd.is_none().then_some(MULTI_MASTER))
+        .filter(|row| row.name().contains(&options.only))
+}
+
+/// Measures both systems in alternating order, so that drift in machine speed favours neither.
+fn measure_both(
+    runtime: &Runtime,
+    options: &Options,
+    [conclave, other]: &mut [Target; 2],
+    row: BenchRow,
+) -> Result<Pairs> {
+    let one = |target: &mut Target| {
+        runtime.block_on(async { tokio::time::sleep(SETTLE).await });
+        measure(runtime, target, options, row)
+    };
+    let turns = match row.operation {
+        // A second load would overwrite keys instead of creating them.
+        BenchOp::Load => 1,
+        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.repeat,
+    };
+    let mut pairs = Vec::new();
+    for turn in 0..turns {
+        if turn % 2 == 0 {
+            let ours = one(conclave)?;
+            pairs.push([ours, one(other)?]);
+        } else {
+            let theirs = one(other)?;
+            pairs.push([one(conclave)?, theirs]);
+        }
+    }
+    Ok(Pairs { row, pairs })
+}
+
+fn measure(
+    runtime: &Runtime,
+    target: &mut Target,
+    options: &Options,
+    row: BenchRow,
+) -> Result<RowResult> {
+    runtime.block_on(target.leader_first())?;
+    let duration = match row.operation {
+        BenchOp::Load => Duration::from_secs(600),
+        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.seconds,
+    };
+    let before = target.cpu_time();
+    let outcome = load::run(&BenchLoad {
+        protocol: target.protocol,
+        operation: row.operation,
+        clients: row.clients,
+        addresses: row.through.addresses(&target.addresses),
+        keys: options.keys,
+        value_bytes: options.value_bytes,
+        duration,
+    })?;
+    Ok(RowResult {
+        outcome,
+        servers_cpu: used_since(before, target),
+    })
+}
+
+fn used_since(before: Option<Duration>, target: &Target) -> Option<Duration> {
+    Some(target.cpu_time()?.saturating_sub(before?))
+}

@@ -1,0 +1,116 @@
+//! The command line of the bench.
+
+use std::num::{NonZeroU64, ParseIntError};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+use clap::builder::{ArgPredicate, RangedU64ValueParser};
+
+use crate::median;
+
+/// Maximum value size against etcd: a request must fit in one HTTP/2 frame.
+const BESIDE_ETCD: usize = 16_000;
+
+/// Starts three nodes of BINARY on this machine and prints a table with one row per benchmark.
+#[derive(Debug, Clone, Parser)]
+#[command(name = "conclave-bench")]
+pub(crate) struct Options {
+    /// The server [default: `CONCLAVE_BIN`, or else `conclave` in this program's directory].
+    pub(crate) binary: Option<PathBuf>,
+    /// Measure running nodes instead, as `host:port` or URLs. The leader is detected.
+    #[arg(long = "url", value_name = "LIST", value_delimiter = ',', value_parser = address)]
+    pub(crate) urls: Vec<String>,
+    /// Duration of each measurement; 1 with --beside.
+    #[arg(long, default_value = "10", value_parser = seconds)]
+    #[arg(default_value_if("beside", ArgPredicate::IsPresent, "1"))]
+    pub(crate) seconds: Duration,
+    /// Number of keys that the requests are spread over.
+    #[arg(long, default_value = "100000", value_parser = at_least::<usize>(1))]
+    pub(crate) keys: usize,
+    /// Value size in bytes.
+    #[arg(long = "value", default_value = "256", value_parser = at_least::<usize>(12))]
+    pub(crate) value_bytes: usize,
+    /// Run only the rows whose name contains this text. The initial load always runs.
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub(crate) only: String,
+    /// Keep the nodes' data in memory only.
+    #[arg(long)]
+    pub(crate) inmem: bool,
+    /// Also start three members of this etcd, run each row against both in turn, and print ratios.
+    #[arg(long, value_name = "PATH")]
+    pub(crate) etcd: Option<PathBuf>,
+    /// Compare with another server build, and print each row's median ratio with its 95 % interval.
+    /// Exits with 1 if a whole interval is below 0.98. Takes about 13 minutes on two cores.
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["urls", "etcd", "streams"])]
+    pub(crate) beside: Option<PathBuf>,
+    /// Measurements of each row per system, of which the median counts; 60 with --beside.
+    #[arg(long, default_value = "1", value_parser = at_least::<u64>(1))]
+    #[arg(default_value_if("beside", ArgPredicate::IsPresent, "60"))]
+    pub(crate) repeat: u64,
+    /// Also print the processor time of a put by thread.
+    #[arg(long, conflicts_with_all = ["urls", "beside", "streams"])]
+    pub(crate) profile: bool,
+    /// Use TLS and a token. With --beside, puts need a ratio of 0.9 and gets of 0.75.
+    #[arg(long)]
+    pub(crate) secure: bool,
+    /// With --secure: clients send their token without TLS.
+    #[arg(long)]
+    pub(crate) plain: bool,
+    #[command(flatten)]
+    pub(crate) streams: StreamFlags,
+    /// With --watch: writes per second.
+    #[arg(long, default_value = "1000", value_parser = at_least::<u64>(1))]
+    pub(crate) rate: u64,
+}
+
+/// Which change streams are measured instead of puts and gets.
+#[derive(Debug, Clone, clap::Args)]
+#[group(id = "streams", conflicts_with_all = ["etcd", "secure"])]
+pub(crate) struct StreamFlags {
+    /// Measure change streams instead, with 1, 100 and 1,000 watchers on one node.
+    #[arg(long)]
+    pub(crate) watch: bool,
+    /// Measure change streams with only this number of watchers.
+    #[arg(long, value_parser = at_least::<usize>(1))]
+    pub(crate) watchers: Option<usize>,
+    /// Measure how this number of watchers that never read affects 20 others at full write load.
+    #[arg(long)]
+    pub(crate) stalled: Option<usize>,
+}
+
+impl Options {
+    /// Parses the command line.
+    ///
+    /// # Errors
+    ///
+    /// A value does not fit the other flags.
+    pub(crate) fn checked() -> Result<Self> {
+        let options = Self::parse();
+        ensure!(
+            options.etcd.is_none() || options.value_bytes <= BESIDE_ETCD,
+            "values of more than {BESIDE_ETCD} bytes cannot be used with --etcd"
+        );
+        let (least, most) = (median::LEAST, median::MOST);
+        ensure!(
+            options.beside.is_none() || (least..=most).contains(&options.repeat),
+            "--repeat with --beside must be {least} to {most} to compute a 95 % confidence interval"
+        );
+        Ok(options)
+    }
+}
+
+fn at_least<T: TryFrom<u64>>(least: u64) -> RangedU64ValueParser<T> {
+    RangedU64ValueParser::new().range(least..)
+}
+
+fn seconds(text: &str) -> Result<Duration, ParseIntError> {
+    text.parse()
+        .map(|it: NonZeroU64| Duration::from_secs(it.get()))
+}
+
+fn address(url: &str) -> Result<String> {
+    let split = conclave_tests::http::split_url(url.trim());
+    Ok(split.context("not a valid address")?.0)
+}

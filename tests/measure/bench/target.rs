@@ -1,0 +1,220 @@
+//! The nodes under load: three started by the bench (Conclave, etcd or the baseline), or an
+//! existing cluster.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use conclave_tests::cluster::usage;
+use conclave_tests::etcd::Members;
+use conclave_tests::{Client, Cluster, Request, TestNode};
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::etcd;
+use crate::histogram::NanoHistogram;
+use crate::load::Protocol;
+use crate::options::Options;
+
+/// Number of writes used to measure raw disk latency.
+const SYNCS: u32 = 500;
+/// Timeout for querying whether a node is the leader.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+
+/// Timeout for a leader election.
+const LEADER_WITHIN: Duration = Duration::from_secs(30);
+
+/// The nodes of one system, with the leader first.
+#[derive(Debug)]
+pub(crate) struct Target {
+    pub(crate) name: &'static str,
+    pub(crate) protocol: Protocol,
+    pub(crate) addresses: Vec<String>,
+    own: OwnedProcesses,
+}
+
+/// Processes started by the bench, killed on drop.
+#[derive(Debug)]
+enum OwnedProcesses {
+    Conclave(Cluster),
+    Etcd(Members),
+    /// An external cluster, which keeps running.
+    Nothing,
+}
+
+impl Target {
+    /// Starts three Conclave nodes, or uses the nodes given with `--url`, and finds the leader.
+    ///
+    /// # Errors
+    ///
+    /// None of the given nodes is the leader.
+    pub(crate) async fn open(options: &Options) -> Result<Self> {
+        if options.urls.is_empty() {
+            return Self::open_binary(options, None).await;
+        }
+        let mut target = Self {
+            name: "Conclave",
+            protocol: Protocol::Http,
+            addresses: options.urls.clone(),
+            own: OwnedProcesses::Nothing,
+        };
+        target.leader_first().await?;
+        Ok(target)
+    }
+
+    /// Starts three Conclave nodes from `binary`, or by default from the binary under test.
+    ///
+    /// # Errors
+    ///
+    /// No leader is elected.
+    pub(crate) async fn open_binary(options: &Options, binary: Option<&Path>) -> Result<Self> {
+        let args: Vec<_> = options.inmem.then_some("-inmem").into_iter().collect();
+        let nodes = Cluster::builder().args(&args).binary(binary);
+        let nodes = if options.secure {
+            nodes.secured()
+        } else {
+            nodes
+        };
+        let cluster = nodes.start().await;
+        let mut target = Self {
+            name: "Conclave",
+            protocol: if options.plain {
+                Protocol::PlainHttp
+            } else {
+                Protocol::Http
+            },
+            addresses: cluster.addresses(),
+            own: OwnedProcesses::Conclave(cluster),
+        };
+        target.leader_first().await?;
+        Ok(target)
+    }
+
+    /// Starts three etcd members and checks that a write can be read back.
+    ///
+    /// # Errors
+    ///
+    /// The members do not start, or fail the check.
+    pub(crate) async fn open_etcd(binary: &Path, value_bytes: usize) -> Result<Self> {
+        let members = Members::start(binary);
+        let mut target = Self {
+            name: "etcd",
+            protocol: Protocol::Grpc,
+            addresses: members.addresses(),
+            own: OwnedProcesses::Etcd(members),
+        };
+        target.leader_first().await?;
+        etcd::check(&target.addresses, value_bytes).await?;
+        Ok(target)
+    }
+
+    /// Moves the leader to the front of `addresses`. Leadership may change between measurements.
+    ///
+    /// # Errors
+    ///
+    /// No leader is elected.
+    pub(crate) async fn leader_first(&mut self) -> Result<()> {
+        let end = Instant::now() + LEADER_WITHIN;
+        loop {
+            for index in 0..self.addresses.len() {
+                if self.leads(index).await {
+                    self.addresses.swap(0, index);
+                    return Ok(());
+                }
+            }
+            if let OwnedProcesses::Etcd(members) = &mut self.own {
+                members.check_alive()?;
+            }
+            anyhow::ensure!(Instant::now() < end, "no leader among {:?}", self.addresses);
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    async fn leads(&self, index: usize) -> bool {
+        let address = &self.addresses[index];
+        match self.protocol {
+            Protocol::Http | Protocol::PlainHttp => {
+                role(address).await.as_deref() == Some("leader")
+            }
+            Protocol::Grpc => timeout(ANSWER_WITHIN, etcd::leads(address))
+                .await
+                .is_ok_and(|leads| leads.unwrap_or(false)),
+        }
+    }
+
+    /// Returns each node's name and process id; empty for an external cluster.
+    fn processes(&self) -> Vec<(String, u32)> {
+        match &self.own {
+            OwnedProcesses::Conclave(cluster) => {
+                let process = |node: &TestNode| (node.name().to_owned(), node.process_id());
+                cluster.nodes().iter().map(process).collect()
+            }
+            OwnedProcesses::Etcd(members) => members.processes(),
+            OwnedProcesses::Nothing => Vec::new(),
+        }
+    }
+
+    /// Returns the process ids of the leader and of the followers, if the bench started them.
+    pub(crate) fn leader_and_followers(&self) -> (Vec<u32>, Vec<u32>) {
+        let leader = self.process_at(&self.addresses[0]);
+        let processes = self.processes().into_iter();
+        processes
+            .map(|(_, process)| process)
+            .partition(|process| Some(*process) == leader)
+    }
+
+    /// Returns the process id of the node at `address`, if the bench started it.
+    pub(crate) fn process_at(&self, address: &str) -> Option<u32> {
+        let OwnedProcesses::Conclave(cluster) = &self.own else {
+            return None;
+        };
+        let mut nodes = cluster.nodes().iter();
+        let node = nodes.find(|node| node.http_address() == address)?;
+        Some(node.process_id())
+    }
+
+    /// Returns the name and resident bytes of each node that the bench started.
+    pub(crate) fn resident_bytes(&self) -> Vec<(String, u64)> {
+        let processes = self.processes().into_iter();
+        processes
+            .filter_map(|(name, process)| Some((name, usage::resident_bytes(process)?)))
+            .collect()
+    }
+
+    /// Returns the nodes' total CPU time, or `None` for an external cluster.
+    pub(crate) fn cpu_time(&self) -> Option<Duration> {
+        let processes = self.processes();
+        let times = processes
+            .iter()
+            .map(|(_, process)| usage::cpu_time(*process));
+        times
+            .sum::<Option<Duration>>()
+            .filter(|_| !processes.is_empty())
+    }
+}
+
+async fn role(address: &str) -> Option<String> {
+    let mut client = Client::new(address).with_timeout(ANSWER_WITHIN);
+    let response = client.send(&Request::get("/api/status")).await.ok()?;
+    let status: Value = serde_json::from_slice(&response.body).ok()?;
+    status["role"].as_str().map(str::to_owned)
+}
+
+/// Measures append-and-sync latency on the disk that holds the nodes' data.
+///
+/// # Errors
+///
+/// A write or sync fails.
+pub(crate) fn measure_device(value_bytes: usize) -> Result<NanoHistogram> {
+    let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
+    let block = vec![b'v'; value_bytes];
+    let mut latencies = NanoHistogram::default();
+    for _ in 0..SYNCS {
+        let started = Instant::now();
+        file.write_all(&block)?;
+        file.sync_data()?;
+        latencies.record(started.elapsed());
+    }
+    Ok(latencies)
+}

@@ -1,0 +1,30 @@
+//! Development tasks: all tests, the dashboard, packages, cross builds and fuzzing. The public items
+//! are for `tests/measure`.
+//!
+//! This crate compiles before everything else, so it depends only on `anyhow`.
+
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a command-line tool"
+)]
+
+mod ahead;
+mod browser;
+mod cli;
+mod cross;
+mod dashboard;
+pub mod debian;
+mod fuzz;
+pub mod gates;
+mod lints;
+pub mod needs;
+mod package;
+pub mod process;
+mod report;
+mod scripts;
+pub mod suites;
+mod tools;
+pub mod workspace;
+
+pub use cli::main;
