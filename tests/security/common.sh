@@ -3,6 +3,7 @@
 set -euo pipefail
 [ -z "$(ip -o address)" ] || { echo "run this script with unshare -rn" >&2; exit 1; }
 trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
+trap 'echo "line $LINENO: exit code $?: $BASH_COMMAND" >&2' ERR
 IP=10.99.0.1
 ip link set lo up
 ip address add $IP/32 dev lo

@@ -44,7 +44,7 @@ manual() { eval "$(grep -m 1 "^$*" "$repository/docs/backup.md")"; }
 start_all() {
   for n in 0 1 2; do
     inside $n conclave -id node$n -haddr "${hosts[n]}:11000" -raddr "${hosts[n]}:12000" -secret /etc/secret \
-      -cluster "${hosts[0]}:11000,${hosts[1]}:11000,${hosts[2]}:11000" >node$n.log 2>&1 & pids[n]=$!
+      -cluster "${hosts[0]}:11000,${hosts[1]}:11000,${hosts[2]}:11000" >node$n.log 2>&1 & pids["$n"]=$!
   done
   for n in 0 1 2; do ready "${hosts[n]}:11000"; done
 }

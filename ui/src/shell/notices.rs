@@ -132,7 +132,14 @@ fn LostClaims() -> impl IntoView {
         let HoldState::Lost(lost) = state else {
             return None;
         };
-        let ((before, after), lock, at) = (words::lost(&name, &lost), name.clone(), lost.at);
+        let ((before, _), lock, at) = (words::lost(&name, &lost), name.clone(), lost.at);
+        // The next holder's token may become known later.
+        let after = move || {
+            claim.with(|claim| match &claim.state {
+                HoldState::Lost(lost) => words::lost(&claim.name, lost).1,
+                _ => String::new(),
+            })
+        };
         Some(view! {
             <div class="lk-lost" data-testid="lock-lost" data-lock=name>
                 <Icon name="warn" />

@@ -134,12 +134,12 @@ fn OtherMembers() -> impl IntoView {
         silent.map(|it| (it.node, it.http)).collect::<Vec<_>>()
     };
     let row = move |member: Memo<ProbedMember>| {
-        let ProbedMember { node, http, .. } = member.get();
+        let node = member.get().node;
         let href = move || {
+            let member = member.read();
             member
-                .read()
                 .is_reached
-                .then(|| member_href(&http, &route.address.read()))
+                .then(|| member_href(&member.http, &route.address.read()))
         };
         view! {
             <li>

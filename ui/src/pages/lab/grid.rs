@@ -26,11 +26,10 @@ pub(super) fn Grid(lab: Lab) -> impl IntoView {
         view! { <td data-label=level.as_str() data-testid="lab-guarantee" data-level=level.as_str()>{guarantee(level)}</td> }
     };
     let row = move |line: Memo<MemberReads>| {
-        let MemberReads { node, http, .. } = line.get();
-        let address = if http.is_empty() {
-            "serves this page".to_owned()
-        } else {
-            http
+        let node = line.get().node;
+        let address = move || match line.read().http.as_str() {
+            "" => "serves this page".to_owned(),
+            http => http.to_owned(),
         };
         view! {
             <tr data-testid="lab-row" data-node=node.clone()>

@@ -16,9 +16,10 @@ use crate::{
     browser::{after, monotonic_ms},
     model::{
         failure::ApiError,
+        news::KeyEvent,
         text::{above_limit, grouped, size},
         value::{
-            editing::{Deletion, Draft, SaveState},
+            editing::{Deletion, Draft, RemoteEdit, SaveState},
             json,
             record::{KeyRecord, LineEndings, RecordStamps, written},
         },
@@ -220,9 +221,18 @@ pub(super) fn restore(work: KeyEditor, revision: u64) {
     work.spawn(async move {
         match run(work, write, "Not restored").await {
             SaveOutcome::Done(answer) => {
-                work.restored
-                    .set(answer.number("conclave-revision").unwrap_or_default());
-                work.update(|state| state.saving = SaveState::Idle);
+                let restored = answer.number("conclave-revision").unwrap_or_default();
+                work.restored.set(restored);
+                work.update(|state| {
+                    state.saving = SaveState::Idle;
+                    // The read below may overtake the event, which would then show no notice.
+                    state.on_change(RemoteEdit {
+                        event: KeyEvent::Put,
+                        revision: restored,
+                        origin: String::new(),
+                        wall_time_ms: 0,
+                    });
+                });
                 toast(format!("Restored revision {}.", grouped(revision)));
                 work.read();
             }
