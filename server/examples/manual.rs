@@ -5,20 +5,15 @@ use std::path::PathBuf;
 use std::{env, fs};
 
 use anyhow::{Context, Result};
-use clap_complete::{Shell, generate_to};
+use clap_complete::Shell;
 use clap_mangen::Man;
-use conclave_server::cli::command_lines;
+use conclave_server::cli::{command_lines, completion_script};
 
 fn main() -> Result<()> {
     let folder = env::args_os().nth(1).context("the folder is missing")?;
     let folder = PathBuf::from(folder);
     fs::create_dir_all(&folder).context("making the folder")?;
-    let [node, tools @ ..] = command_lines();
-    let mut whole = node.clone();
-    for tool in &tools {
-        let name = tool.get_name().replace("conclave ", "");
-        whole = whole.subcommand(tool.clone().name(name));
-    }
+    let (node, tools) = command_lines();
     let verbs = tools.iter().flat_map(|tool| {
         tool.get_subcommands().map(|verb| {
             verb.clone()
@@ -36,8 +31,12 @@ fn main() -> Result<()> {
         let text = text.replace(".SH EXTRA\n", ".SH NOTES\n.nf\n");
         fs::write(folder.join(format!("{page}.1")), text).context("writing a page")?;
     }
-    for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {
-        generate_to(shell, &mut whole, "conclave", &folder).context("writing completions")?;
+    for (shell, file) in [
+        (Shell::Bash, "conclave.bash"),
+        (Shell::Fish, "conclave.fish"),
+        (Shell::Zsh, "_conclave"),
+    ] {
+        fs::write(folder.join(file), completion_script(shell)).context("writing completions")?;
     }
     Ok(())
 }

@@ -1,11 +1,11 @@
-//! The HTTP client with which nodes and tools call a node: one request per connection.
+//! The HTTP client with which nodes and `doctor` call a node: one request per connection.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::{ErrorCode, Problem};
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, USER_AGENT};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use http::{HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -67,7 +67,7 @@ pub(crate) async fn send(
     }
 }
 
-/// The client of the command-line tools. It uses HTTPS if it has credentials.
+/// The client of `doctor`. It uses HTTPS if it has credentials.
 #[derive(Debug)]
 pub(crate) struct ToolClient(pub(crate) Option<Credentials>);
 
@@ -119,24 +119,12 @@ async fn connect(
     credentials: Option<&Credentials>,
 ) -> Result<MaybeTls<TcpStream>, HttpFailure> {
     let address = target.to_string();
-    let dial = async || {
-        let stream = network::connect(&address).await?;
-        stream.set_nodelay(true).map(|()| stream)
-    };
     let connected = async {
-        let mut failure = None;
-        for verification in credentials.map_or(&[][..], Credentials::verifications) {
-            match verification
-                .connect(dial().await?, &target.host, &address)
-                .await
-            {
-                Ok(stream) => return Ok(stream),
-                Err(error) => failure = Some(error),
-            }
-        }
-        match failure {
-            Some(error) => Err(error),
-            None => dial().await.map(MaybeTls::Left),
+        let stream = network::connect(&address).await?;
+        stream.set_nodelay(true)?;
+        match credentials {
+            Some(credentials) => credentials.connect(stream, &address).await,
+            None => Ok(MaybeTls::Left(stream)),
         }
     };
     connected.await.map_err(|error| match error {
@@ -187,10 +175,8 @@ async fn exchange(
         .map_err(failure)?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let response = sender.send_request(request).await.map_err(failure)?;
-    let length = response.headers().get(CONTENT_LENGTH);
     Ok(NodeResponse {
         status: response.status(),
-        length: length.and_then(|length| length.to_str().ok()?.parse().ok()),
         body: response.into_body(),
         _connection: connection,
     })
@@ -200,8 +186,6 @@ async fn exchange(
 #[derive(Debug)]
 pub(crate) struct NodeResponse {
     pub(crate) status: StatusCode,
-    /// The value of `Content-Length`.
-    pub(crate) length: Option<u64>,
     body: Incoming,
     /// Dropping the response closes the connection.
     _connection: AbortOnDropHandle<hyper::Result<()>>,
@@ -209,7 +193,7 @@ pub(crate) struct NodeResponse {
 
 impl NodeResponse {
     /// Returns the next chunk of the body; `None` at its end.
-    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, String> {
+    async fn next(&mut self) -> Result<Option<Bytes>, String> {
         let late = |_elapsed| format!("no data received for {CHUNK:?}");
         while let Some(frame) = timeout(CHUNK, self.body.frame()).await.map_err(late)? {
             if let Ok(data) = frame.map_err(|error| error.to_string())?.into_data() {

@@ -14,7 +14,6 @@ use super::backup_source::{BackupOrigin, BackupReader};
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
 use super::tool::{Report, ToolError, summary};
-use crate::config::HostPort;
 
 /// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
 ///
@@ -57,11 +56,15 @@ pub(super) struct BackupFlags {
 }
 
 #[derive(Debug, Args)]
-#[group(required = true, multiple = false)]
 struct BackupSource {
-    /// HTTP address of a running node.
-    #[arg(long, value_name = "HOST:PORT")]
-    from: Option<HostPort>,
+    /// HTTP address of a running node. Of several, the first that responds is used.
+    #[arg(
+        long,
+        env = "CONCLAVE_ADDR",
+        value_name = "HOST:PORT",
+        required_unless_present = "data_dir"
+    )]
+    from: Option<String>,
 
     /// Data directory of a stopped node.
     #[arg(long, value_name = "DIR")]
@@ -77,8 +80,8 @@ impl BackupFlags {
     #[must_use]
     pub(super) fn source(&self) -> BackupOrigin<'_> {
         match (&self.source.from, &self.source.data_dir) {
-            (Some(node), _) => BackupOrigin::Node(node),
-            (None, Some(directory)) => BackupOrigin::Directory(directory),
+            (_, Some(directory)) => BackupOrigin::Directory(directory),
+            (Some(node), None) => BackupOrigin::Node(node),
             (None, None) => unreachable!("clap requires --from or --data-dir"),
         }
     }

@@ -6,18 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
+use conclave_client::{Conclave, Response};
 use conclave_shared::api::multi::MultiStatus;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::backup::BackupFlags;
 use super::output::{BackupOutput, Tee};
-use super::secret;
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
-use crate::client::{HttpFailure, NodeResponse, ToolClient};
 use crate::clock;
-use crate::config::HostPort;
 use crate::multi::{self, MultiState, state_file};
 use crate::security::SECRET_FILE;
 use crate::storage::{DataDirectory, FullState, StateSummary};
@@ -25,7 +23,7 @@ use crate::storage::{DataDirectory, FullState, StateSummary};
 /// Where a backup is taken from.
 #[derive(Debug)]
 pub(super) enum BackupOrigin<'a> {
-    Node(&'a HostPort),
+    Node(&'a str),
     Directory(&'a PathBuf),
 }
 
@@ -42,14 +40,13 @@ pub(super) enum BackupReader<'a> {
 
 pub(super) struct RunningSource<'a> {
     options: &'a BackupFlags,
-    node: &'a HostPort,
-    client: ToolClient,
+    client: Conclave,
     say: fn(&str),
 }
 
 /// Multi-master keys that are ready to be copied.
 pub(super) enum MultiPart<'a> {
-    Download(Download<'a>),
+    Download(Box<Download<'a>>),
     Loaded(MultiState),
 }
 
@@ -58,8 +55,12 @@ impl<'a> BackupReader<'a> {
         Ok(match options.source() {
             BackupOrigin::Node(node) => Self::Running(RunningSource {
                 options,
-                node,
-                client: secret::client(&options.credentials)?,
+                client: options
+                    .credentials
+                    .builder(node)?
+                    .direct()
+                    .timeout(BUILD)
+                    .build()?,
                 say,
             }),
             BackupOrigin::Directory(path) => {
@@ -72,7 +73,7 @@ impl<'a> BackupReader<'a> {
 
     pub(super) fn is_secured(&self) -> bool {
         match self {
-            Self::Running(source) => source.client.0.is_some(),
+            Self::Running(source) => source.options.credentials.logs_in(),
             Self::Stopped(directory) => directory.path().join(SECRET_FILE).exists(),
         }
     }
@@ -109,17 +110,17 @@ impl<'a> BackupReader<'a> {
     ) -> Result<Option<MultiPart<'_>>, ToolError> {
         match self {
             Self::Running(source) => {
-                let answer = source.request("/api/multi").await?;
-                // Version 0.1.0 has neither the route nor multi-master keys.
-                if answer.status == 404 {
-                    return Ok(None);
-                }
-                let status = answer.json::<MultiStatus>().await;
-                if status.is_ok_and(|status| status.state == "open" && status.keys == 0) {
+                let answer = source.client.request("GET", "/api/multi").send().await;
+                let has_none = match answer.and_then(|it| it.json::<MultiStatus>()) {
+                    Ok(status) => status.state == "open" && status.keys == 0,
+                    // Version 0.1.0 has neither the route nor multi-master keys.
+                    Err(error) => error.status() == Some(404),
+                };
+                if has_none {
                     return Ok(None);
                 }
                 let download = source.download("/api/multi/snapshot").await?;
-                Ok(Some(MultiPart::Download(download)))
+                Ok(Some(MultiPart::Download(Box::new(download))))
             }
             Self::Stopped(directory) => {
                 let work = scratch(directory, beside)?;
@@ -162,27 +163,14 @@ impl MultiPart<'_> {
     }
 }
 
+fn unavailable(reason: &str) -> ToolError {
+    ToolError::new(Status::Unavailable, format!("cannot back up: {reason}"))
+}
+
 impl RunningSource<'_> {
-    fn unavailable(&self, reason: &str) -> ToolError {
-        let text = format!("cannot back up {}: {reason}", self.node);
-        ToolError::new(Status::Unavailable, text)
-    }
-
-    async fn request(&self, path: &str) -> Result<NodeResponse, ToolError> {
-        let answer = self.client.send(self.node, path, None, BUILD).await;
-        answer.map_err(|failure| match failure {
-            HttpFailure::Secret(reason) if self.client.0.is_none() => {
-                self.unavailable(&format!("{reason}: {}", secret::HOW_TO_LOG_IN))
-            }
-            failure => self.unavailable(&failure.to_string()),
-        })
-    }
-
     async fn download(&self, path: &str) -> Result<Download<'_>, ToolError> {
-        let answer = self.request(path).await?;
-        if answer.status != 200 {
-            return Err(self.unavailable(&answer.refusal().await));
-        }
+        let answer = self.client.request("GET", path).download().send().await;
+        let answer = answer.map_err(|error| unavailable(&ToolError::from(error).to_string()))?;
         Ok(Download {
             source: self,
             answer,
@@ -197,7 +185,7 @@ impl RunningSource<'_> {
 /// A response body as a blocking reader that reports its progress.
 pub(super) struct Download<'a> {
     source: &'a RunningSource<'a>,
-    answer: NodeResponse,
+    answer: Response,
     piece: Bytes,
     bytes: u64,
     reported_at: Instant,
@@ -206,7 +194,7 @@ pub(super) struct Download<'a> {
 
 impl Download<'_> {
     fn progress(&self) -> String {
-        match self.answer.length {
+        match self.answer.header("content-length") {
             Some(length) => format!("{} of {length} bytes", self.bytes),
             None => format!("{} bytes", self.bytes),
         }
@@ -216,7 +204,7 @@ impl Download<'_> {
         match self.has_failed {
             true => {
                 let reason = format!("the connection ended after {}: {error}", self.progress());
-                self.source.unavailable(&reason)
+                unavailable(&reason)
             }
             false => ToolError::new(Status::Data, format!("the download is damaged: {error}")),
         }
@@ -226,7 +214,7 @@ impl Download<'_> {
 impl Read for Download<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.piece.is_empty() {
-            let next = block_in_place(|| Handle::current().block_on(self.answer.next()));
+            let next = block_in_place(|| Handle::current().block_on(self.answer.chunk()));
             self.has_failed = next.is_err();
             let Some(piece) = next.map_err(io::Error::other)? else {
                 return Ok(0);

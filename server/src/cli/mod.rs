@@ -1,15 +1,18 @@
-//! The `conclave` command: arguments, logging, signals and exit code. It runs a node, or a tool.
+//! The `conclave` command: arguments, logging, signals and exit code. It runs a node, a tool, or
+//! a client command (`client`).
 //!
 //! No tool runs a node or modifies its input. Output is written under a temporary name until it is
 //! complete (`work_folder`).
 
 mod backup;
 mod backup_source;
+mod client;
 mod doctor;
 mod new_directory;
 mod new_node;
 mod output;
 mod parse;
+mod parse_client;
 mod recover;
 mod restore;
 mod revisions;
@@ -17,6 +20,7 @@ mod secret;
 mod signals;
 mod token;
 mod tool;
+mod usage;
 mod work_folder;
 
 use std::io::{self, Write as _};
@@ -35,8 +39,9 @@ use crate::util::text::escape_controls;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
 
-pub use parse::command_lines;
+pub use client::completion_script;
 use tool::{Report, ToolError};
+pub use usage::command_lines;
 
 /// Exit statuses for a wrong command line, an output that cannot be written and a wrong
 /// configuration file, as BSD's `sysexits.h` defines them.
@@ -102,14 +107,21 @@ fn allow_files() {
     reason = "the environment is read once, here"
 )]
 pub fn main() -> ExitCode {
-    allow_files();
+    let arguments: Vec<_> = std::env::args_os().collect();
+    if arguments
+        .get(1)
+        .is_some_and(|first| first == client::BECOME)
+    {
+        return client::become_command(&arguments[2..]);
+    }
     let compat_env = CompatEnvironment {
         port: std::env::var("PORT").ok(),
         cluster: std::env::var("CLUSTER").ok(),
         join: std::env::var("JOIN").ok(),
     };
-    let config = match parse::parse(std::env::args_os(), &compat_env) {
-        Ok(Invocation::Run(config)) => *config,
+    let (config, note) = match parse::parse(arguments, &compat_env) {
+        Ok(Invocation::Run(config, note)) => (*config, note),
+        Ok(Invocation::Client(command)) => return command.run(),
         Ok(Invocation::Show(text)) => {
             return print(&text);
         }
@@ -129,6 +141,10 @@ pub fn main() -> ExitCode {
             return ExitCode::from(USAGE);
         }
     };
+    if let Some(note) = note {
+        tracing::warn!("{note}");
+    }
+    allow_files();
     let format = config.log_format;
     let result = run(config);
     // Flush the log before printing the final error.
@@ -174,6 +190,7 @@ async fn dispatch(tool: &Tool, say: fn(&str)) -> Result<Report, ToolError> {
 }
 
 fn run_tool(tool: &Tool) -> ExitCode {
+    allow_files();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();

@@ -1,18 +1,21 @@
 //! Parses the command line into an action: run a node, run a tool, or print a text.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 
-use clap::{Command, CommandFactory, FromArgMatches, Parser};
+use clap::parser::ValueSource;
+use clap::{CommandFactory, FromArgMatches};
 
 use super::backup::BackupFlags;
+use super::client::ClientCommand;
 use super::doctor::DoctorFlags;
+use super::parse_client::{self, ClientLine};
 use super::recover::Recover;
 use super::restore::Restore;
-use super::secret::SecretCommand;
+use super::secret::{SecretCommand, matches_of};
 use super::token::TokenCommand;
+use super::usage::{ConfigFlags, OVERVIEW, node_command};
 use crate::config::cli::{Flags, default_directory, resolve};
-use crate::config::layers::{EarlyExit, Layers, Source, without_empty_variable};
+use crate::config::layers::{EarlyExit, Layers, Source};
 use crate::config::values::refuse_secret_text;
 use crate::config::{CompatEnvironment, Config, ConfigError, HostPort};
 
@@ -34,51 +37,16 @@ pub(super) enum Tool {
     Token(TokenCommand),
 }
 
-/// Prints the effective configuration from flags, environment and file, in the format that -c
-/// reads.
-///
-/// A comment after each value shows its source. Takes the same flags as a node. Nothing is started
-/// or written.
-#[derive(Debug, Parser)]
-#[command(
-    name = "conclave config",
-    override_usage = "conclave config [FLAGS] [DATA_DIR]",
-    max_term_width = 100,
-    after_help = "\
-Examples:
-  conclave config -c node1.toml
-  conclave config -id node1 -join n0:11000 > node1.toml && conclave -c node1.toml
-
-Exit codes: 0 printed, 64 invalid command line, 78 invalid configuration file."
-)]
-struct ConfigFlags {
-    #[command(flatten)]
-    flags: Flags,
-}
-
 /// What the command line asks for.
 #[derive(Debug)]
 pub(super) enum Invocation {
-    Run(Box<Config>),
+    /// A node, with a note for its user.
+    Run(Box<Config>, Option<String>),
+    Client(Box<ClientCommand>),
     /// A subcommand that does not run a node.
     Tool(Box<Tool>),
     /// `--help`, `--version` or `config`: print the text and exit with 0.
     Show(String),
-}
-
-/// Returns the clap definitions for the manual: first the node's command, then each subcommand.
-#[must_use]
-pub fn command_lines() -> [Command; 1 + COMMANDS.len() + GROUPS.len()] {
-    [
-        Flags::command(),
-        ConfigFlags::command(),
-        DoctorFlags::command(),
-        BackupFlags::command(),
-        Restore::command(),
-        Recover::command(),
-        SecretCommand::command(),
-        TokenCommand::command(),
-    ]
 }
 
 /// Parses the command line, the environment and the configuration file.
@@ -90,8 +58,7 @@ pub(super) fn parse(
     arguments: impl IntoIterator<Item = OsString>,
     compat_env: &CompatEnvironment,
 ) -> Result<Invocation, ConfigError> {
-    let mut arguments: Vec<_> = arguments.into_iter().map(two_dashes).collect();
-    refuse_secret_text(&arguments)?;
+    let mut arguments: Vec<_> = arguments.into_iter().collect();
     // A bare `help` or `version` would otherwise be taken for a data directory.
     match arguments.get(1).and_then(|first| first.to_str()) {
         Some("help") => {
@@ -101,7 +68,36 @@ pub(super) fn parse(
         Some("version") => arguments[1] = "--version".into(),
         _ => {}
     }
+    let original = arguments.clone();
+    for argument in arguments
+        .iter_mut()
+        .take_while(|argument| *argument != "--")
+    {
+        two_dashes(argument);
+    }
+    let parsed = match parse_client::recognise(&original, &arguments) {
+        ClientLine::Command(command) => command.map(Invocation::Client),
+        ClientLine::Node(note) => node(&arguments, compat_env, Some(note)),
+        ClientLine::Other => node_or_tool(arguments, compat_env),
+    };
+    match parsed {
+        Err(EarlyExit::Show(text)) => Ok(Invocation::Show(text)),
+        Err(EarlyExit::Wrong(error)) => Err(error),
+        Ok(parsed) => Ok(parsed),
+    }
+}
+
+fn node_or_tool(
+    mut arguments: Vec<OsString>,
+    compat_env: &CompatEnvironment,
+) -> Result<Invocation, EarlyExit> {
+    refuse_secret_text(&arguments)?;
     let first = arguments.get(1).and_then(|first| first.to_str());
+    if first == Some("-h") {
+        return Ok(Invocation::Show(format!(
+            "Conclave is a distributed key-value and lock store.\n\n{OVERVIEW}"
+        )));
+    }
     let second = arguments.get(2).and_then(|second| second.to_str());
     let has_verb =
         second.is_some_and(|word| !word.starts_with('-') || matches!(word, "-h" | "--help"));
@@ -112,21 +108,21 @@ pub(super) fn parse(
     if command.is_some() {
         arguments.remove(1);
     }
-    let parsed = match command {
-        None => node(&arguments, compat_env),
+    match command {
+        None => node(&arguments, compat_env, None),
         Some("config") => show(&arguments, compat_env),
         Some("doctor") => doctor(&arguments, compat_env),
         Some(command) => tool(command, &arguments).map(|tool| Invocation::Tool(Box::new(tool))),
-    };
-    match parsed {
-        Err(EarlyExit::Show(text)) => Ok(Invocation::Show(text)),
-        Err(EarlyExit::Wrong(error)) => Err(error),
-        Ok(parsed) => Ok(parsed),
     }
 }
 
-fn node(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
-    let layers = Layers::new(Flags::command(), arguments, compat_env)?;
+fn node(
+    arguments: &[OsString],
+    compat_env: &CompatEnvironment,
+    note: Option<String>,
+) -> Result<Invocation, EarlyExit> {
+    refuse_secret_text(arguments)?;
+    let layers = Layers::new(node_command(), arguments, compat_env)?;
     let flags = Flags::from_arg_matches(layers.matches())?;
     // A command name after flags would be taken for a data directory, which is almost certainly a
     // mistake.
@@ -140,12 +136,22 @@ fn node(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invoca
         ))));
     }
     let config = configure(flags, &layers, compat_env)?;
-    Ok(Invocation::Run(Box::new(config)))
+    Ok(Invocation::Run(Box::new(config), note))
 }
 
 fn doctor(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(DoctorFlags::command(), arguments, compat_env)?;
-    let DoctorFlags { flags, json } = DoctorFlags::from_arg_matches(layers.matches())?;
+    let DoctorFlags {
+        mut flags,
+        json,
+        addr,
+    } = DoctorFlags::from_arg_matches(layers.matches())?;
+    if compat_env.port.is_none() && compat_env.cluster.is_none() {
+        let first = addr
+            .as_deref()
+            .and_then(|list| list.split([',', ' ']).next());
+        flags.default_to_address(first.filter(|it| it.parse::<HostPort>().is_ok()));
+    }
     let config = Box::new(configure(flags, &layers, compat_env)?);
     Ok(Invocation::Tool(Box::new(Tool::Doctor { config, json })))
 }
@@ -206,27 +212,26 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
 }
 
 fn parsed<T: CommandFactory + FromArgMatches>(arguments: &[OsString]) -> Result<T, EarlyExit> {
-    let command = T::command()
-        .mut_args(without_empty_variable)
-        .mut_subcommands(|inner| inner.mut_args(without_empty_variable));
-    let matches = command.try_get_matches_from(arguments)?;
-    let flags = matches.subcommand().map_or(&matches, |(_, inner)| inner);
-    refuse_secret_text(flags.try_get_one::<PathBuf>("secret").unwrap_or_default())?;
+    let matches = matches_of(T::command(), arguments)?;
+    // clap cannot refuse only the flag: `--data-dir` wins over the variable of `--from`.
+    let is_given = |name| {
+        matches.try_contains_id(name).is_ok()
+            && matches.value_source(name) == Some(ValueSource::CommandLine)
+    };
+    if is_given("from") && is_given("data_dir") {
+        return Err(ConfigError::Usage("--from cannot be used with --data-dir".to_owned()).into());
+    }
     Ok(T::from_arg_matches(&matches)?)
 }
 
 /// Accepts `-id` as `--id`, for compatibility with programs that use Go's flag package.
-fn two_dashes(argument: OsString) -> OsString {
-    let Some(text) = argument.to_str() else {
-        return argument;
-    };
-    let long = text.strip_prefix('-').filter(|rest| {
+fn two_dashes(argument: &mut OsString) {
+    let rest = argument.to_str().and_then(|text| text.strip_prefix('-'));
+    // `-c FILE` and `-h` stay short; everything longer is a long flag.
+    if let Some(rest) = rest.filter(|rest| {
         rest.len() > 1 && rest.starts_with(|first: char| first.is_ascii_alphabetic())
-    });
-    match long {
-        // `-c FILE` and `-h` stay short; everything longer is a long flag.
-        Some(rest) => format!("--{rest}").into(),
-        None => argument,
+    }) {
+        *argument = format!("--{rest}").into();
     }
 }
 
@@ -253,7 +258,7 @@ mod tests {
     fn with_port(arguments: &[&str], port: Option<&str>) -> Result<Config, ConfigError> {
         let all = std::iter::once("conclave").chain(arguments.iter().copied());
         match parse(all.map(OsString::from), &compat_env(port))? {
-            Invocation::Run(config) => Ok(*config),
+            Invocation::Run(config, _) => Ok(*config),
             other => panic!("{other:?}"),
         }
     }
@@ -531,7 +536,7 @@ mod tests {
     ) -> Result<Config, ConfigError> {
         let all = std::iter::once("conclave").chain(arguments.iter().copied());
         match parse(all.map(OsString::from), compat_env)? {
-            Invocation::Run(config) => Ok(*config),
+            Invocation::Run(config, _) => Ok(*config),
             other => panic!("{other:?}"),
         }
     }

@@ -1,12 +1,16 @@
 //! `conclave secret`, and the credentials with which other tools log in.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgGroup, Args, Parser};
+use clap::builder::Resettable;
+use clap::{Arg, ArgMatches, Args, Command, Parser};
+use conclave_client::{Builder, Conclave};
 
 use super::tool::{Report, Status, ToolError};
-use crate::client::ToolClient;
-use crate::security::{Credentials, Secret, TokenText};
+use crate::config::layers::{EarlyExit, without_empty_variable};
+use crate::config::values::refuse_secret_text;
+use crate::security::{Secret, TokenText, read_certificates};
 
 /// Creates the secret that secures a cluster, or prints its certificate.
 ///
@@ -47,28 +51,57 @@ pub(super) enum SecretCommand {
 
 /// How a tool logs in to a secured node. Without these flags it uses plain HTTP.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("login").multiple(true))]
 pub(super) struct CredentialFlags {
     /// Log in with the cluster's secret.
     #[arg(
         long,
         env = "CONCLAVE_SECRET",
         value_name = "FILE",
-        hide_env_values = true,
-        group = "login"
+        hide_env_values = true
     )]
     pub(super) secret: Option<PathBuf>,
     /// Log in with the token in this file instead of the secret.
-    #[arg(long, value_name = "FILE", requires = "cacert", group = "login")]
+    #[arg(
+        long,
+        env = "CONCLAVE_TOKEN_FILE",
+        value_name = "FILE",
+        hide_env_values = true,
+        requires = "cacert"
+    )]
     pub(super) token: Option<PathBuf>,
     /// Certificates to trust, which -token needs. The output of conclave secret certificate, or the
     /// authority of a proxy's certificate.
-    #[arg(long, value_name = "FILE", requires = "login")]
+    #[arg(
+        long,
+        env = "CONCLAVE_CACERT",
+        value_name = "FILE",
+        hide_env_values = true
+    )]
     pub(super) cacert: Option<PathBuf>,
 }
 
-/// The advice for a tool that was started without credentials.
-pub(super) const HOW_TO_LOG_IN: &str = "add -secret FILE, or -token FILE -cacert FILE";
+/// Parses the arguments of a command or its subcommands, which may have these flags.
+pub(super) fn matches_of(
+    command: Command,
+    arguments: &[OsString],
+) -> Result<ArgMatches, EarlyExit> {
+    let has_secret = arguments
+        .iter()
+        .any(|it| it.as_encoded_bytes().starts_with(b"--secret"));
+    // The flag `-secret` wins over a token from the environment.
+    let prepare = |flag: Arg| match has_secret && flag.get_id() == "token" {
+        true => flag.env(Resettable::Reset),
+        false => without_empty_variable(flag),
+    };
+    let command = command
+        .mut_args(prepare)
+        .mut_subcommands(|inner| inner.mut_args(prepare));
+    let matches = command.try_get_matches_from(arguments)?;
+    let flags = matches.subcommand().map_or(&matches, |(_, inner)| inner);
+    let file = |name| flags.try_get_one::<PathBuf>(name).unwrap_or_default();
+    refuse_secret_text(["secret", "token"].into_iter().filter_map(file))?;
+    Ok(matches)
+}
 
 pub(super) fn run(command: &SecretCommand) -> Result<Report, ToolError> {
     match command {
@@ -99,24 +132,27 @@ pub(super) fn read(path: &Path) -> Result<Secret, ToolError> {
     Secret::read(path).map_err(|error| ToolError::reading(path, &error))
 }
 
-/// Returns a client that logs in with `-token` if given, else with `-secret`, else not at all.
-pub(super) fn client(flags: &CredentialFlags) -> Result<ToolClient, ToolError> {
-    let token = match (&flags.token, &flags.secret, &flags.cacert) {
-        (Some(path), ..) => {
-            TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?
+impl CredentialFlags {
+    pub(super) const fn logs_in(&self) -> bool {
+        self.token.is_some() || self.secret.is_some()
+    }
+
+    /// Returns the settings of a client that logs in with `-token` if given, else with `-secret`,
+    /// else not at all.
+    pub(super) fn builder(&self, addresses: &str) -> Result<Builder, ToolError> {
+        let mut builder = Conclave::builder(addresses);
+        if let Some(path) = &self.token {
+            let token = TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
+            builder = builder.token(token.expose());
+        } else if let Some(path) = &self.secret {
+            let secret = read(path)?;
+            builder = builder.token(secret.token_key().root().expose());
+            builder = builder.certificates(secret.certificate_pem());
         }
-        (None, Some(path), Some(_)) => read(path)?.token_key().root(),
-        (None, Some(path), None) => {
-            let holder = format!("`{}`", path.display());
-            let credentials = Credentials::root(&read(path)?, &holder);
-            return Ok(ToolClient(Some(credentials.with_proxy_advice())));
+        if let Some(path) = &self.cacert {
+            let pem = read_certificates(path).map_err(|error| ToolError::reading(path, &error))?;
+            builder = builder.certificates(pem);
         }
-        (None, None, _) => return Ok(ToolClient(None)),
-    };
-    // The command line has -cacert whenever it has -token.
-    let ca_file = flags.cacert.clone().unwrap_or_default();
-    let credentials = Credentials::with_token(token, &ca_file);
-    Ok(ToolClient(Some(
-        credentials.map_err(|error| ToolError::reading(&ca_file, &error))?,
-    )))
+        Ok(builder)
+    }
 }

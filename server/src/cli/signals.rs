@@ -46,6 +46,6 @@ pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
 }
 
 /// Returns whether this process has a controlling terminal.
-fn has_terminal() -> bool {
+pub(super) fn has_terminal() -> bool {
     File::open("/dev/tty").is_ok()
 }

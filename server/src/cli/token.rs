@@ -4,15 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
+use conclave_client::Conclave;
 use conclave_shared::api::access::{Permission, TokenClaims};
-use conclave_shared::{ClusterStatus, MemberStatus, WriteResult};
+use conclave_shared::{ClusterStatus, MemberStatus};
 
 use super::secret;
 use super::secret::CredentialFlags;
-use super::tool::{Report, Status, ToolError};
-use crate::client::ToolClient;
+use super::tool::{HOW_TO_LOG_IN, Report, Status, ToolError};
 use crate::clock;
-use crate::config::HostPort;
 use crate::config::values::duration;
 use crate::security::{revocation_key, token_name};
 
@@ -65,8 +64,13 @@ pub(super) enum TokenCommand {
         #[arg(value_parser = token_name)]
         name: String,
         /// HTTP address of any member.
-        #[arg(long, value_name = "HOST:PORT", default_value = "localhost:11000")]
-        at: HostPort,
+        #[arg(
+            long,
+            env = "CONCLAVE_ADDR",
+            value_name = "HOST:PORT",
+            default_value = "localhost:11000"
+        )]
+        at: String,
         #[command(flatten)]
         credentials: CredentialFlags,
     },
@@ -113,7 +117,7 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
             name,
             at,
             credentials,
-        } => revoke(&secret::client(credentials)?, name, at).await,
+        } => revoke(credentials, name, at).await,
     }
 }
 
@@ -140,27 +144,36 @@ fn likely_mistake(permission: &Permission) -> Option<String> {
     Some(format!("warning: `{permission}`: {reason}"))
 }
 
-async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Report, ToolError> {
-    if client.0.is_none() {
+async fn revoke(
+    credentials: &CredentialFlags,
+    name: &str,
+    node: &str,
+) -> Result<Report, ToolError> {
+    let client = credentials
+        .builder(node)?
+        .direct()
+        .timeout(REQUEST)
+        .build()?;
+    if !credentials.logs_in() {
         return Err(ToolError::new(
             Status::Usage,
-            format!("revoking needs admin access: {}", secret::HOW_TO_LOG_IN),
+            format!("revoking needs admin access: {HOW_TO_LOG_IN}"),
         ));
     }
-    let failed = |reason| {
+    let failed = |reason: conclave_client::Error| {
         ToolError::new(
             Status::Unavailable,
-            format!("cannot revoke `{name}` at {node}: {reason}"),
+            format!("cannot revoke `{name}`: {reason}"),
         )
     };
-    let path = format!("/api/keys?key={}", revocation_key(name));
-    let value = serde_json::json!({"revoked_ms": clock::wall_ms()});
-    let response = client.send(node, &path, Some(&value), REQUEST).await;
-    let response = response.map_err(|failure| failed(failure.to_string()))?;
-    let written: WriteResult = response.json().await.map_err(failed)?;
+    let value = serde_json::json!({"revoked_ms": clock::wall_ms()}).to_string();
+    let put = client
+        .put(&revocation_key(name), value)
+        .content_type("application/json");
+    let written = put.send().await.map_err(failed)?;
     let began = clock::now();
     let behind = loop {
-        let behind = members_behind(client, node, written.revision).await;
+        let behind = members_behind(&client, written.revision).await;
         if behind.as_ref().is_ok_and(Vec::is_empty) || clock::since(began) >= APPLIED_WITHIN {
             break behind;
         }
@@ -180,16 +193,8 @@ async fn revoke(client: &ToolClient, name: &str, node: &HostPort) -> Result<Repo
 }
 
 /// Returns the names of the members that are unreachable or have not applied `revision`.
-async fn members_behind(
-    client: &ToolClient,
-    node: &HostPort,
-    revision: u64,
-) -> Result<Vec<String>, String> {
-    let response = client.send(node, "/api/cluster", None, REQUEST).await;
-    let cluster: ClusterStatus = response
-        .map_err(|failure| failure.to_string())?
-        .json()
-        .await?;
+async fn members_behind(client: &Conclave, revision: u64) -> conclave_client::Result<Vec<String>> {
+    let cluster: ClusterStatus = client.request("GET", "/api/cluster").send().await?.json()?;
     let is_behind = |member: &MemberStatus| {
         member
             .status

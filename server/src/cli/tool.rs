@@ -4,23 +4,36 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
+use conclave_client::ErrorKind;
+
 use crate::storage::{DirectoryError, StateSummary};
+
+/// The advice for a tool that was started without credentials.
+pub(super) const HOW_TO_LOG_IN: &str = "add -secret FILE, or -token FILE -cacert FILE";
 
 /// Exit statuses of failures, as BSD's `sysexits.h` defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
+    /// The answer is no: a key is absent, or a condition has failed.
+    No = 1,
     Usage = 64,
     /// The input is damaged or has the wrong format.
     Data = 65,
     NoInput = 66,
     /// The node is unreachable or refuses the request.
     Unavailable = 69,
+    /// The operating system refuses a process, a thread or a signal handler.
+    System = 71,
     CannotCreate = 73,
     Disk = 74,
-    /// The directory is in use by a node.
+    /// Try again: a directory or a lock is in use, or a write's outcome is unknown.
     Busy = 75,
+    Denied = 77,
     /// The machine's clock is clearly wrong.
     Clock = 78,
+    LockLost = 79,
+    /// The reader of standard output has ended, as `head` does. That is no failure.
+    ReaderGone = 0,
 }
 
 /// A tool's error message and exit status.
@@ -34,6 +47,11 @@ impl ToolError {
     pub(super) fn new(status: Status, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { status, text }
+    }
+
+    #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+    pub(super) fn system(error: io::Error) -> Self {
+        Self::new(Status::System, error.to_string())
     }
 
     /// Wraps an error from reading `path`.
@@ -61,6 +79,32 @@ pub(super) fn cannot_make(out: &Path, reason: &str) -> ToolError {
 impl fmt::Display for ToolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
+    }
+}
+
+impl From<conclave_client::Error> for ToolError {
+    fn from(error: conclave_client::Error) -> Self {
+        let status = match (error.kind(), error.status()) {
+            (ErrorKind::Invalid, _) | (_, Some(400 | 422)) => Status::Usage,
+            (ErrorKind::OutcomeUnknown, _) => Status::Busy,
+            (ErrorKind::Denied, _) => Status::Denied,
+            (_, Some(413)) => Status::Data,
+            (_, Some(507)) => Status::Disk,
+            (ErrorKind::Refused, _) => Status::No,
+            _ => Status::Unavailable,
+        };
+        let lacks_login = matches!(error.code(), Some("tls_required" | "unauthenticated"));
+        Self::new(
+            status,
+            match (status, error.request_id()) {
+                (Status::Busy, Some(id)) => {
+                    format!("the outcome of the request {id} is unknown: {error}")
+                }
+                (Status::Busy, None) => format!("the outcome is unknown: {error}"),
+                (Status::Denied, _) if lacks_login => format!("{error}; {HOW_TO_LOG_IN}"),
+                _ => error.to_string(),
+            },
+        )
     }
 }
 

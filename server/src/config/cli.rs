@@ -25,8 +25,12 @@ use crate::storage::IDENTITY_FILE;
 /// Without -join, -cluster or -discover, an empty data directory starts a new one-node cluster. A
 /// node with existing data resumes in its cluster. Flags take one dash or two.
 #[derive(Debug, Parser)]
-#[command(name = "conclave", version, max_term_width = 100, after_help = AFTER_HELP,
-          override_usage = "conclave [FLAGS] [DATA_DIR]\n       conclave COMMAND …")]
+#[command(
+    name = "conclave",
+    version,
+    max_term_width = 100,
+    override_usage = "conclave [FLAGS] [DATA_DIR]\n       conclave COMMAND …"
+)]
 pub(crate) struct Flags {
     /// Read settings from this TOML file; its keys are the flag names. Flags override environment
     /// variables, which override the file.
@@ -225,20 +229,6 @@ pub(crate) struct Flags {
     pub(crate) directory: Option<PathBuf>,
 }
 
-/// Help text printed after the flags.
-const AFTER_HELP: &str = "\
-Commands (each has its own --help):
-  conclave config   prints the effective configuration from flags, environment and file
-  conclave doctor   checks this machine and the configuration for problems
-  conclave backup   saves the state of a running or stopped node in a file
-  conclave restore  creates a new one-node cluster from a backup
-  conclave recover  creates a new one-node cluster from the data directory of a dead member
-  conclave secret   creates the secret that secures a cluster, or prints its certificate
-  conclave token    creates or revokes an access token for clients
-If a data directory is named like a command, write it as a path: ./backup.
-
-Exit codes: 0 clean stop, 1 cannot start or continue, 64 invalid command line,
-78 invalid configuration file, or a secret is missing or contradicts -insecure.";
 impl Flags {
     fn bootstrap(&self) -> FormationFlags<'_> {
         FormationFlags {
@@ -256,6 +246,11 @@ enum Discover {
 }
 
 impl Flags {
+    /// Uses `address` if `-haddr` is not set.
+    pub(crate) fn default_to_address(&mut self, address: Option<&str>) {
+        self.haddr = self.haddr.take().or(address.map(str::to_owned));
+    }
+
     pub(crate) fn data_directory(&self, default: Option<PathBuf>) -> Option<PathBuf> {
         let given = self.directory.as_ref().or(self.data_dir.as_ref());
         given.cloned().or(default)

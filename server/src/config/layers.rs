@@ -19,7 +19,7 @@ use super::forming::CompatEnvironment;
 use crate::util::text::escape_controls;
 
 /// Flags that are not node settings and so cannot appear in a file.
-const NO_KEYS: [&str; 4] = ["config", "json", "help", "version"];
+const NO_KEYS: [&str; 5] = ["addr", "config", "json", "help", "version"];
 
 /// Where a value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,6 +18,7 @@ use rustix::io::Errno;
 use rustix::net::{
     AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket, sockopt,
 };
+use rustix::process;
 
 use super::{Interface, SocketCounts};
 
@@ -182,6 +183,25 @@ pub(super) fn ignores_hangup() -> bool {
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     // Signal n is bit n - 1 of the mask, and SIGHUP is signal 1.
     mask.is_some_and(|mask| mask & 1 == 1)
+}
+
+pub(super) fn end_with_parent() {
+    // Fails only for an invalid signal.
+    let (Ok(()) | Err(_)) = process::set_parent_process_death_signal(Some(process::Signal::KILL));
+}
+
+pub(super) fn adopt_orphans() {
+    // Where a sandbox forbids this, process 1 collects the orphans.
+    let (Ok(()) | Err(_)) = process::set_child_subreaper(Some(process::getpid()));
+}
+
+pub(super) fn own_program() -> io::Result<PathBuf> {
+    let path = std::env::current_exe()?;
+    Ok(if path.exists() {
+        path
+    } else {
+        "/proc/self/exe".into()
+    })
 }
 
 pub(super) const fn descriptor_folder() -> &'static str {

@@ -14,6 +14,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::os::fd::AsFd;
 use std::os::unix::net::SocketAddr as UnixAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Calls a function of `linux`, or its fallback of the same name in `portable`.
@@ -111,6 +112,25 @@ pub fn memory_file() -> io::Result<File> {
 #[must_use]
 pub fn ignores_hangup() -> bool {
     by_platform!(ignores_hangup())
+}
+
+/// Makes the kernel kill this process when the thread that started it ends. The fallback does nothing.
+pub fn end_with_parent() {
+    by_platform!(end_with_parent());
+}
+
+/// Makes this process the parent of its orphaned descendants. The fallback leaves them to process 1.
+pub fn adopt_orphans() {
+    by_platform!(adopt_orphans());
+}
+
+/// Returns a path that runs this program. On Linux it also works after an upgrade has replaced the file.
+///
+/// # Errors
+///
+/// The path is not known.
+pub fn own_program() -> io::Result<PathBuf> {
+    by_platform!(own_program())
 }
 
 /// Returns the memory that this process may use: the limit of its control group, or else the

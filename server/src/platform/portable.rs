@@ -63,6 +63,14 @@ pub(super) fn ignores_hangup() -> bool {
     status.is_ok_and(|status| status.success())
 }
 
+pub(super) const fn end_with_parent() {}
+
+pub(super) const fn adopt_orphans() {}
+
+pub(super) fn own_program() -> io::Result<std::path::PathBuf> {
+    std::env::current_exe()
+}
+
 pub(super) const fn descriptor_folder() -> &'static str {
     "/dev/fd"
 }

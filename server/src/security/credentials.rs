@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use conclave_shared::api::access::TOKEN_PREFIX;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 use tokio::net::TcpStream;
@@ -14,114 +14,30 @@ use super::files::{invalid, read_text};
 use super::tls::{self, MaybeTls};
 use super::{Secret, TokenText, crypto};
 
-/// A token, and the CAs that a server's certificate must be signed by.
+/// The token that allows everything, and the CA that a node's certificate must be signed by.
 #[derive(Debug, Clone)]
 pub struct Credentials {
     pub token: TokenText,
-    /// The ways to verify the server, in the order in which to try them; never empty.
-    verifications: Vec<Verification>,
-}
-
-/// One way to verify a server.
-#[derive(Debug, Clone)]
-pub struct Verification {
     config: Arc<ClientConfig>,
-    /// The server is a node with its own certificate. Otherwise the certificate must have the
-    /// server's host name.
-    is_node: bool,
     /// Describes where the CA came from, for error messages.
     source: String,
 }
 
 impl Credentials {
-    /// Returns credentials that allow everything. `holder` names the node or file that has the
-    /// secret, for error messages.
+    /// `holder` names the node that has the secret, for error messages.
     #[must_use]
     pub fn root(secret: &Secret, holder: &str) -> Self {
         let roots = crypto::trusting([secret.certificate().clone()]);
-        let source = format!("{holder}, which has {}", secret.id());
-        Self {
-            token: secret.token_key().root(),
-            verifications: vec![Verification::new(roots, true, source)],
-        }
-    }
-
-    /// Adds a second possible cause to the error for another secret.
-    #[must_use]
-    pub fn with_proxy_advice(mut self) -> Self {
-        for verification in &mut self.verifications {
-            verification.source +=
-                "; if it is a proxy with a certificate of its own, add -cacert FILE";
-        }
-        self
-    }
-
-    /// Combines a token with the CA certificates in a PEM file: those of secrets, of other
-    /// authorities, or both.
-    ///
-    /// # Errors
-    ///
-    /// The file cannot be read or contains no certificate.
-    pub fn with_token(token: TokenText, ca_file: &Path) -> io::Result<Self> {
-        let all = crypto::trusting(
-            CertificateDer::pem_slice_iter(read_text(ca_file)?.as_bytes()).map_while(Result::ok),
-        );
-        let (secrets, others): (Vec<_>, Vec<_>) = all
-            .roots
-            .into_iter()
-            .partition(|root| is_of_secret(&root.subject));
-        let file = ca_file.display();
-        let kinds = [
-            (
-                secrets,
-                true,
-                format!("the one that `{file}` was made from"),
-            ),
-            (others, false, format!("`{file}`")),
-        ];
-        let kinds = kinds.into_iter().filter(|(roots, ..)| !roots.is_empty());
-        let verifications: Vec<_> = kinds
-            .map(|(roots, is_node, source)| {
-                Verification::new(RootCertStore { roots }, is_node, source)
-            })
-            .collect();
-        if verifications.is_empty() {
-            return Err(invalid(
-                "the file contains no certificate; create it with conclave secret certificate",
-            ));
-        }
-        Ok(Self {
-            token,
-            verifications,
-        })
-    }
-
-    /// Returns the ways to verify a server. Each needs a connection of its own.
-    #[must_use]
-    pub fn verifications(&self) -> &[Verification] {
-        &self.verifications
-    }
-}
-
-/// Recognises the subject of a secret's certificate: `conclave` and 16 hexadecimal digits.
-fn is_of_secret(subject: &[u8]) -> bool {
-    subject.split_last_chunk::<16>().is_some_and(|(start, id)| {
-        start.ends_with(b"conclave ") && id.iter().all(u8::is_ascii_hexdigit)
-    })
-}
-
-impl Verification {
-    fn new(roots: RootCertStore, is_node: bool, source: String) -> Self {
-        let mut config = tls::client_with(rustls::ALL_VERSIONS, roots).with_no_client_auth();
+        let mut config = tls::client(roots).with_no_client_auth();
         config.alpn_protocols = vec![tls::HTTP.to_vec()];
         Self {
+            token: secret.token_key().root(),
             config: Arc::new(config),
-            is_node,
-            source,
+            source: format!("{holder}, which has {}", secret.id()),
         }
     }
 
-    /// Performs the TLS handshake with the server `host`, which was dialled as `address`.
+    /// Performs the TLS handshake with the node that was dialled as `address`.
     ///
     /// # Errors
     ///
@@ -129,13 +45,26 @@ impl Verification {
     pub async fn connect(
         &self,
         stream: TcpStream,
-        host: &str,
         address: &str,
     ) -> io::Result<MaybeTls<TcpStream>> {
-        match self.is_node {
-            true => tls::connect(&self.config, stream, address, &self.source).await,
-            false => tls::connect_by_name(&self.config, stream, host, &self.source).await,
-        }
+        tls::connect(&self.config, stream, address, &self.source).await
+    }
+}
+
+/// Reads a file of PEM certificates.
+///
+/// # Errors
+///
+/// The file cannot be read or contains no certificate.
+pub fn read_certificates(path: &Path) -> io::Result<String> {
+    let text = read_text(path)?;
+    let all =
+        crypto::trusting(CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok));
+    match all.is_empty() {
+        true => Err(invalid(
+            "the file contains no certificate; create it with conclave secret certificate",
+        )),
+        false => Ok(text),
     }
 }
 

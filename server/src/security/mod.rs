@@ -16,7 +16,7 @@ mod tls;
 mod token;
 
 pub use certificate::{certificate_names, missing_from_certificate};
-pub use credentials::Credentials;
+pub use credentials::{Credentials, read_certificates};
 pub use custom::CustomCertificate;
 pub use files::keep_new_files_private;
 pub use secret::{SECRET_FILE, Secret};

@@ -235,16 +235,9 @@ impl LoggedOnce {
 }
 
 pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
-    client_with(&[&TLS13], roots)
-}
-
-pub(super) fn client_with(
-    versions: &[&'static rustls::SupportedProtocolVersion],
-    roots: RootCertStore,
-) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(versions)
-        .expect("ring supports TLS 1.2 and 1.3")
+        .with_protocol_versions(&[&TLS13])
+        .expect("ring supports TLS 1.3")
         .with_root_certificates(roots)
 }
 
@@ -274,26 +267,6 @@ pub(super) async fn connect(
         _ => return Err(error),
     };
     Err(io::Error::other(SecretMismatch(text)))
-}
-
-/// Performs a handshake with a server that has an ordinary certificate for `host`, such as a proxy.
-/// `trusted` describes the trusted certificates in error messages.
-pub(super) async fn connect_by_name(
-    config: &Arc<ClientConfig>,
-    stream: TcpStream,
-    host: &str,
-    trusted: &str,
-) -> io::Result<MaybeTls<TcpStream>> {
-    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    match Box::pin(TlsConnector::from(config.clone()).connect(name, stream)).await {
-        Ok(stream) => Ok(Either::Right(Box::new(stream.into()))),
-        Err(error) => Err(match tls_error(&error) {
-            Some(rustls::Error::InvalidCertificate(reason)) => io::Error::other(format!(
-                "the certificate of {host} cannot be verified with {trusted}: {reason}"
-            )),
-            _ => error,
-        }),
-    }
 }
 
 /// Returns true when a handshake failed because the other node has another secret or none. A retry

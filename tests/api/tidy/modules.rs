@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{SourceFile, assert_none, sources};
 
 /// Folders in which every file is the root of its own program.
-const PROGRAMS: [&str; 2] = ["server/examples", "tests/fuzz/targets"];
+const PROGRAMS: [&str; 3] = ["client/examples", "server/examples", "tests/fuzz/targets"];
 const ROOTS: [&str; 3] = ["main.rs", "lib.rs", "build.rs"];
 
 /// Returns a file's module name and the files that may declare it; `None` for a crate's root.

@@ -174,7 +174,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("tracing_subscriber", &["telemetry"]),
     ("tracing_appender", &["telemetry"]),
     ("anyhow", &["app", "cli/mod"]),
-    ("reqwest", &[]),
+    ("conclave_client", &["cli"]),
 ];
 
 /// Names that a module must never use: what would make its results differ between nodes.

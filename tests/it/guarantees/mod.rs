@@ -1,6 +1,7 @@
 //! The guarantees of reads, writes, locks and watches under faults.
 
 mod chaos;
+mod client_crate;
 mod clock_jumps;
 mod etcd;
 mod failures;
@@ -9,6 +10,7 @@ mod increments;
 mod isolation;
 mod kills;
 mod linearizable;
+mod lock_command;
 mod lock_connection_ttl;
 mod lock_faults;
 mod multi_master;

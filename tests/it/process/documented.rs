@@ -21,6 +21,8 @@ const NODES: usize = 4;
 
 const PRELUDE: &str = r#"
 set -euo pipefail
+mkdir bin && ln -s "$CONCLAVE" bin/conclave
+export PATH=$PWD/bin:$PATH CONCLAVE_ADDR=localhost:11000
 trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
 curl() { command curl --silent --show-error --fail-with-body "$@" && echo; }
 conclave() {
@@ -125,7 +127,7 @@ async fn commands_of_the_http_api() {
 
 #[tokio::test]
 async fn commands_for_keys_and_locks() {
-    for page in ["reads", "transactions", "locks", "multi-master"] {
+    for page in ["cli", "reads", "transactions", "locks", "multi-master"] {
         run(&format!("docs/{page}.md")).await;
     }
 }

@@ -1,5 +1,6 @@
 //! A node as a program: start, settings, signals, limits, packages and upgrades.
 
+mod commands;
 mod documented;
 mod lost_log_lines;
 mod memory_limit;
@@ -8,6 +9,7 @@ mod ordinary_settings;
 mod packaging;
 mod random_input;
 mod rolling;
+mod script;
 mod secured_start;
 mod signals;
 mod startup;

@@ -17,7 +17,7 @@ pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
-const NEEDS: [(&str, &str, &[&str]); 17] = [
+const NEEDS: [(&str, &str, &[&str]); 18] = [
     ("curl", "curl", &["test", "faults"]),
     ("ip", "iproute2", &["test", "faults"]),
     (FAKETIME, "libfaketime", &["faults"]),
@@ -26,6 +26,7 @@ const NEEDS: [(&str, &str, &[&str]); 17] = [
     ("mkfs.ext4", "e2fsprogs", &["faults"]),
     ("nginx", "nginx-light", &["faults"]),
     ("openssl", "openssl", &["faults"]),
+    ("pgrep", "procps", &["faults"]),
     ("mandoc", "mandoc", &["packaging"]),
     ("promtool", "prometheus", &["packaging"]),
     ("systemd-analyze", "systemd", &["packaging"]),

@@ -42,6 +42,10 @@ pub(super) struct DoctorFlags {
     /// Print one JSON object instead of lines.
     #[arg(long)]
     pub(super) json: bool,
+
+    /// The node to examine if -haddr is not set. Of several addresses, the first is used.
+    #[arg(long, env = "CONCLAVE_ADDR", value_name = "HOST:PORT")]
+    pub(super) addr: Option<String>,
 }
 
 /// How bad a finding is.

@@ -1,0 +1,208 @@
+//! The handle of a cluster, and its settings.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use http::header::{AUTHORIZATION, USER_AGENT};
+use http::{HeaderMap, HeaderValue};
+use parking_lot::Mutex;
+
+use crate::address::Address;
+use crate::connection::Connections;
+use crate::members::Members;
+use crate::tls::Verifier;
+use crate::{Error, ErrorKind, ReadLevel, Result};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer times are cut to this, so that deadlines can be computed.
+pub(crate) const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+
+type RetryHandler = Box<dyn Fn(&Error) + Send + Sync>;
+
+/// A handle of a cluster. Clones share their connections.
+#[derive(Clone)]
+pub struct Conclave {
+    pub(crate) shared: Arc<SharedState>,
+    /// The header `Conclave-Lock` of all writes.
+    pub(crate) guard: Option<Arc<str>>,
+}
+
+pub(crate) struct SharedState {
+    pub(crate) members: Mutex<Members>,
+    pub(crate) connections: Connections,
+    /// The headers of every request.
+    pub(crate) headers: HeaderMap,
+    pub(crate) timeout: Duration,
+    pub(crate) level: ReadLevel,
+    pub(crate) is_direct: bool,
+    pub(crate) on_retry: RetryHandler,
+    /// The highest revision that this client has written.
+    pub(crate) written: AtomicU64,
+}
+
+impl Conclave {
+    /// Returns a handle with the default settings. `addresses` is a list such as
+    /// `n0:11000,n1:11000`; the other members are learned. Nothing is sent yet.
+    ///
+    /// # Errors
+    ///
+    /// An address is not valid.
+    pub fn new(addresses: &str) -> Result<Self> {
+        Self::builder(addresses).build()
+    }
+
+    /// As [`new`](Self::new), with settings.
+    pub fn builder(addresses: &str) -> Builder {
+        Builder {
+            addresses: addresses.to_owned(),
+            timeout: DEFAULT_TIMEOUT,
+            level: ReadLevel::Default,
+            label: None,
+            token: None,
+            certificates: None,
+            is_direct: false,
+            on_retry: Box::new(|_| ()),
+        }
+    }
+
+    /// Returns a handle whose writes are applied only while a lock is held. `guard` comes from
+    /// [`Held::guard`](crate::Held::guard), possibly of another process.
+    #[must_use]
+    pub fn guarded(&self, guard: &str) -> Self {
+        Self {
+            shared: self.shared.clone(),
+            guard: Some(guard.into()),
+        }
+    }
+
+    /// Returns the known addresses, in the order in which they are tried.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        let all = self.shared.members.lock().in_order();
+        let shown = all.iter().map(|it| format!("{it}{}", it.base));
+        shown.collect()
+    }
+}
+
+impl fmt::Debug for Conclave {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Conclave").field(&self.addresses()).finish()
+    }
+}
+
+/// The settings of a [`Conclave`].
+#[must_use]
+pub struct Builder {
+    addresses: String,
+    timeout: Duration,
+    level: ReadLevel,
+    label: Option<String>,
+    token: Option<String>,
+    certificates: Option<Vec<u8>>,
+    is_direct: bool,
+    on_retry: RetryHandler,
+}
+
+impl Builder {
+    /// Sets the time for one call with all its attempts; 10 s by default.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout.min(LONGEST);
+        self
+    }
+
+    /// Sets the read level.
+    pub const fn level(mut self, level: ReadLevel) -> Self {
+        self.level = level;
+        self
+    }
+
+    /// Sets the name that events and history show for this client's writes.
+    pub fn label(mut self, label: &str) -> Self {
+        self.label = Some(label.to_owned());
+        self
+    }
+
+    /// Uses HTTPS, and trusts these PEM certificates: the output of `conclave secret certificate`,
+    /// or the authority of a proxy's certificate.
+    pub fn certificates(mut self, pem: impl Into<Vec<u8>>) -> Self {
+        self.certificates = Some(pem.into());
+        self
+    }
+
+    /// Logs in with the output of `conclave token create`. Needs [`certificates`](Self::certificates).
+    pub fn token(mut self, token: &str) -> Self {
+        self.token = Some(token.trim().to_owned());
+        self
+    }
+
+    /// Tries each given address once per call, and no other member. For probes, and for calls that
+    /// mean one node.
+    pub const fn direct(mut self) -> Self {
+        self.is_direct = true;
+        self
+    }
+
+    /// Calls `handler` with the error of each attempt that is followed by another.
+    pub fn on_retry(mut self, handler: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        self.on_retry = Box::new(handler);
+        self
+    }
+
+    /// Returns the handle.
+    ///
+    /// # Errors
+    ///
+    /// A setting is not valid, or a token or an `https://` address lacks certificates.
+    pub fn build(self) -> Result<Conclave> {
+        let given = Address::list(&self.addresses)?;
+        let verifiers = match &self.certificates {
+            Some(pem) => Verifier::all_of(pem)?,
+            None if self.token.is_some() || given.iter().any(|it| it.needs_tls) => {
+                let text = "a token or an https:// address needs the certificates to trust";
+                return Err(Error::new(ErrorKind::Invalid, text));
+            }
+            None => Vec::new(),
+        };
+        let agent = concat!("conclave/", env!("CARGO_PKG_VERSION"));
+        let mut headers = HeaderMap::from_iter([(USER_AGENT, HeaderValue::from_static(agent))]);
+        if let Some(label) = &self.label {
+            headers.insert("conclave-client", header_value("the label", label)?);
+        }
+        if let Some(token) = &self.token {
+            let mut value = header_value("the token", &format!("Bearer {token}"))?;
+            value.set_sensitive(true);
+            headers.insert(AUTHORIZATION, value);
+        }
+        let shared = SharedState {
+            members: Mutex::new(Members::new(given)),
+            connections: Connections::new(verifiers),
+            headers,
+            timeout: self.timeout,
+            level: self.level,
+            is_direct: self.is_direct,
+            on_retry: self.on_retry,
+            written: AtomicU64::new(0),
+        };
+        Ok(Conclave {
+            shared: Arc::new(shared),
+            guard: None,
+        })
+    }
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Builder").field(&self.addresses).finish()
+    }
+}
+
+pub(crate) fn header_value(what: &str, text: &str) -> Result<HeaderValue> {
+    HeaderValue::from_bytes(text.as_bytes()).map_err(|_invalid| {
+        Error::new(
+            ErrorKind::Invalid,
+            format!("{what} has a control character"),
+        )
+    })
+}

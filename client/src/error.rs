@@ -1,0 +1,135 @@
+//! Why a call failed, and whether it has changed anything.
+
+use std::fmt;
+
+use http::StatusCode;
+use serde::Deserialize;
+
+/// The result of a call.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// The class of an [`Error`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// An address, a certificate or a header is not valid. Nothing was sent.
+    Invalid,
+    /// No node could serve the request in time. Nothing was changed.
+    Unavailable,
+    /// The write may have been applied. Repeat it under [`Error::request_id`].
+    OutcomeUnknown,
+    /// The token or a certificate was not accepted, or the node is read-only.
+    Denied,
+    /// The cluster refused the request. [`Error::code`] has the reason.
+    Refused,
+}
+
+/// A failed call.
+#[derive(Debug, Clone)]
+pub struct Error {
+    pub(crate) kind: ErrorKind,
+    pub(crate) message: String,
+    pub(crate) request_id: Option<String>,
+    refusal: Option<Box<Refusal>>,
+}
+
+/// A node's error response. The code stays text, because newer nodes may have more codes.
+#[derive(Debug, Clone, Deserialize)]
+struct Refusal {
+    status: u16,
+    code: String,
+    detail: String,
+    #[serde(skip)]
+    json: String,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self {
+            kind,
+            message: message.into(),
+            request_id: None,
+            refusal: None,
+        }
+    }
+
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Unavailable, message)
+    }
+
+    /// Reads an error response of the server `from`, which may be a proxy.
+    pub(crate) fn of_response(from: &impl fmt::Display, status: StatusCode, body: &[u8]) -> Self {
+        let Ok(mut refusal) = serde_json::from_slice::<Refusal>(body) else {
+            return Self::unavailable(match status.is_server_error() {
+                true => format!("{from} returned {status}"),
+                false => format!("{from} returned {status} and may not be a Conclave node"),
+            });
+        };
+        refusal.json = String::from_utf8_lossy(body).trim_end().to_owned();
+        let (kind, message) = match status.as_u16() {
+            401 | 403 => (ErrorKind::Denied, format!("{from}: {}", refusal.detail)),
+            408 | 421 | 429 | 500 | 503 | 504 => (
+                ErrorKind::Unavailable,
+                format!("{from}: {}", refusal.detail),
+            ),
+            _ => (ErrorKind::Refused, refusal.detail.clone()),
+        };
+        Self {
+            refusal: Some(Box::new(refusal)),
+            ..Self::new(kind, message)
+        }
+    }
+
+    /// Returns true for a refusal by the replicated state, which also has the outcome of every
+    /// earlier attempt.
+    pub(crate) fn is_decided(&self) -> bool {
+        matches!(self.status(), Some(404 | 409 | 412 | 413 | 422 | 423))
+    }
+
+    /// Returns the class of this error.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Returns the API's error code, such as `precondition_failed`, if a node responded.
+    #[must_use]
+    pub fn code(&self) -> Option<&str> {
+        Some(&self.refusal.as_ref()?.code)
+    }
+
+    /// Returns the HTTP status, if a node responded.
+    #[must_use]
+    pub fn status(&self) -> Option<u16> {
+        Some(self.refusal.as_ref()?.status)
+    }
+
+    /// Returns the node's error response as JSON.
+    #[must_use]
+    pub fn json(&self) -> Option<&str> {
+        Some(&self.refusal.as_ref()?.json)
+    }
+
+    /// Returns the id of a write whose outcome is unknown.
+    #[must_use]
+    pub fn request_id(&self) -> Option<&str> {
+        self.request_id.as_deref()
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}
+
+/// Parses what a node has sent.
+pub(crate) fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T> {
+    serde_json::from_slice(json).map_err(|error| {
+        Error::unavailable(format!(
+            "the response is not from a Conclave node, or from an incompatible version: {error}"
+        ))
+    })
+}

@@ -1,0 +1,195 @@
+//! Acquires a lock: joins its queue, and keeps the queue position through any node.
+
+use std::fmt;
+use std::time::Duration;
+
+use conclave_shared::{AcquireLock, LockGrant, LockProblem};
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use crate::cluster::LONGEST;
+use crate::held::{Held, Session, patience};
+use crate::{Conclave, Error, ErrorKind, Response, Result};
+
+const DEFAULT_TTL: Duration = Duration::from_secs(15);
+/// Longest time that the first request in the queue waits, and that later ones do.
+const POLLS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+
+/// The state of a client that waits for a lock.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Queued {
+    /// The owner that holds the lock, if the response names it.
+    pub holder: Option<String>,
+    /// The queue position; 1 is next.
+    pub position: u64,
+}
+
+type QueueHandler = Box<dyn FnMut(&Queued) + Send>;
+
+/// A request for a lock that has not been sent yet.
+#[must_use]
+pub struct Acquire {
+    cluster: Conclave,
+    name: String,
+    owner: Option<String>,
+    ttl: Duration,
+    wait: Duration,
+    on_queued: QueueHandler,
+}
+
+#[derive(Deserialize)]
+struct QueuedBody {
+    lock: LockProblem,
+}
+
+impl Conclave {
+    /// Begins a request for the lock `name`.
+    pub fn lock(&self, name: &str) -> Acquire {
+        Acquire {
+            cluster: self.clone(),
+            name: name.to_owned(),
+            owner: None,
+            ttl: DEFAULT_TTL,
+            wait: LONGEST,
+            on_queued: Box::new(|_| ()),
+        }
+    }
+}
+
+impl Acquire {
+    /// Sets the time after which the lock is free if its holder has died: 500 ms to 1 hour, 15 s by
+    /// default.
+    pub const fn ttl(mut self, ttl: Duration) -> Self {
+        self.ttl = ttl;
+        self
+    }
+
+    /// Sets the name that other clients see.
+    pub fn owner(mut self, owner: &str) -> Self {
+        self.owner = Some(owner.to_owned());
+        self
+    }
+
+    /// Gives up after this time, with the error `lock_held`. Zero only tries. The default has no limit.
+    pub fn wait(mut self, wait: Duration) -> Self {
+        self.wait = wait.min(LONGEST);
+        self
+    }
+
+    /// Calls `handler` after about 1 s in the queue, and then every few seconds.
+    pub fn on_queued(mut self, handler: impl FnMut(&Queued) + Send + 'static) -> Self {
+        self.on_queued = Box::new(handler);
+        self
+    }
+
+    /// Waits until the lock is granted. Dropping the future leaves the queue in the background.
+    ///
+    /// # Errors
+    ///
+    /// The first request fails, or the time of [`wait`](Self::wait) is over.
+    pub async fn acquire(self) -> Result<Held> {
+        let held = self.acquire_unless(std::future::pending()).await?;
+        Ok(held.expect("only a cancelled request has no lock"))
+    }
+
+    /// As [`acquire`](Self::acquire). When `cancelled` completes, leaves the queue and returns `None`.
+    ///
+    /// # Errors
+    ///
+    /// As [`acquire`](Self::acquire).
+    pub async fn acquire_unless(
+        mut self,
+        cancelled: impl Future<Output = ()>,
+    ) -> Result<Option<Held>> {
+        let mut session = Session::new(self.cluster.clone(), self.name.clone());
+        let granted = tokio::select! {
+            granted = self.queue(&mut session) => granted.map(Some),
+            () = cancelled => Ok(None),
+        };
+        if let Ok(Some((token, sent_at))) = granted {
+            return Ok(Some(Held::start(session, token, self.ttl, sent_at)));
+        }
+        // If this fails, the queue position ends with its TTL.
+        drop(session.end(None, patience(self.ttl) * 2).await);
+        granted.map(|_| None)
+    }
+
+    /// Returns the fencing token, and a moment before the TTL began.
+    async fn queue(&mut self, session: &mut Session) -> Result<(u64, Instant)> {
+        let end = Instant::now() + self.wait;
+        let left = || end.saturating_duration_since(Instant::now());
+        // The first request returns at once, because only its response has the session.
+        let first = self.wait.min(Duration::from_millis(1));
+        let (mut wait, mut poll, mut has_queued) = (first, POLLS.0, false);
+        loop {
+            let has_waited = wait > first;
+            let error = match self.ask(session.id.clone(), wait).await {
+                Ok(response) => {
+                    let grant: LockGrant = response.json()?;
+                    session.id = Some(grant.session);
+                    // After a wait, much of the TTL that this client can rely on is over.
+                    if !has_waited || response.sent_at.elapsed() < self.ttl / 20 {
+                        return Ok((grant.token, response.sent_at));
+                    }
+                    wait = first;
+                    continue;
+                }
+                Err(error) => error,
+            };
+            let queued = error.json().and_then(|it| serde_json::from_str(it).ok());
+            match (queued, error.kind) {
+                (Some(QueuedBody { lock }), _) => {
+                    (session.id, has_queued) = (lock.session.or(session.id.take()), true);
+                    if has_waited && !left().is_zero() {
+                        poll = POLLS.1;
+                        let (holder, position) = (lock.holder.map(|it| it.owner), lock.position);
+                        (self.on_queued)(&Queued { holder, position });
+                    }
+                }
+                // The queue position has expired.
+                _ if error.code() == Some("lock_lost") => session.id = None,
+                (_, ErrorKind::Unavailable | ErrorKind::OutcomeUnknown) if has_queued => {}
+                _ => return Err(error),
+            }
+            if left().is_zero() {
+                return Err(error);
+            }
+            wait = match session.id {
+                Some(_) => left().min(poll).min(self.ttl / 3).max(first),
+                None => first,
+            };
+        }
+    }
+
+    async fn ask(&mut self, session: Option<String>, wait: Duration) -> Result<Response> {
+        let millis = |time: Duration| Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        let body = AcquireLock {
+            owner: self.owner.clone(),
+            ttl_ms: millis(self.ttl),
+            wait_ms: millis(wait),
+            session,
+        };
+        let json = serde_json::to_vec(&body)
+            .map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
+        let request = self
+            .cluster
+            .request("POST", "/api/locks")
+            .query("name", &self.name);
+        let mut request = request
+            .header("content-type", "application/json")
+            .body(json);
+        if body.session.is_none() {
+            return request.send_once(None).await;
+        }
+        (request.is_repeatable, request.patience) = (true, wait + patience(self.ttl));
+        request.timeout += wait;
+        request.send().await
+    }
+}
+
+impl fmt::Debug for Acquire {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Acquire").field(&self.name).finish()
+    }
+}

@@ -1,0 +1,115 @@
+//! The addresses that requests go to: the given ones, and those of the other members.
+//!
+//! A member's own address is used only after it has responded as part of the same cluster. Behind a
+//! port forward or a load balancer, it may lead nowhere or to another cluster.
+
+use std::time::Duration;
+
+use conclave_shared::MemberAddress;
+use futures::future::join_all;
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use crate::Conclave;
+use crate::address::Address;
+
+/// Shortest time between two searches for members.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
+/// Time limit for one node's status.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(crate) struct Members {
+    pub(crate) given: Vec<Address>,
+    learned: Vec<Address>,
+    /// The address that gets the next request.
+    current: Address,
+    searched_at: Option<Instant>,
+}
+
+impl Members {
+    /// `given` is not empty.
+    pub(crate) fn new(given: Vec<Address>) -> Self {
+        Self {
+            current: given[0].clone(),
+            given,
+            learned: Vec::new(),
+            searched_at: None,
+        }
+    }
+
+    /// Returns all addresses, the current one first.
+    pub(crate) fn in_order(&self) -> Vec<Address> {
+        let mut all: Vec<_> = self.given.iter().chain(&self.learned).cloned().collect();
+        let current = all.iter().position(|address| *address == self.current);
+        all.rotate_left(current.unwrap_or(0));
+        all
+    }
+
+    /// Moves on to the next address, unless another request has done so.
+    pub(crate) fn leave(&mut self, failed: &Address) {
+        if let [first, next, ..] = &self.in_order()[..]
+            && first == failed
+        {
+            self.current = next.clone();
+        }
+    }
+}
+
+/// The part of `GET /api/status` that the search needs.
+#[derive(Deserialize)]
+struct Membership {
+    cluster_id: String,
+    members: Vec<MemberAddress>,
+}
+
+impl Conclave {
+    /// Asks the node at `from` for the other members in the background, if that is due.
+    pub(crate) fn search_members(&self, from: &Address) {
+        let mut members = self.shared.members.lock();
+        let is_recent = (members.searched_at).is_some_and(|at| at.elapsed() < SEARCH_INTERVAL);
+        if self.shared.is_direct || is_recent {
+            return;
+        }
+        members.searched_at = Some(Instant::now());
+        let (cluster, from) = (self.clone(), from.clone());
+        tokio::spawn(async move {
+            let learned = cluster.members_of(&from).await;
+            let mut members = cluster.shared.members.lock();
+            match learned {
+                Some(learned) => members.learned = learned,
+                None => members.searched_at = None,
+            }
+        });
+    }
+
+    async fn members_of(&self, from: &Address) -> Option<Vec<Address>> {
+        let own = self.membership(from).await?;
+        let addresses = own.members.iter().filter_map(|it| Address::parse(&it.http));
+        let verified = addresses.map(async |address| {
+            {
+                let members = self.shared.members.lock();
+                if members.given.contains(&address) {
+                    return None;
+                }
+                if members.learned.contains(&address) {
+                    return Some(address);
+                }
+            }
+            if self.membership(&address).await?.cluster_id != own.cluster_id {
+                return None;
+            }
+            // Usable at once: another member may take until the time limit.
+            self.shared.members.lock().learned.push(address.clone());
+            Some(address)
+        });
+        Some(join_all(verified).await.into_iter().flatten().collect())
+    }
+
+    async fn membership(&self, address: &Address) -> Option<Membership> {
+        let request = self.request("GET", "/api/status");
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        let response = request.attempt(address, STATUS_TIMEOUT, deadline).await;
+        response.ok()?.json().ok()
+    }
+}

@@ -1,0 +1,192 @@
+//! Writes that are applied once: each has an id, and is repeated until its outcome is known.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_shared::RequestOutcome;
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use crate::request::escape;
+use crate::{Conclave, Error, ErrorKind, Request, Response, Result};
+
+/// A write keeps one of this many parts of its time for settling an unknown outcome.
+const SETTLING_PARTS: u32 = 5;
+
+/// A write that was applied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Written {
+    pub revision: u64,
+    /// False for a transaction that has done its `else`.
+    pub succeeded: bool,
+    /// For a prefix: the number of deleted keys.
+    pub count: Option<u64>,
+    /// The response as the node has sent it.
+    pub json: String,
+}
+
+#[derive(Deserialize)]
+struct WrittenBody {
+    revision: u64,
+    succeeded: Option<bool>,
+    count: Option<u64>,
+}
+
+/// A write that has not been sent yet. The cluster refuses options that do not fit the write.
+#[derive(Debug)]
+#[must_use]
+pub struct WriteRequest {
+    request: Request,
+    id: Option<String>,
+}
+
+impl Conclave {
+    /// Stores a value.
+    pub fn put(&self, key: &str, value: impl Into<Bytes>) -> WriteRequest {
+        WriteRequest::of(
+            self.request("PUT", "/api/keys")
+                .query("key", key)
+                .body(value),
+        )
+    }
+
+    /// Stores the value again that the key had at `revision`.
+    pub fn restore(&self, key: &str, revision: u64) -> WriteRequest {
+        let request = self.request("PUT", "/api/keys").query("key", key);
+        WriteRequest::of(request.query("restore", revision))
+    }
+
+    /// Deletes a key. An absent key is the error `key_not_found`.
+    pub fn delete(&self, key: &str) -> WriteRequest {
+        WriteRequest::of(self.request("DELETE", "/api/keys").query("key", key))
+    }
+
+    /// Deletes the keys that start with `prefix`, at most 10,000.
+    pub fn delete_prefix(&self, prefix: &str) -> WriteRequest {
+        let request = self.request("DELETE", "/api/keys?recursive=true");
+        WriteRequest::of(request.query("key", prefix))
+    }
+
+    /// Runs a transaction, given as the JSON of `POST /api/txn`.
+    pub fn transaction(&self, json: impl Into<Bytes>) -> WriteRequest {
+        let request = self.request("POST", "/api/txn").body(json);
+        WriteRequest::of(request.header("content-type", "application/json"))
+    }
+
+    /// Releases a lock, whoever holds it.
+    pub fn break_lock(&self, name: &str) -> WriteRequest {
+        let request = self.request("DELETE", "/api/locks?force=true");
+        WriteRequest::of(request.query("name", name))
+    }
+}
+
+impl WriteRequest {
+    fn of(request: Request) -> Self {
+        let request = match request.cluster.guard.clone() {
+            Some(guard) => request.header("conclave-lock", &guard),
+            None => request,
+        };
+        Self { request, id: None }
+    }
+
+    /// Lets the key expire after this time, from 1 s to 365 days.
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.request = self.request.query("ttl", format!("{}ms", ttl.as_millis()));
+        self
+    }
+
+    /// Sets the value's type. The default is `text/plain` for UTF-8, else `application/octet-stream`.
+    pub fn content_type(mut self, content_type: &str) -> Self {
+        self.request = self.request.header("content-type", content_type);
+        self
+    }
+
+    /// Writes only if the key does not exist; else the error is `precondition_failed`.
+    pub fn create(self) -> Self {
+        self.if_revision(0)
+    }
+
+    /// Writes only if the key's last write has this revision; else the error is `precondition_failed`.
+    pub fn if_revision(mut self, revision: u64) -> Self {
+        self.request = self.request.query("cas", revision);
+        self
+    }
+
+    /// Changes nothing, and returns what a transaction or the deletion of a prefix would do.
+    pub fn dry_run(mut self) -> Self {
+        self.request = self.request.query("dry_run", true);
+        self
+    }
+
+    /// Names the write, so that a later call can repeat it safely. Such a write is never withdrawn.
+    pub fn id(mut self, id: &str) -> Self {
+        self.id = Some(id.to_owned());
+        self
+    }
+
+    /// Sends the write. If its outcome is still unknown near the end of the time, the write is
+    /// withdrawn: it has then either been applied, or never will be.
+    ///
+    /// # Errors
+    ///
+    /// Nothing was changed, unless the kind is [`ErrorKind::OutcomeUnknown`].
+    pub async fn send(self) -> Result<Written> {
+        let response = self.request.clone().send_once(self.id).await?;
+        let body: WrittenBody = response
+            .json()
+            .map_err(|error| Error::new(ErrorKind::OutcomeUnknown, error.message))?;
+        let written = &self.request.cluster.shared.written;
+        written.fetch_max(body.revision, Ordering::Relaxed);
+        Ok(Written {
+            revision: body.revision,
+            succeeded: body.succeeded.unwrap_or(true),
+            count: body.count,
+            json: String::from_utf8_lossy(&response.body)
+                .trim_end()
+                .to_owned(),
+        })
+    }
+}
+
+impl Request {
+    /// Sends a write under the id `named`, or under a random one.
+    pub(crate) async fn send_once(self, named: Option<String>) -> Result<Response> {
+        let (deadline, is_named) = (Instant::now() + self.timeout, named.is_some());
+        let id = named.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+        let mut request = self.header("idempotency-key", &id);
+        request.is_repeatable = true;
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let is_unknown = |error: &Error| error.kind == ErrorKind::OutcomeUnknown;
+        let first = request
+            .clone()
+            .timeout(request.timeout - request.timeout / SETTLING_PARTS);
+        let mut error = match first.send().await {
+            Err(error) if is_unknown(&error) => error,
+            result => return result,
+        };
+        if !is_named {
+            let path = format!("/api/requests/{}", escape(&id));
+            let mut withdrawal = request.cluster.request("DELETE", &path).timeout(left());
+            (withdrawal.is_repeatable, withdrawal.patience) = (true, left() / 2);
+            let settled = withdrawal
+                .send()
+                .await
+                .and_then(|it| it.json::<RequestOutcome>());
+            if settled.is_ok_and(|settled| settled.outcome.is_none()) {
+                error.kind = ErrorKind::Unavailable;
+                return Err(error);
+            }
+        }
+        // A repetition gets the first response, if there was one.
+        match request.timeout(left()).send().await {
+            Err(last) if last.code() == Some("request_withdrawn") => {
+                error.kind = ErrorKind::Unavailable
+            }
+            Err(last) if !last.is_decided() => error.request_id = Some(id),
+            result => return result,
+        }
+        Err(error)
+    }
+}

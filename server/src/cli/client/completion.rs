@@ -1,0 +1,111 @@
+//! `conclave completion`: clap's script for commands and flags, extended by keys from the cluster.
+
+use clap::{Args, ValueEnum};
+use clap_complete::Shell;
+
+use super::CommandResult;
+use super::terminal::print;
+use crate::cli::usage::command_lines;
+
+pub(super) const HELP: &str = "\
+Keys are completed from the cluster at CONCLAVE_ADDR, if it answers within 300 ms.
+
+Examples:
+  source <(conclave completion bash)
+  source <(conclave completion zsh)
+  conclave completion fish | source";
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum ShellName {
+    Bash,
+    Zsh,
+    Fish,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct CompletionFlags {
+    shell: ShellName,
+}
+
+const BASH: &str = r#"
+_conclave_with_keys() {
+    local word=${COMP_WORDS[COMP_CWORD]} name
+    case "$COMP_CWORD ${COMP_WORDS[1]} $word" in
+        *" -"*) ;;
+        "2 "get" "* | "2 "put" "* | "2 "del" "* | "2 "ls" "* | "2 "history" "* | "2 "undo" "* | "2 "watch" "* | "2 "export" "*)
+            word=${word//\\/} COMPREPLY=()
+            while IFS= read -r name; do
+                [[ $name == "$word" && $name == */ ]] || name=${word%"${word##*/}"}$name
+                printf -v name %q "$name"
+                COMPREPLY+=("$name")
+            done < <("$1" ls --timeout 300ms --level stale -- "$word" 2>/dev/null | head -n 1000)
+            [[ ${COMPREPLY[0]-} != */ ]] || compopt -o nospace 2>/dev/null
+            return 0 ;;
+    esac
+    _conclave "$@"
+}
+complete -F _conclave_with_keys -o bashdefault -o default conclave
+"#;
+
+/// Replaces the end of clap's script, which either runs or registers its function.
+const ZSH: &str = r#"
+_conclave_with_keys() {
+    if (( CURRENT == 3 )) && [[ $words[2] == (get|put|del|ls|history|undo|watch|export) && $PREFIX != -* ]]; then
+        local -a names=(${(f)"$($words[1] ls --timeout 300ms --level stale -- ${(Q)PREFIX} 2>/dev/null | head -n 1000)"})
+        compset -P '*/'
+        compadd -S '' -- ${(M)names:#*/}
+        compadd -- ${names:#*/}
+    else
+        _conclave_flags "$@"
+    fi
+}
+if [ "$funcstack[1]" = "_conclave" ]; then
+    _conclave_with_keys "$@"
+else
+    compdef _conclave_with_keys conclave
+fi
+"#;
+
+const FISH: &str = r"
+function __conclave_keys
+    set -l word (commandline -ct | string unescape)
+    set -l folder (string replace -r '[^/]*$' '' -- $word)
+    for name in (conclave ls --timeout 300ms --level stale -- $word 2>/dev/null | head -n 1000)
+        printf '%s%s\n' $folder $name
+    end
+end
+complete -c conclave -f -n '__fish_seen_subcommand_from get put del ls history undo watch export; and test (count (commandline -opc)) = 2' -a '(__conclave_keys)'
+";
+
+/// Returns the completion script for bash, zsh or fish.
+#[must_use]
+pub fn completion_script(shell: Shell) -> String {
+    let (mut whole, commands) = command_lines();
+    for command in commands {
+        let name = command.get_name().replace("conclave ", "");
+        whole = whole.subcommand(command.name(name));
+    }
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut whole, "conclave", &mut script);
+    let script = String::from_utf8_lossy(&script).into_owned();
+    match shell {
+        Shell::Bash => script + BASH,
+        Shell::Fish => script + FISH,
+        Shell::Zsh => {
+            let end = script
+                .rfind("if [ \"$funcstack[1]\"")
+                .unwrap_or(script.len());
+            script[..end].replacen("\n_conclave() {", "\n_conclave_flags() {", 1) + ZSH
+        }
+        _ => script,
+    }
+}
+
+pub(super) fn run(flags: &CompletionFlags) -> CommandResult {
+    let shell = match flags.shell {
+        ShellName::Bash => Shell::Bash,
+        ShellName::Zsh => Shell::Zsh,
+        ShellName::Fish => Shell::Fish,
+    };
+    print(completion_script(shell).as_bytes()).map(|()| 0)
+}

@@ -1,0 +1,151 @@
+//! The flags that the client commands share.
+
+use std::io::{self, IsTerminal as _};
+use std::path;
+use std::process::Command;
+use std::sync::Once;
+use std::time::Duration;
+
+use clap::Args;
+use conclave_client::{Builder, Conclave, ReadLevel, WriteRequest};
+
+use super::say;
+use crate::cli::secret::CredentialFlags;
+use crate::cli::tool::ToolError;
+use crate::clock;
+use crate::config::values::duration;
+
+/// Time after which a terminal is told why a command is slow.
+const NOTICE_AFTER: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Connection")]
+pub(super) struct ClusterFlags {
+    /// HTTP addresses of nodes. The other members are learned from them.
+    #[arg(
+        short,
+        long,
+        env = "CONCLAVE_ADDR",
+        value_name = "HOST:PORT,…",
+        default_value = "localhost:11000"
+    )]
+    pub(super) addr: String,
+    /// Time for one operation, with all its attempts.
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive)]
+    pub(super) timeout: Duration,
+    /// Read level: stale, default or consistent.
+    #[arg(long, env = "CONCLAVE_LEVEL", default_value = "default")]
+    pub(super) level: ReadLevel,
+    /// The name that events and history show for this client.
+    #[arg(long, value_name = "TEXT")]
+    pub(super) client: Option<String>,
+    #[command(flatten)]
+    pub(super) credentials: CredentialFlags,
+}
+
+pub(super) fn positive(text: &str) -> Result<Duration, &'static str> {
+    Some(duration(text)?)
+        .filter(|time| !time.is_zero())
+        .ok_or("must be more than 0")
+}
+
+impl ClusterFlags {
+    pub(super) fn builder(&self) -> Result<Builder, ToolError> {
+        let builder = self.credentials.builder(&self.addr)?;
+        let builder = builder.timeout(self.timeout).level(self.level);
+        Ok(match &self.client {
+            Some(label) => builder.label(label),
+            None => builder,
+        })
+    }
+
+    /// Lets the `conclave` commands of a child process reach the cluster as this one does.
+    pub(super) fn pass_to(&self, command: &mut Command, cluster: &Conclave) {
+        command.env("CONCLAVE_ADDR", cluster.addresses().join(","));
+        let CredentialFlags {
+            secret,
+            token,
+            cacert,
+        } = &self.credentials;
+        for (variable, path) in [
+            ("CONCLAVE_SECRET", secret),
+            ("CONCLAVE_TOKEN_FILE", token),
+            ("CONCLAVE_CACERT", cacert),
+        ] {
+            match path.iter().flat_map(path::absolute).next() {
+                Some(path) => command.env(variable, path),
+                None => command.env_remove(variable),
+            };
+        }
+    }
+
+    pub(super) fn open(&self) -> Result<Conclave, ToolError> {
+        let (began, once) = (clock::now(), Once::new());
+        let notice = move |error: &conclave_client::Error| {
+            if io::stderr().is_terminal() && clock::since(began) >= NOTICE_AFTER {
+                once.call_once(|| say(&format!("still trying: {error}")));
+            }
+        };
+        Ok(self.builder()?.on_retry(notice).build()?)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct GuardFlags {
+    /// Write only while this lock is held, as NAME;token=N. Set by conclave lock.
+    #[arg(long, env = "CONCLAVE_LOCK_GUARD", value_name = "GUARD")]
+    guard: Option<String>,
+    /// Write even if the lock of the surrounding conclave lock is lost.
+    #[arg(long)]
+    unguarded: bool,
+}
+
+impl GuardFlags {
+    pub(super) fn guard(&self) -> Option<&str> {
+        self.guard.as_deref().filter(|_| !self.unguarded)
+    }
+
+    pub(super) fn apply(&self, cluster: Conclave) -> Conclave {
+        self.guard()
+            .map(|guard| cluster.guarded(guard))
+            .unwrap_or(cluster)
+    }
+}
+
+/// The flags of a command that makes one write.
+#[derive(Debug, Args)]
+pub(super) struct WriteFlags {
+    /// Name the write, so that repeating the command applies it only once.
+    #[arg(long)]
+    pub(super) id: Option<String>,
+    /// Print the API's JSON.
+    #[arg(long)]
+    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) guard: GuardFlags,
+    #[command(flatten)]
+    pub(super) connection: ClusterFlags,
+}
+
+impl WriteFlags {
+    pub(super) fn open(&self) -> Result<Conclave, ToolError> {
+        Ok(self.guard.apply(self.connection.open()?))
+    }
+
+    pub(super) fn named(&self, write: WriteRequest) -> WriteRequest {
+        match &self.id {
+            Some(id) => write.id(id),
+            None => write,
+        }
+    }
+
+    /// Sends a write, and prints its count or else its revision.
+    pub(super) async fn send(&self, write: WriteRequest) -> super::CommandResult {
+        let written = self.named(write).send().await?;
+        super::terminal::print_line(&match self.json {
+            true => written.json,
+            false => written.count.unwrap_or(written.revision).to_string(),
+        })?;
+        Ok(0)
+    }
+}

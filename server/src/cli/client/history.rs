@@ -1,0 +1,104 @@
+//! `conclave history` and `undo`.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::Args;
+use conclave_client::{Conclave, ReadLevel, Request};
+use conclave_shared::{KeyHistory, KeyVersion};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::connection::{ClusterFlags, WriteFlags};
+use super::terminal::{Table, print_line};
+use super::{CommandResult, say};
+use crate::cli::tool::{Status, ToolError};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct HistoryFlags {
+    key: String,
+    /// Print the API's JSON with values, one version per line.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+#[derive(Deserialize)]
+struct RawVersions {
+    versions: Vec<Box<RawValue>>,
+}
+
+fn versions(cluster: &Conclave, key: &str, level: ReadLevel) -> Request {
+    let request = cluster.request("GET", "/api/keys?history=true");
+    request.query("key", key).query("level", level)
+}
+
+pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
+    let first = versions(
+        &flags.connection.open()?,
+        &flags.key,
+        flags.connection.level,
+    );
+    let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT"]);
+    let mut request = first.clone();
+    loop {
+        let response = request.send().await?;
+        let page: KeyHistory = response.json()?;
+        if flags.json {
+            let raw: RawVersions = response.json()?;
+            raw.versions
+                .iter()
+                .try_for_each(|json| print_line(json.get()))?;
+        } else {
+            table.print(page.versions.iter().map(row))?;
+        }
+        match page.versions.last().filter(|_| page.more) {
+            Some(last) => request = first.clone().query("before", last.revision),
+            None if page.complete => return Ok(0),
+            None => {
+                say("earlier versions are no longer kept");
+                return Ok(0);
+            }
+        }
+    }
+}
+
+fn row(version: &KeyVersion) -> [String; 4] {
+    let time = UNIX_EPOCH + Duration::from_millis(version.wall_time_ms);
+    [
+        version.revision.to_string(),
+        humantime::format_rfc3339_millis(time).to_string(),
+        version.change.clone(),
+        version.client.clone().unwrap_or("-".to_owned()),
+    ]
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct UndoFlags {
+    key: String,
+    /// Go back to the key as it was at this revision [default: before its last change].
+    #[arg(long, value_name = "N")]
+    to: Option<u64>,
+    #[command(flatten)]
+    write: WriteFlags,
+}
+
+pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
+    let (cluster, key) = (flags.write.open()?, &flags.key);
+    if let Some(revision) = flags.to {
+        return flags.write.send(cluster.restore(key, revision)).await;
+    }
+    let request = versions(&cluster, key, ReadLevel::Consistent).query("limit", 1);
+    let history: KeyHistory = request.send().await?.json()?;
+    let Some(last) = history.versions.first() else {
+        let text = format!("the last change of `{key}` is no longer kept");
+        return Err(ToolError::new(Status::No, text));
+    };
+    let write = match &last.record {
+        Some(record) if record.version == 1 => cluster.delete(key),
+        _ => cluster.restore(key, last.revision - 1),
+    };
+    // The condition keeps a change that somebody has made since the history was read.
+    let unchanged = last.record.as_ref().map_or(0, |record| record.mod_revision);
+    flags.write.send(write.if_revision(unchanged)).await
+}

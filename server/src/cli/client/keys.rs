@@ -1,0 +1,209 @@
+//! `conclave get`, `put`, `del` and `txn`.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Read};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use conclave_shared::limits;
+
+use super::connection::{ClusterFlags, WriteFlags};
+use super::terminal::{print_line, print_value};
+use super::{CommandResult, NO, multi, say};
+use crate::cli::tool::{Status, ToolError};
+use crate::config::values::duration;
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct GetFlags {
+    key: String,
+    /// Print this instead if the key does not exist.
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    or: Option<OsString>,
+    /// Read the key as it was at this revision.
+    #[arg(long, value_name = "N", conflicts_with = "at")]
+    revision: Option<u64>,
+    /// Read the key as it was at this time, such as 2026-01-31T12:00:00Z.
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// Read only from a node that has applied this revision.
+    #[arg(long, value_name = "N")]
+    min_revision: Option<u64>,
+    /// Read a multi-master key.
+    #[arg(long, conflicts_with_all = ["revision", "at", "min_revision"])]
+    multi: bool,
+    /// Print the value with its revisions, as the API's JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+pub(super) async fn get(flags: GetFlags) -> CommandResult {
+    let cluster = flags.connection.open()?;
+    let found = if flags.multi {
+        multi::get(&cluster, &flags.key, flags.json).await?
+    } else {
+        let mut get = cluster
+            .get(&flags.key)
+            .min_revision(flags.min_revision.unwrap_or(0));
+        if let Some(revision) = flags.revision {
+            get = get.revision(revision);
+        }
+        if let Some(time) = &flags.at {
+            get = get.at(time);
+        }
+        let record = get.await?;
+        record.map(|it| if flags.json { it.json.into() } else { it.value })
+    };
+    match (found, &flags.or) {
+        (Some(json), _) if flags.json => print_line(&String::from_utf8_lossy(&json))?,
+        (Some(value), _) => print_value(&value)?,
+        (None, Some(text)) => print_value(text.as_bytes())?,
+        (None, None) => {
+            return Err(ToolError::new(
+                Status::No,
+                format!("no key `{}`", flags.key),
+            ));
+        }
+    }
+    Ok(0)
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct PutFlags {
+    key: String,
+    /// The value [default: standard input]. Write -- before a value that starts with a dash.
+    #[arg(allow_negative_numbers = true)]
+    value: Option<OsString>,
+    /// Store the content of this file.
+    #[arg(long, conflicts_with = "value")]
+    file: Option<PathBuf>,
+    /// Write only if the key does not exist.
+    #[arg(long, conflicts_with = "if_revision")]
+    create: bool,
+    /// Write only if the key's last write has this revision.
+    #[arg(long, value_name = "N")]
+    if_revision: Option<u64>,
+    /// Let the key expire after this time, such as 30s or 7d.
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    ttl: Option<Duration>,
+    /// The content type [default: text/plain, or application/octet-stream].
+    #[arg(long = "type", value_name = "MIME")]
+    content_type: Option<String>,
+    /// Write a multi-master key.
+    #[arg(long, conflicts_with_all = ["create", "if_revision", "ttl", "id"])]
+    multi: bool,
+    #[command(flatten)]
+    write: WriteFlags,
+}
+
+pub(super) async fn put(flags: PutFlags) -> CommandResult {
+    let value = match flags.value {
+        Some(value) => value.into_vec(),
+        None => read_input(flags.file.as_deref(), limits::VALUE_BYTES)?,
+    };
+    if flags.multi {
+        let content = Some((value, flags.content_type.as_deref()));
+        return multi::write(&flags.write, &flags.key, content).await;
+    }
+    let mut put = flags.write.open()?.put(&flags.key, value);
+    if let Some(revision) = flags.if_revision.or(flags.create.then_some(0)) {
+        put = put.if_revision(revision);
+    }
+    if let Some(ttl) = flags.ttl {
+        put = put.ttl(ttl);
+    }
+    if let Some(content_type) = &flags.content_type {
+        put = put.content_type(content_type);
+    }
+    flags.write.send(put).await
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct DelFlags {
+    #[arg(required_unless_present = "prefix")]
+    key: Option<String>,
+    /// Delete only if the key's last write has this revision.
+    #[arg(long, value_name = "N")]
+    if_revision: Option<u64>,
+    /// Delete all keys that start with this, at most 10,000, and print their number.
+    #[arg(long, conflicts_with_all = ["key", "if_revision"])]
+    prefix: Option<String>,
+    /// With --prefix: only count the keys.
+    #[arg(long, requires = "prefix", conflicts_with = "key")]
+    dry_run: bool,
+    /// Delete a multi-master key.
+    #[arg(long, conflicts_with_all = ["prefix", "if_revision", "id"])]
+    multi: bool,
+    #[command(flatten)]
+    write: WriteFlags,
+}
+
+pub(super) async fn del(flags: DelFlags) -> CommandResult {
+    let key = flags.key.unwrap_or_default();
+    if flags.multi {
+        return multi::write(&flags.write, &key, None).await;
+    }
+    let cluster = flags.write.open()?;
+    let deletion = match (&flags.prefix, flags.if_revision) {
+        (Some(prefix), _) if flags.dry_run => cluster.delete_prefix(prefix).dry_run(),
+        (Some(prefix), _) => cluster.delete_prefix(prefix),
+        (None, Some(revision)) => cluster.delete(&key).if_revision(revision),
+        (None, None) => cluster.delete(&key),
+    };
+    flags.write.send(deletion).await
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct TxnFlags {
+    /// The transaction [default: standard input].
+    file: Option<PathBuf>,
+    /// Change nothing, and print what would happen.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    write: WriteFlags,
+}
+
+pub(super) async fn txn(flags: TxnFlags) -> CommandResult {
+    let json = read_input(flags.file.as_deref(), limits::BODY_BYTES)?;
+    let transaction = match (flags.write.open()?.transaction(json), flags.dry_run) {
+        (transaction, true) => transaction.dry_run(),
+        (transaction, false) => transaction,
+    };
+    let written = flags.write.named(transaction).send().await;
+    let written = written.map_err(|error| match error.status() {
+        Some(400) => ToolError::new(Status::Data, error.to_string()),
+        _ => error.into(),
+    })?;
+    print_line(&written.json)?;
+    Ok(if written.succeeded { 0 } else { NO })
+}
+
+/// Opens a file, or standard input for `-`.
+pub(super) fn open_input(path: &Path) -> Result<Box<dyn Read>, ToolError> {
+    if path != Path::new("-") {
+        let file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
+        return Ok(Box::new(file));
+    }
+    if io::stdin().is_terminal() {
+        say("reading standard input; end it with Ctrl-D");
+    }
+    Ok(Box::new(io::stdin()))
+}
+
+fn read_input(path: Option<&Path>, most: usize) -> Result<Vec<u8>, ToolError> {
+    let (path, mut bytes) = (path.unwrap_or(Path::new("-")), Vec::new());
+    let read = open_input(path)?
+        .take(most as u64 + 1)
+        .read_to_end(&mut bytes);
+    read.map_err(|error| ToolError::reading(path, &error))?;
+    if bytes.len() > most {
+        let text = format!("the input is larger than the limit of {} MiB", most >> 20);
+        return Err(ToolError::new(Status::Data, text));
+    }
+    Ok(bytes)
+}

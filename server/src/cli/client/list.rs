@@ -1,0 +1,182 @@
+//! `conclave ls`.
+
+use clap::Args;
+use conclave_client::{Conclave, Record};
+use conclave_shared::api::multi::MultiKey;
+
+use super::connection::ClusterFlags;
+use super::terminal::{Table, print, print_line, seconds};
+use super::{CommandResult, multi};
+use crate::cli::tool::{Status, ToolError};
+use crate::util::text::escape_controls;
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ListFlags {
+    /// List the names that start with this.
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// List all keys below the prefix, with their whole names.
+    #[arg(short, long)]
+    recursive: bool,
+    /// Also print revision, size and TTL.
+    #[arg(short, long, conflicts_with_all = ["null", "json", "count", "multi"])]
+    long: bool,
+    /// Print only the number of entries.
+    #[arg(long, conflicts_with_all = ["null", "json"])]
+    count: bool,
+    /// End each name with a zero byte, and escape nothing.
+    #[arg(short = '0', long, conflicts_with = "json")]
+    null: bool,
+    /// List multi-master keys.
+    #[arg(long)]
+    multi: bool,
+    /// Print the API's JSON with values, one key per line.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+/// A key or a folder.
+struct ListedName {
+    name: String,
+    json: String,
+    /// Revision, size and TTL.
+    details: [String; 3],
+}
+
+impl ListedName {
+    fn bare(name: String, json: String) -> Self {
+        let details = ["-"; 3].map(str::to_owned);
+        Self {
+            name,
+            json,
+            details,
+        }
+    }
+
+    fn folder(name: String) -> Self {
+        let json = serde_json::json!({"prefix": name}).to_string();
+        Self::bare(name, json)
+    }
+
+    fn key(record: Record) -> Self {
+        Self {
+            details: [
+                record.mod_revision.to_string(),
+                record.size.to_string(),
+                seconds(record.ttl),
+            ],
+            name: record.key,
+            json: record.json,
+        }
+    }
+}
+
+struct NamePrinter<'a> {
+    flags: &'a ListFlags,
+    table: Table<4>,
+    count: usize,
+}
+
+impl NamePrinter<'_> {
+    fn print(&mut self, mut entries: Vec<ListedName>) -> Result<(), ToolError> {
+        let flags = self.flags;
+        self.count += entries.len();
+        if flags.count {
+            return Ok(());
+        }
+        entries.sort_by(|one, other| one.name.cmp(&other.name));
+        let folder = flags
+            .prefix
+            .rfind('/')
+            .filter(|_| !flags.recursive)
+            .map_or(0, |at| at + 1);
+        // A key that is named like the folder keeps its whole name.
+        let short = |name: &str| {
+            name.get(folder..)
+                .filter(|it| !it.is_empty())
+                .unwrap_or(name)
+                .to_owned()
+        };
+        if flags.long {
+            return self.table.print(entries.into_iter().map(|entry| {
+                let [revision, size, ttl] = entry.details;
+                [revision, size, ttl, short(&entry.name)]
+            }));
+        }
+        let line = |entry: ListedName| match (flags.json, flags.null) {
+            (true, _) => entry.json + "\n",
+            (_, true) => short(&entry.name) + "\0",
+            _ => escape_controls(&short(&entry.name)) + "\n",
+        };
+        print(entries.into_iter().map(line).collect::<String>().as_bytes())
+    }
+}
+
+pub(super) async fn run(flags: ListFlags) -> CommandResult {
+    let cluster = flags.connection.open()?;
+    let mut printer = NamePrinter {
+        flags: &flags,
+        table: Table::new(["REVISION", "SIZE", "TTL", "NAME"]),
+        count: 0,
+    };
+    if flags.multi {
+        list_multi(&cluster, &mut printer).await?;
+    } else if flags.count && flags.recursive {
+        print_line(&cluster.count(&flags.prefix).await?.to_string())?;
+        return Ok(0);
+    } else {
+        let mut listing = cluster.list(&flags.prefix);
+        if !flags.recursive {
+            listing = listing.folders();
+        }
+        if !flags.json {
+            listing = listing.without_values();
+        }
+        while let Some(page) = listing.next_page().await? {
+            let folders = page.folders.into_iter().map(ListedName::folder);
+            printer.print(
+                folders
+                    .chain(page.records.into_iter().map(ListedName::key))
+                    .collect(),
+            )?;
+        }
+    }
+    if flags.count {
+        print_line(&printer.count.to_string())?;
+    }
+    Ok(0)
+}
+
+/// The API has no folders for multi-master keys, so they are made here.
+async fn list_multi(cluster: &Conclave, printer: &mut NamePrinter<'_>) -> Result<(), ToolError> {
+    let ListFlags {
+        prefix, recursive, ..
+    } = printer.flags;
+    let (mut after, mut folder, mut has_more) = (String::new(), String::new(), true);
+    while has_more {
+        let (keys, mut entries);
+        ((keys, has_more), entries) = (multi::page(cluster, prefix, &after).await?, Vec::new());
+        for json in keys {
+            let key = serde_json::from_str::<MultiKey>(json.get());
+            after = key
+                .map_err(|error| ToolError::new(Status::Unavailable, error.to_string()))?
+                .key;
+            let slash = after.get(prefix.len()..).and_then(|rest| rest.find('/'));
+            match slash
+                .filter(|_| !recursive)
+                .map(|at| &after[..=prefix.len() + at])
+            {
+                Some(name) if name == folder => {}
+                Some(name) => {
+                    name.clone_into(&mut folder);
+                    entries.push(ListedName::folder(folder.clone()));
+                }
+                None => entries.push(ListedName::bare(after.clone(), json.get().to_owned())),
+            }
+        }
+        printer.print(entries)?;
+    }
+    Ok(())
+}

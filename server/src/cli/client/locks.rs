@@ -1,0 +1,88 @@
+//! `conclave locks` and `unlock`.
+
+use std::time::Duration;
+
+use clap::Args;
+use conclave_shared::{LockInfo, LockList};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::CommandResult;
+use super::connection::{ClusterFlags, WriteFlags};
+use super::terminal::{Table, print_line, seconds};
+use crate::cli::tool::{Status, ToolError};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct LocksFlags {
+    /// List the locks whose names start with this.
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// Print the API's JSON, one lock per line.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+#[derive(Deserialize)]
+struct RawLocks {
+    locks: Vec<Box<RawValue>>,
+}
+
+pub(super) async fn list(flags: LocksFlags) -> CommandResult {
+    let request = flags.connection.open()?.request("GET", "/api/locks");
+    let request = request
+        .query("prefix", &flags.prefix)
+        .query("level", flags.connection.level);
+    let mut table = Table::new(["TOKEN", "OWNER", "NODE", "TTL", "WAITING", "NAME"]);
+    let mut next = Some(String::new());
+    while let Some(start) = next {
+        let response = request.clone().query("start", start).send().await?;
+        let page: LockList = response.json()?;
+        if flags.json {
+            let raw: RawLocks = response.json()?;
+            raw.locks
+                .iter()
+                .try_for_each(|json| print_line(json.get()))?;
+        } else {
+            table.print(page.locks.into_iter().filter_map(row))?;
+        }
+        next = page.next;
+    }
+    Ok(0)
+}
+
+fn row(lock: LockInfo) -> Option<[String; 6]> {
+    let holder = lock.holder?;
+    Some([
+        holder.token.to_string(),
+        holder.owner,
+        holder.node,
+        seconds(Some(Duration::from_millis(holder.ttl_ms))),
+        lock.next.len().to_string(),
+        lock.name,
+    ])
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct UnlockFlags {
+    name: String,
+    #[command(flatten)]
+    write: WriteFlags,
+}
+
+pub(super) async fn unlock(flags: UnlockFlags) -> CommandResult {
+    let write = flags
+        .write
+        .named(flags.write.open()?.break_lock(&flags.name));
+    match write.send().await {
+        Ok(written) if flags.write.json => print_line(&written.json)?,
+        Ok(written) => print_line(&written.revision.to_string())?,
+        Err(error) if error.code() == Some("lock_lost") => {
+            let text = format!("the lock `{}` is not held", flags.name);
+            return Err(ToolError::new(Status::No, text));
+        }
+        Err(error) => return Err(error.into()),
+    }
+    Ok(0)
+}

@@ -1,0 +1,150 @@
+//! The commands that call a running cluster, such as `conclave get`. They use `conclave_client`.
+//!
+//! Standard output has only the result. Messages go to standard error.
+
+mod child;
+mod completion;
+mod connection;
+mod demo;
+mod export;
+mod history;
+mod import;
+mod import_formats;
+mod keys;
+mod list;
+mod lock;
+mod locks;
+mod members;
+mod multi;
+mod terminal;
+mod watch;
+
+use std::process::ExitCode;
+
+use clap::Parser;
+
+use super::print_stderr;
+use super::tool::{Status, ToolError};
+
+pub(super) use child::{BECOME, become_command};
+pub use completion::completion_script;
+
+/// A command's exit code, or its error.
+type CommandResult = Result<u8, ToolError>;
+
+/// The exit code of a command whose answer is no.
+const NO: u8 = Status::No as u8;
+
+const EXIT_CODES: &str = "\
+Exit codes: 0 done, 1 the answer is no, 64 invalid command line, 65 invalid input, 66 no such file,
+69 no node or no leader (nothing was changed), 74 no space, 75 the outcome is unknown, 77 refused.";
+
+#[derive(Debug, Parser)]
+#[command(
+    name = "conclave",
+    bin_name = "conclave",
+    max_term_width = 100,
+    disable_help_subcommand = true
+)]
+pub(super) enum ClientCommand {
+    /// Prints a key's value.
+    #[command(after_help = EXIT_CODES)]
+    Get(keys::GetFlags),
+    /// Stores a value, and prints its revision.
+    #[command(after_help = EXIT_CODES)]
+    Put(keys::PutFlags),
+    /// Deletes a key, or all keys of a prefix.
+    #[command(after_help = EXIT_CODES)]
+    Del(keys::DelFlags),
+    /// Lists keys and folders.
+    #[command(after_help = EXIT_CODES)]
+    Ls(list::ListFlags),
+    /// Lists a key's versions, the newest first.
+    #[command(after_help = EXIT_CODES)]
+    History(history::HistoryFlags),
+    /// Takes back a key's last change.
+    #[command(after_help = EXIT_CODES)]
+    Undo(history::UndoFlags),
+    /// Runs a transaction, given as the JSON of /api/txn.
+    #[command(after_help = EXIT_CODES)]
+    Txn(keys::TxnFlags),
+    /// Prints changes, or runs a command after them.
+    #[command(after_help = watch::HELP)]
+    Watch(watch::WatchFlags),
+    /// Runs a command while a lock is held.
+    #[command(after_help = lock::HELP)]
+    Lock(lock::LockFlags),
+    /// Lists the locks that are held.
+    #[command(after_help = EXIT_CODES)]
+    Locks(locks::LocksFlags),
+    /// Breaks a lock, whoever holds it.
+    #[command(after_help = EXIT_CODES)]
+    Unlock(locks::UnlockFlags),
+    /// Prints keys with their values, as one JSON object per line.
+    #[command(after_help = EXIT_CODES)]
+    Export(export::ExportFlags),
+    /// Stores the keys of an export of Conclave, etcd or Consul.
+    #[command(after_help = import::HELP)]
+    Import(import::ImportFlags),
+    /// Shows the cluster's health and its members.
+    #[command(after_help = EXIT_CODES)]
+    Status(members::StatusFlags),
+    /// Lists or changes the members.
+    #[command(after_help = EXIT_CODES)]
+    Members(members::MembersFlags),
+    /// Exits with 0 if a node is ready, else with 1.
+    Ready(members::ReadyFlags),
+    /// Starts three nodes with sample keys in a temporary folder, until Ctrl-C.
+    Demo,
+    /// Prints the completion script for a shell.
+    #[command(after_help = completion::HELP)]
+    Completion(completion::CompletionFlags),
+}
+
+impl ClientCommand {
+    async fn dispatch(self) -> CommandResult {
+        match self {
+            Self::Get(flags) => keys::get(flags).await,
+            Self::Put(flags) => keys::put(flags).await,
+            Self::Del(flags) => keys::del(flags).await,
+            Self::Ls(flags) => list::run(flags).await,
+            Self::History(flags) => history::history(flags).await,
+            Self::Undo(flags) => history::undo(flags).await,
+            Self::Txn(flags) => keys::txn(flags).await,
+            Self::Watch(flags) => watch::run(flags).await,
+            Self::Lock(flags) => lock::run(flags).await,
+            Self::Locks(flags) => locks::list(flags).await,
+            Self::Unlock(flags) => locks::unlock(flags).await,
+            Self::Export(flags) => export::run(flags).await,
+            Self::Import(flags) => import::run(flags).await,
+            Self::Status(flags) => members::status(flags).await,
+            Self::Members(flags) => members::members(flags).await,
+            Self::Ready(flags) => members::ready(flags).await,
+            Self::Demo => demo::run().await,
+            Self::Completion(flags) => completion::run(&flags),
+        }
+    }
+
+    /// Runs the command on this thread, which must be the main thread: see `child`.
+    pub(super) fn run(self) -> ExitCode {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build();
+        let result = runtime.map_err(ToolError::system).and_then(|runtime| {
+            let result = runtime.block_on(Box::pin(self.dispatch()));
+            runtime.shutdown_background();
+            result
+        });
+        ExitCode::from(result.unwrap_or_else(|failure| {
+            if failure.status != Status::ReaderGone {
+                say(&failure.to_string());
+            }
+            failure.status as u8
+        }))
+    }
+}
+
+/// Writes a message to standard error.
+fn say(text: &str) {
+    print_stderr(&format!("conclave: {text}"));
+}

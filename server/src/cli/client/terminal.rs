@@ -1,0 +1,97 @@
+//! Standard output: values, lines and tables, for terminals and for pipes.
+
+use std::io::{self, IsTerminal as _, Write as _};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::cli::tool::{Status, ToolError};
+use crate::util::text::escape_controls;
+
+pub(super) fn print(bytes: &[u8]) -> Result<(), ToolError> {
+    let mut out = io::stdout().lock();
+    out.write_all(bytes)
+        .and_then(|()| out.flush())
+        .map_err(|error| {
+            let status = match error.kind() {
+                io::ErrorKind::BrokenPipe => Status::ReaderGone,
+                _ => Status::Disk,
+            };
+            ToolError::new(status, format!("standard output: {error}"))
+        })
+}
+
+pub(super) fn print_line(text: &str) -> Result<(), ToolError> {
+    print(format!("{}\n", text.trim_end_matches('\n')).as_bytes())
+}
+
+/// Prints a value as it is. A terminal also gets a final line end.
+pub(super) fn print_value(value: &[u8]) -> Result<(), ToolError> {
+    print(value)?;
+    match io::stdout().is_terminal() && !value.ends_with(b"\n") {
+        true => print(b"\n"),
+        false => Ok(()),
+    }
+}
+
+/// Prints rows in parts. A terminal gets headings and aligned columns, a pipe gets tabs.
+pub(super) struct Table<const N: usize> {
+    headings: Option<[&'static str; N]>,
+    widths: [usize; N],
+    is_aligned: bool,
+}
+
+impl<const N: usize> Table<N> {
+    pub(super) fn new(headings: [&'static str; N]) -> Self {
+        let is_aligned = io::stdout().is_terminal();
+        Self {
+            headings: is_aligned.then_some(headings),
+            widths: [0; N],
+            is_aligned,
+        }
+    }
+
+    pub(super) fn print(
+        &mut self,
+        rows: impl IntoIterator<Item = [String; N]>,
+    ) -> Result<(), ToolError> {
+        let mut rows: Vec<_> = rows
+            .into_iter()
+            .map(|row| row.map(|it| escape_controls(&it)))
+            .collect();
+        if let Some(headings) = self.headings.take_if(|_| !rows.is_empty()) {
+            rows.insert(0, headings.map(str::to_owned));
+        }
+        for (column, width) in self.widths.iter_mut().enumerate().take(N - 1) {
+            *width = rows
+                .iter()
+                .map(|row| row[column].chars().count())
+                .fold(*width, usize::max);
+        }
+        let line = |row: &[String; N]| match self.is_aligned {
+            true => {
+                let cells = row
+                    .iter()
+                    .zip(self.widths)
+                    .map(|(cell, width)| format!("{cell:width$}"));
+                cells.collect::<Vec<_>>().join("  ") + "\n"
+            }
+            false => row.join("\t") + "\n",
+        };
+        print(rows.iter().map(line).collect::<String>().as_bytes())
+    }
+}
+
+/// Writes a time in whole seconds, rounded up, or `-`.
+pub(super) fn seconds(time: Option<Duration>) -> String {
+    time.map_or("-".to_owned(), |time| {
+        format!("{}s", time.as_millis().div_ceil(1_000))
+    })
+}
+
+/// Returns a progress bar on standard error. It is drawn only on a terminal.
+pub(super) fn progress(keys: u64) -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:40} {human_pos} of {human_len} keys");
+    let bar = ProgressBar::new(keys).with_finish(indicatif::ProgressFinish::AndClear);
+    bar.with_style(style.expect("the template is valid"))
+}

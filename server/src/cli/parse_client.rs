@@ -1,0 +1,126 @@
+//! Recognises the command line of a client command.
+//!
+//! Before these commands existed, `conclave status` started a node in the directory `./status`. Such
+//! a line still starts a node if that directory is a node's, or if the line has a node's flag.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::{Command, CommandFactory as _, FromArgMatches as _};
+
+use super::client::ClientCommand;
+use super::secret::matches_of;
+use crate::config::ConfigError;
+use crate::config::cli::Flags;
+use crate::config::layers::{EarlyExit, without_empty_variable};
+use crate::config::values::refuse_secret_text;
+use crate::storage::IDENTITY_FILE;
+
+/// Flags with a value that may also stand before the command.
+const LEADING: [&str; 7] = ["a", "addr", "timeout", "level", "client", "token", "cacert"];
+
+/// What a command line is, as far as client commands are concerned.
+#[derive(Debug)]
+pub(super) enum ClientLine {
+    Command(Result<Box<ClientCommand>, EarlyExit>),
+    /// A node whose data directory is named like a command, with a note for its user.
+    Node(String),
+    Other,
+}
+
+/// `for_node` is the same line as a node reads it.
+pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> ClientLine {
+    let all = ClientCommand::command();
+    let index = command_index(arguments);
+    let Some(command) = arguments
+        .get(index)
+        .and_then(|name| all.find_subcommand(name))
+    else {
+        return ClientLine::Other;
+    };
+    let name = command.get_name().to_owned();
+    let mut line = arguments.to_vec();
+    line[1..=index].rotate_right(1);
+    for argument in line
+        .iter_mut()
+        .skip(2)
+        .take_while(|argument| *argument != "--")
+    {
+        if is_long_flag(command, argument) {
+            *argument = format!("-{}", argument.to_string_lossy()).into();
+        }
+    }
+    let parsed = parse(all, &line);
+    // Both have `-secret`. `--id` names a write, and `-id` a node.
+    let is_node_flag = |flag: &OsString| {
+        let flag = flag_name(flag);
+        flag.is_some_and(|flag| flag != "secret") && parsed.is_err()
+    };
+    let has_node_flag = arguments
+        .iter()
+        .any(|it| it == "-id" || it.as_encoded_bytes().starts_with(b"-id=") || is_node_flag(it));
+    let is_node = (has_node_flag || Path::new(&name).join(IDENTITY_FILE).exists())
+        && Flags::command()
+            .mut_args(without_empty_variable)
+            .try_get_matches_from(for_node)
+            .is_ok();
+    match is_node {
+        true => ClientLine::Node(format!(
+            "starting a node with the data directory `{name}`, and not the command of that name; \
+             write ./{name} to make that clear"
+        )),
+        false => ClientLine::Command(parsed),
+    }
+}
+
+fn flag_name(argument: &OsString) -> Option<&str> {
+    let name = argument.to_str()?.strip_prefix('-')?;
+    name.strip_prefix('-').unwrap_or(name).split('=').next()
+}
+
+/// Returns the index of the first argument after the leading flags.
+fn command_index(arguments: &[OsString]) -> usize {
+    let (mut index, mut is_of_client) = (1, false);
+    while let Some(name) = arguments.get(index).and_then(flag_name) {
+        if name != "secret" && !LEADING.contains(&name) {
+            return 1;
+        }
+        is_of_client |= name != "secret";
+        index += if arguments[index].as_encoded_bytes().contains(&b'=') {
+            1
+        } else {
+            2
+        };
+    }
+    // `conclave -secret FILE NAME` is a node's line. A node takes no second word.
+    let has_word = arguments
+        .get(index + 1)
+        .is_some_and(|next| flag_name(next).is_none());
+    if is_of_client || has_word { index } else { 1 }
+}
+
+/// Returns true for a long flag with one dash. Other arguments, such as `-rl`, stay as they are.
+fn is_long_flag(command: &Command, argument: &OsString) -> bool {
+    let name = flag_name(argument).filter(|_| !argument.as_encoded_bytes().starts_with(b"--"));
+    name.is_some_and(|name| {
+        name == "help"
+            || command
+                .get_arguments()
+                .any(|it| it.get_long() == Some(name))
+    })
+}
+
+fn parse(all: Command, line: &[OsString]) -> Result<Box<ClientCommand>, EarlyExit> {
+    let matches = matches_of(all, line).map_err(|exit| {
+        match (exit, refuse_secret_text(line)) {
+        // clap's message could repeat the argument.
+        (EarlyExit::Wrong(_), Err(_)) => EarlyExit::Wrong(ConfigError::Usage(
+            "the command line is not valid, and has the text of a key or token: -secret and -token \
+             take the name of a file, and a value that starts with a dash needs -- before it"
+                .to_owned(),
+        )),
+        (exit, _) => exit,
+    }
+    })?;
+    Ok(Box::new(ClientCommand::from_arg_matches(&matches)?))
+}

@@ -1,0 +1,113 @@
+//! The list of all commands, for the help, the manual pages and the completions.
+
+use clap::{Command, CommandFactory as _, Parser};
+
+use super::backup::BackupFlags;
+use super::client::ClientCommand;
+use super::doctor::DoctorFlags;
+use super::recover::Recover;
+use super::restore::Restore;
+use super::secret::SecretCommand;
+use super::token::TokenCommand;
+use crate::config::cli::Flags;
+
+/// What `conclave -h` prints. `--help` has it too, after the node's flags.
+pub(super) const OVERVIEW: &str = "\
+Client commands:
+  get KEY                   print a value
+  put KEY [VALUE]           store a value
+  del KEY                   delete a key, or all keys of a --prefix
+  ls [PREFIX]               list keys
+  history KEY, undo KEY     list a key's versions; take back its last change
+  txn [FILE]                run a transaction
+  watch PREFIX [-- CMD]     print changes, or run a command after them
+  lock NAME [-- CMD]        run a command while a lock is held
+  locks, unlock NAME        list the locks; break one
+  export, import FILE       copy keys, also from etcd and Consul
+  status, members, ready    show the cluster's health; change its members; probe a node
+They call the nodes in --addr or CONCLAVE_ADDR, by default localhost:11000.
+
+Node:
+  conclave demo             try three nodes in a temporary folder
+  conclave [FLAGS] [DIR]    run a node with the data directory DIR; the main flags:
+    -id NAME                its name
+    -haddr HOST:PORT        its address for clients and the dashboard
+    -raddr HOST:PORT        its address for other nodes
+    -join HOST:PORT         a member of the cluster to join
+    -secure                 require TLS and tokens
+    -c FILE                 read the settings from a file
+
+Maintenance commands:
+  config                    print a node's effective configuration
+  doctor                    check this machine and the configuration
+  backup, restore           save the state in a file; create a cluster from it
+  recover                   create a cluster from the data directory of a dead member
+  secret, token             create the cluster's secret; create or revoke an access token
+  completion SHELL          print a completion script
+
+conclave COMMAND --help describes a command, conclave --help all flags of a node.
+If a data directory is named like a command, write it as a path: ./backup.";
+
+/// Prints the effective configuration from flags, environment and file, in the format that -c
+/// reads.
+///
+/// A comment after each value shows its source. Takes the same flags as a node. Nothing is started
+/// or written.
+#[derive(Debug, Parser)]
+#[command(
+    name = "conclave config",
+    override_usage = "conclave config [FLAGS] [DATA_DIR]",
+    max_term_width = 100,
+    after_help = "\
+Examples:
+  conclave config -c node1.toml
+  conclave config -id node1 -join n0:11000 > node1.toml && conclave -c node1.toml
+
+Exit codes: 0 printed, 64 invalid command line, 78 invalid configuration file."
+)]
+pub(super) struct ConfigFlags {
+    #[command(flatten)]
+    pub(super) flags: Flags,
+}
+
+/// Returns the command line of a node.
+pub(super) fn node_command() -> Command {
+    Flags::command().after_help(format!(
+        "{OVERVIEW}\n\n\
+         Exit codes of a node: 0 clean stop, 1 cannot start or continue, 64 invalid command line,\n\
+         78 invalid configuration file, or a secret is missing or contradicts -insecure."
+    ))
+}
+
+/// Returns the command line of a node, and those of all commands.
+#[must_use]
+pub fn command_lines() -> (Command, Vec<Command>) {
+    let client = ClientCommand::command();
+    let named = |it: &Command| it.clone().name(format!("conclave {}", it.get_name()));
+    let mut commands: Vec<_> = client.get_subcommands().map(named).collect();
+    commands.extend([
+        ConfigFlags::command(),
+        DoctorFlags::command(),
+        BackupFlags::command(),
+        Restore::command(),
+        Recover::command(),
+        SecretCommand::command(),
+        TokenCommand::command(),
+    ]);
+    (node_command(), commands)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_overview_names_every_command() {
+        let words: Vec<_> = OVERVIEW.split([' ', ',', '\n']).collect();
+        for command in command_lines().1 {
+            let name = command.get_name().trim_start_matches("conclave ");
+            assert!(words.contains(&name), "{name}");
+            command.debug_assert();
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! Runs the scripts in `tests/commands/`, which use the client commands as a shell's user does.
+
+use super::script::run;
+
+#[tokio::test]
+async fn keys_and_members_are_managed_from_a_shell() {
+    run("commands/keys.sh").await;
+}
+
+#[tokio::test]
+async fn lock_watch_and_demo_leave_no_process_behind() {
+    run("commands/processes.sh").await;
+}
+
+#[tokio::test]
+async fn commands_work_while_a_node_restarts_all_the_time() {
+    run("commands/restarts.sh").await;
+}
+
+#[tokio::test]
+async fn commands_work_with_a_token_while_a_node_restarts_all_the_time() {
+    run("commands/restarts.sh secured").await;
+}
