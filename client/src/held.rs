@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::request::escape;
 use crate::{Conclave, Request, Result, WriteRequest};
 
-/// Returns the time after which a renewal goes to the next node.
+/// Returns the time after which a renewal goes to the next node too.
 pub(crate) fn patience(ttl: Duration) -> Duration {
     (ttl / 6).min(Duration::from_secs(1))
 }

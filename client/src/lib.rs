@@ -32,6 +32,7 @@ mod cluster;
 mod connection;
 mod error;
 mod events;
+mod failover;
 mod held;
 mod listing;
 mod lock;

@@ -149,7 +149,9 @@ impl Acquire {
                 }
                 // The queue position has expired.
                 _ if error.code() == Some("lock_lost") => session.id = None,
-                (_, ErrorKind::Unavailable | ErrorKind::OutcomeUnknown) if has_queued => {}
+                (_, ErrorKind::Unavailable | ErrorKind::OutcomeUnknown) if has_queued => {
+                    tokio::time::sleep(left().min(patience(self.ttl))).await;
+                }
                 _ => return Err(error),
             }
             if left().is_zero() {

@@ -23,7 +23,7 @@ pub(crate) struct Members {
     pub(crate) given: Vec<Address>,
     learned: Vec<Address>,
     /// The address that gets the next request.
-    current: Address,
+    pub(crate) current: Address,
     searched_at: Option<Instant>,
 }
 
@@ -109,7 +109,8 @@ impl Conclave {
     async fn membership(&self, address: &Address) -> Option<Membership> {
         let request = self.request("GET", "/api/status");
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        let response = request.attempt(address, STATUS_TIMEOUT, deadline).await;
+        let attempt = request.attempt(address, deadline).await;
+        let response = request.finish(attempt, deadline).await;
         response.ok()?.json().ok()
     }
 }

@@ -1,4 +1,4 @@
-//! One request, sent to one node after the other until it is served or the time is over.
+//! One request, and one attempt to send it. `failover` decides on further attempts.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -8,17 +8,15 @@ use bytes::Bytes;
 use http::header::HOST;
 use http_body_util::Full;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::address::Address;
 use crate::cluster::{LONGEST, header_value};
+use crate::failover::Failover;
 use crate::{Conclave, Error, ErrorKind, ReadLevel, Response, Result};
 
-/// Time after which a silent node is left. A node ends every read within 2.1 s. The time doubles
-/// with each round in which a node was silent, so that slow disks and links succeed too.
+/// Time after which the next node gets the request too. A node ends every read within 2.1 s.
 const PATIENCE: Duration = Duration::from_millis(2_500);
-/// Shortest and longest pause after all addresses have failed.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
@@ -42,11 +40,12 @@ pub struct Request {
     pub(crate) timeout: Duration,
 }
 
-/// A failed attempt.
+pub(crate) type AttemptResult = std::result::Result<Response, FailedAttempt>;
+
 pub(crate) struct FailedAttempt {
-    error: Error,
+    pub(crate) error: Error,
     /// The node may have applied the request.
-    is_unsure: bool,
+    pub(crate) is_unsure: bool,
 }
 
 impl Conclave {
@@ -123,89 +122,21 @@ impl Request {
     ///
     /// The response has an error status, or no node has served the request in time.
     pub async fn send(&self) -> Result<Response> {
-        let shared = &self.cluster.shared;
-        let deadline = Instant::now() + self.timeout;
-        let (mut patience, mut pause) = (self.patience, PAUSES.0);
-        // Addresses at which another attempt cannot help.
-        let mut useless = Vec::new();
-        let (mut is_unsure, mut last) = (false, None);
-        let error = 'rounds: loop {
-            let (began, all) = (Instant::now(), shared.members.lock().in_order());
-            for address in &all {
-                if useless.contains(address) {
-                    continue;
-                }
-                match last.take() {
-                    Some(error) if Instant::now() >= deadline => break 'rounds error,
-                    Some(error) => (shared.on_retry)(&error),
-                    None => {}
-                }
-                self.cluster.search_members(address);
-                let is_only_attempt = !self.is_repeatable || (shared.is_direct && all.len() == 1);
-                let limit = if is_only_attempt {
-                    self.timeout
-                } else {
-                    patience
-                };
-                let failed = match self.attempt(address, limit, deadline).await {
-                    Ok(response) => return Ok(response),
-                    Err(failed) => failed,
-                };
-                is_unsure |= failed.is_unsure;
-                let error = failed.error;
-                let is_of_request = match error.kind {
-                    ErrorKind::Denied => error.code() == Some("forbidden"),
-                    kind => kind != ErrorKind::Unavailable,
-                };
-                if is_of_request || (is_unsure && !self.is_repeatable) {
-                    break 'rounds error;
-                }
-                if shared.is_direct
-                    || error.kind == ErrorKind::Denied
-                    || error.status() == Some(421)
-                {
-                    useless.push(address.clone());
-                }
-                let mut members = shared.members.lock();
-                if members.given.iter().all(|given| useless.contains(given)) {
-                    break 'rounds error;
-                }
-                members.leave(address);
-                last = Some(error);
-            }
-            if began.elapsed() >= patience {
-                patience = patience.saturating_mul(2).min(LONGEST);
-            }
-            sleep_until(deadline.min(Instant::now() + pause)).await;
-            pause = (pause * 2).min(PAUSES.1);
-        };
-        Err(self.conclude(error, is_unsure))
+        Failover::new(self).run().await
     }
 
-    /// Turns the last attempt's error into the error of the whole request.
-    fn conclude(&self, error: Error, is_unsure: bool) -> Error {
-        match is_unsure && self.method != "GET" && !error.is_decided() {
-            true => Error::new(ErrorKind::OutcomeUnknown, error.message),
-            false => error,
-        }
+    pub(crate) fn is_read(&self) -> bool {
+        self.method == "GET"
     }
 
-    /// Sends the request to one address. `limit` is the longest silence.
-    pub(crate) async fn attempt(
-        &self,
-        address: &Address,
-        limit: Duration,
-        deadline: Instant,
-    ) -> std::result::Result<Response, FailedAttempt> {
+    /// Sends the request to one address, and waits for the response's headers.
+    pub(crate) async fn attempt(&self, address: &Address, deadline: Instant) -> AttemptResult {
         let failed = |is_unsure| move |error| FailedAttempt { error, is_unsure };
         let connections = &self.cluster.shared.connections;
-        let silent = |_elapsed| {
-            connections.forget(address);
-            Error::unavailable(format!("{address}: no response in time"))
-        };
+        let silent = |_elapsed| Error::unavailable(format!("{address}: no response in time"));
         let request = self.for_address(address).map_err(failed(false))?;
         let sent_at = Instant::now();
-        let connected = timeout_at(deadline.min(sent_at + limit), async {
+        let connected = timeout_at(deadline, async {
             match self.is_repeatable {
                 true => connections.take(address).await,
                 // An idle connection may be dead, which would leave the outcome unknown.
@@ -214,31 +145,40 @@ impl Request {
         });
         let connected = connected.await.map_err(silent).flatten();
         let mut connection = connected.map_err(failed(false))?;
-        let sent = connection.send_request(request);
-        let response = timeout_at(deadline.min(sent_at + limit), sent).await;
+        let response = timeout_at(deadline, connection.send_request(request)).await;
         let response = response.map_err(silent).map_err(failed(true))?;
         let broken = |error| Error::unavailable(format!("{address}: {error}"));
         let (head, body) = response.map_err(broken).map_err(failed(true))?.into_parts();
         connections.keep(address, connection);
-        let mut response = Response {
+        Ok(Response {
             from: address.clone(),
             sent_at,
+            status: head.status,
             headers: head.headers,
             body: Bytes::new(),
             rest: Some(body),
-        };
-        if !(self.is_download && head.status.is_success()) {
-            let read = response.read_whole(limit, deadline).await;
-            read.map_err(failed(true))?;
+        })
+    }
+
+    /// Reads the body of an attempt's response, and turns an error status into a failure.
+    pub(crate) async fn finish(&self, attempt: AttemptResult, deadline: Instant) -> AttemptResult {
+        let mut response = attempt?;
+        let status = response.status;
+        if !(self.is_download && status.is_success()) {
+            let read = response.read_whole(PATIENCE, deadline).await;
+            read.map_err(|error| FailedAttempt {
+                error,
+                is_unsure: true,
+            })?;
         }
-        if head.status.is_success() {
+        if status.is_success() {
             return Ok(response);
         }
-        let error = Error::of_response(address, head.status, &response.body);
+        let error = Error::of_response(&response.from, status, &response.body);
         let is_unsure = match error.status() {
             Some(status) => matches!(status, 500 | 504),
             // A proxy may have passed the request on.
-            None => head.status.is_server_error(),
+            None => status.is_server_error(),
         };
         Err(FailedAttempt { error, is_unsure })
     }

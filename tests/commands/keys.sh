@@ -85,6 +85,7 @@ prints 'n0\nn1' eval 'conclave members | cut -f 1 | sort'
 stop n0
 has_no_majority() { conclave status -a :11001 >out; [ $? = 1 ] && grep 'No majority' out; }
 eventually has_no_majority
+exits 69 leader conclave put a 1 -a :11001 --timeout 4s
 stop n1
 
 # A data directory may be named like a command.

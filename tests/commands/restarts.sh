@@ -20,9 +20,13 @@ fi
 kill -9 "${pids[n0]}"
 # The commands know only this node's address.
 while :; do
-  timeout -s KILL 3 conclave -id n0 "${flags[@]}" n0 || true
+  conclave -id n0 "${flags[@]}" n0 &
+  conclave ready --wait 30s && sleep 2
+  kill -9 $!
   sleep 0.3
-done >>n0.log 2>&1 &
+done >>n0.log 2>&1 & restarts=$!
+end_restarts() { kill -STOP $restarts; pkill -9 -P $restarts || true; }
+trap 'end_restarts; kill -9 $(jobs -p) 2>/dev/null || true' EXIT
 
 conclave watch app/ --state w -- sh -c 'cat >>events' & watcher=$!
 eventually test -s w
@@ -66,4 +70,3 @@ eventually has_all
 seq 3000 | sed 's/.*/{"key": "many\/&", "value": "&"}/' | conclave import - >/dev/null
 prints 3002 eval 'conclave export | conclave import - --under copy/'
 prints 3002 conclave ls copy/ -r --count
-pkill -9 -P "$(jobs -p | paste -sd,)" || true

@@ -102,6 +102,12 @@ impl From<conclave_client::Error> for ToolError {
                 }
                 (Status::Busy, None) => format!("the outcome is unknown: {error}"),
                 (Status::Denied, _) if lacks_login => format!("{error}; {HOW_TO_LOG_IN}"),
+                (Status::Unavailable, _) if error.code().is_none() => {
+                    format!("cannot reach the cluster: {error}")
+                }
+                _ if error.code() == Some("precondition_failed") => {
+                    format!("the condition does not hold: {error}")
+                }
                 _ => error.to_string(),
             },
         )

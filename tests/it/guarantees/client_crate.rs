@@ -17,9 +17,9 @@ async fn through(cluster: &Cluster, node: usize) -> Conclave {
         .timeout(SOON)
         .level(ReadLevel::Stale)
         .build()
-        .unwrap();
+        .expect("a valid address");
     wait_for("all addresses", SOON, async || {
-        client.get("a").await.unwrap();
+        client.get("a").await.expect("a read");
         let known = client.addresses();
         (known.len() == 3).then_some(()).ok_or(format!("{known:?}"))
     })
@@ -31,7 +31,7 @@ async fn next(watch: &mut Watch) -> Update {
     let update = timeout(SOON, watch.next())
         .await
         .expect("an update in time");
-    update.unwrap().unwrap()
+    update.expect("an open watch").expect("an update")
 }
 
 #[tokio::test]
@@ -74,15 +74,20 @@ async fn writes_reads_and_a_watch_leave_a_node_that_fails_in_any_way() {
 
 /// Starts a proxy that passes requests on. It loses the response to the first write if `loses_one`.
 async fn proxy(to: String, mut loses_one: bool) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = listener.local_addr().expect("a bound port").to_string();
     tokio::spawn(async move {
         while let Ok((mut client, _)) = listener.accept().await {
-            let (mut node, mut start) = (TcpStream::connect(&to).await.unwrap(), vec![0; 4_096]);
+            let (mut node, mut start) = (
+                TcpStream::connect(&to).await.expect("a running node"),
+                vec![0; 4_096],
+            );
             let length = client.read(&mut start).await.unwrap_or(0);
-            node.write_all(&start[..length]).await.unwrap();
+            node.write_all(&start[..length])
+                .await
+                .expect("an open connection");
             if start.starts_with(b"PUT") && std::mem::take(&mut loses_one) {
-                assert!(node.read(&mut start).await.unwrap() > 0);
+                assert!(node.read(&mut start).await.expect("a response") > 0);
                 continue;
             }
             tokio::spawn(

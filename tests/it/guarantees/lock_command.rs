@@ -2,6 +2,8 @@
 //! and cut off. `CONCLAVE_TEST_LOCK_SECONDS=600` runs it for ten minutes.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -11,107 +13,85 @@ use conclave_tests::cluster::conclave;
 use conclave_tests::random::Random;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{self, LOCK_SECONDS};
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::time::{interval, timeout};
 
 const CONTENDERS: usize = 20;
 const TICK: Duration = Duration::from_millis(100);
-/// A fault lasts this many ticks, longer than the lock's TTL. A shorter time without one follows.
-const FAULT_TICKS: u64 = 35;
-const ROUND_TICKS: u64 = 50;
-/// Adds one to a counter without a condition. Two holders at once would write one number twice.
+/// A fault lasts from this tick to the end of its round, longer than the lock's TTL.
+const FAULT_TICK: u32 = 15;
+const ROUND_TICKS: u32 = 50;
+/// A run goes on for at most this time, until it has seen a lost lock and enough successes.
+const OVERTIME: Duration = Duration::from_secs(90);
+const SUCCESSES: u64 = 10;
+/// Adds one to a counter without a condition. Two holders at once would write one number twice. A
+/// command that finds a marker kills its `conclave lock`, or freezes it until another command has written.
 const INCREMENT: &str = r#"n=$("$0" get counter --or 0) || exit 8
+rmdir kill && kill -KILL $PPID
+if rmdir freeze; then
+  trap 'kill -CONT $PPID' EXIT
+  kill -STOP $PPID
+  until [ "$("$0" get counter)" -gt "$n" ]; do sleep 0.5; done
+fi
 "$0" put counter $((n + 1)) --client "$CONCLAVE_LOCK_TOKEN" || exit 9
 exit 7"#;
 
-fn contender(address: &str) -> Child {
+fn contender(cluster: &Cluster, number: usize) -> Child {
+    let address = cluster[number % 3].http_address();
     let mut command = Command::new(conclave());
     command
         .args([
-            "lock", "job", "--ttl", "3s", "-a", address, "--", "sh", "-c", INCREMENT,
+            "lock", "job", "--ttl", "3s", "-a", &address, "--", "sh", "-c", INCREMENT,
         ])
         .arg(conclave());
     command
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    command.kill_on_drop(true).spawn().unwrap()
-}
-
-fn signal(id: Option<u32>, signal: Signal) {
-    if let Some(id) = id.and_then(|id| Pid::from_raw(id.try_into().unwrap())) {
-        kill_process(id, signal).unwrap();
-    }
-}
-
-/// Returns the index of the contender that holds the lock. An owner ends with its process id.
-async fn holder(cluster: &Cluster, contenders: &[Child]) -> Option<usize> {
-    let locks = cluster[0]
-        .try_get("/api/locks?level=stale")
-        .await
-        .ok()?
-        .json();
-    let id = locks["locks"][0]["holder"]["owner"]
-        .as_str()?
-        .rsplit(':')
-        .next()?
-        .parse()
-        .ok();
-    contenders.iter().position(|it| it.id() == id)
+    command
+        .current_dir(cluster.folder())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("the program starts")
 }
 
 /// Runs the contenders under faults, and returns how often each exit code was seen.
-async fn contend(cluster: &mut Cluster, length: Duration) -> BTreeMap<Option<i32>, u64> {
-    let (addresses, mut random) = (cluster.addresses(), Random::new(settings::seed()));
-    let mut contenders: Vec<_> = (0..CONTENDERS)
-        .map(|n| contender(&addresses[n % 3]))
-        .collect();
+async fn contend(cluster: &mut Cluster, length: Duration) -> BTreeMap<i32, u64> {
+    let mut random = Random::new(settings::seed());
+    let mut contenders: Vec<_> = (0..CONTENDERS).map(|n| contender(cluster, n)).collect();
     let (mut codes, mut ticks, began) = (BTreeMap::new(), interval(TICK), Instant::now());
-    let first = random.below(3);
-    for round in (first..).take_while(|_| began.elapsed() < length) {
-        let node = random.below(3);
-        let victim = holder(cluster, &contenders)
-            .await
-            .unwrap_or_else(|| random.below(CONTENDERS));
-        let (id, is_killed) = (contenders[victim].id(), random.one_in(3));
-        signal(
-            id,
-            if is_killed {
-                Signal::KILL
-            } else {
-                Signal::STOP
-            },
-        );
-        match round % 3 {
-            0 => cluster[node].kill(),
-            1 => cluster[node].pause(),
-            _ => cluster.links().isolate(node),
+    for round in 0.. {
+        let has_enough = codes.get(&7) >= Some(&SUCCESSES) && codes.contains_key(&79);
+        if began.elapsed() >= length + if has_enough { Duration::ZERO } else { OVERTIME } {
+            break;
         }
-        ticks.reset();
+        if let Some(marker) = ["freeze", "kill"].get(round % 4) {
+            fs::create_dir_all(cluster.folder().join(marker)).expect("a folder");
+        }
+        let node = random.below(3);
         for tick in 0..ROUND_TICKS {
             ticks.tick().await;
-            if tick == FAULT_TICKS {
-                signal(
-                    contenders[victim].id().filter(|it| Some(*it) == id),
-                    Signal::CONT,
-                );
-                match round % 3 {
-                    0 => cluster[node].start().await,
-                    1 => cluster[node].resume(),
-                    _ => cluster.links().heal(),
-                }
+            match (tick, round % 3) {
+                (FAULT_TICK, 0) => cluster[node].kill(),
+                (FAULT_TICK, 1) => cluster[node].pause(),
+                (FAULT_TICK, _) => cluster.links().isolate(node),
+                _ => {}
             }
             for (n, child) in contenders.iter_mut().enumerate() {
-                let was_killed = is_killed && child.id() == id;
-                if let Some(status) = child.try_wait().unwrap() {
-                    *codes.entry(status.code()).or_default() += u64::from(!was_killed);
-                    *child = contender(&addresses[n % 3]);
+                if let Some(status) = child.try_wait().expect("a child") {
+                    let code = status.code().or(status.signal().map(|it| -it));
+                    *codes.entry(code.expect("a code or a signal")).or_default() += 1;
+                    *child = contender(cluster, n);
                 }
             }
         }
+        match round % 3 {
+            0 => cluster[node].start().await,
+            1 => cluster[node].resume(),
+            _ => cluster.links().heal(),
+        }
+        ticks.reset();
     }
-    codes.retain(|_, count| *count > 0);
     codes
 }
 
@@ -125,8 +105,12 @@ async fn two_commands_never_write_under_one_lock_at_once() {
         Duration::from_secs(settings::number(LOCK_SECONDS, 20)),
     )
     .await;
-    let is_known = |code: &Option<i32>| matches!(code, Some(7..=9 | 69 | 75 | 79));
-    assert!(codes.keys().all(is_known), "{codes:?}");
+    // 7 to 9 are the command's own codes, and -9 is the marker `kill`.
+    let is_known = |code: &i32| matches!(code, -9 | 7..=9 | 69 | 75 | 79);
+    assert!(
+        codes.keys().all(is_known) && codes.contains_key(&79),
+        "{codes:?}"
+    );
 
     let last = client.get("counter").await.unwrap().unwrap();
     let (mut watch, mut token) = (client.watch("counter").resume(start), 0);
@@ -143,9 +127,9 @@ async fn two_commands_never_write_under_one_lock_at_once() {
         assert!(newer > token, "token {newer} wrote after token {token}");
         token = newer;
     }
-    let succeeded = codes.get(&Some(7)).copied().unwrap_or(0);
+    let succeeded = codes.get(&7).copied().unwrap_or(0);
     assert!(
-        (5..last.version).contains(&succeeded),
+        (SUCCESSES..last.version).contains(&succeeded),
         "{codes:?}, {last:?}"
     );
     measured(&format!(

@@ -24,6 +24,7 @@ enum ShellName {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct CompletionFlags {
+    /// The shell.
     shell: ShellName,
 }
 

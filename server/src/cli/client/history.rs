@@ -15,6 +15,7 @@ use crate::cli::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct HistoryFlags {
+    /// The key.
     key: String,
     /// Print the API's JSON with values, one version per line.
     #[arg(long)]
@@ -75,6 +76,7 @@ fn row(version: &KeyVersion) -> [String; 4] {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UndoFlags {
+    /// The key.
     key: String,
     /// Go back to the key as it was at this revision [default: before its last change].
     #[arg(long, value_name = "N")]

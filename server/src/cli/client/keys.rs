@@ -18,6 +18,7 @@ use crate::config::values::duration;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct GetFlags {
+    /// The key.
     key: String,
     /// Print this instead if the key does not exist.
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
@@ -74,6 +75,7 @@ pub(super) async fn get(flags: GetFlags) -> CommandResult {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct PutFlags {
+    /// The key.
     key: String,
     /// The value [default: standard input]. Write -- before a value that starts with a dash.
     #[arg(allow_negative_numbers = true)]
@@ -124,6 +126,7 @@ pub(super) async fn put(flags: PutFlags) -> CommandResult {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct DelFlags {
+    /// The key.
     #[arg(required_unless_present = "prefix")]
     key: Option<String>,
     /// Delete only if the key's last write has this revision.

@@ -34,6 +34,7 @@ const KILL_MARGIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct LockFlags {
+    /// The lock's name.
     name: String,
     /// The lock is free this long after its holder has died; 500ms to 1h.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration)]

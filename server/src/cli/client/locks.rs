@@ -66,6 +66,7 @@ fn row(lock: LockInfo) -> Option<[String; 6]> {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UnlockFlags {
+    /// The lock's name.
     name: String,
     #[command(flatten)]
     write: WriteFlags,
