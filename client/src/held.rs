@@ -82,14 +82,14 @@ pub struct Held {
 }
 
 impl Held {
-    pub(crate) fn start(session: Session, token: u64, ttl: Duration, sent_at: Instant) -> Self {
+    pub(crate) fn start(
+        session: Session,
+        renewal: Request,
+        token: u64,
+        ttl: Duration,
+        sent_at: Instant,
+    ) -> Self {
         let (cluster, name) = (&session.cluster, &session.name);
-        let body = serde_json::json!({"session": session.id}).to_string();
-        let renewal = cluster.request("POST", &format!("/api/locks/{}/renew", escape(name)));
-        let mut renewal = renewal
-            .header("content-type", "application/json")
-            .body(body);
-        (renewal.is_repeatable, renewal.patience) = (true, patience(ttl));
         let (sender, deadline) = watch::channel(sent_at + ttl);
         Self {
             fenced: cluster.guarded(&format!("{};token={token}", escape(name))),

@@ -3,13 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use conclave_shared::{AcquireLock, LockGrant, LockProblem};
+use conclave_shared::{LockGrant, LockProblem};
 use serde::Deserialize;
+use serde_json::json;
 use tokio::time::Instant;
 
 use crate::cluster::LONGEST;
 use crate::held::{Held, Session, patience};
-use crate::{Conclave, Error, ErrorKind, Response, Result};
+use crate::{Conclave, ErrorKind, Request, Result};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 /// Longest time that the first request in the queue waits, and that later ones do.
@@ -108,7 +109,10 @@ impl Acquire {
             () = cancelled => Ok(None),
         };
         if let Ok(Some((token, sent_at))) = granted {
-            return Ok(Some(Held::start(session, token, self.ttl, sent_at)));
+            let renewal = self.request(session.id.as_ref(), Duration::ZERO);
+            return Ok(Some(Held::start(
+                session, renewal, token, self.ttl, sent_at,
+            )));
         }
         // If this fails, the queue position ends with its TTL.
         drop(session.end(None, patience(self.ttl) * 2).await);
@@ -124,7 +128,12 @@ impl Acquire {
         let (mut wait, mut poll, mut has_queued) = (first, POLLS.0, false);
         loop {
             let has_waited = wait > first;
-            let error = match self.ask(session.id.clone(), wait).await {
+            let request = self.request(session.id.as_ref(), wait);
+            let sent = match session.id {
+                Some(_) => request.send().await,
+                None => request.send_once(None).await,
+            };
+            let error = match sent {
                 Ok(response) => {
                     let grant: LockGrant = response.json()?;
                     session.id = Some(grant.session);
@@ -164,29 +173,23 @@ impl Acquire {
         }
     }
 
-    async fn ask(&mut self, session: Option<String>, wait: Duration) -> Result<Response> {
-        let millis = |time: Duration| Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-        let body = AcquireLock {
-            owner: self.owner.clone(),
-            ttl_ms: millis(self.ttl),
-            wait_ms: millis(wait),
-            session,
-        };
-        let json = serde_json::to_vec(&body)
-            .map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
+    /// Returns a request for the lock. With a session, it renews that session. The route `…/renew`
+    /// is not used, because a proxy may decode the name in its path.
+    fn request(&self, session: Option<&String>, wait: Duration) -> Request {
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let body = json!({"owner": self.owner, "ttl_ms": millis(self.ttl), "wait_ms": millis(wait), "session": session});
         let request = self
             .cluster
             .request("POST", "/api/locks")
             .query("name", &self.name);
         let mut request = request
             .header("content-type", "application/json")
-            .body(json);
-        if body.session.is_none() {
-            return request.send_once(None).await;
+            .body(body.to_string());
+        if session.is_some() {
+            (request.is_repeatable, request.patience) = (true, wait + patience(self.ttl));
+            request.timeout += wait;
         }
-        (request.is_repeatable, request.patience) = (true, wait + patience(self.ttl));
-        request.timeout += wait;
-        request.send().await
+        request
     }
 }
 

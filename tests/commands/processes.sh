@@ -20,7 +20,12 @@ exits 64 'three times' conclave lock job --ttl 3s --kill-after 2s -- true
 exits 75 "held by \`demo\`" conclave lock nightly --wait 0 -- true
 exits 64 --unguarded conclave lock job -- conclave put --multi a 1
 prints 'a/b c' conclave lock 'a/b c' -- printenv CONCLAVE_LOCK
-exits 0 '' conclave lock 'a/b c' --ttl 1500ms -- sh -c 'sleep 2; conclave put a 1'
+# nginx decodes paths when it serves the API under one. The lock must be renewed there too.
+temporary=$(printf '%s_temp_path .;' client_body proxy fastcgi uwsgi scgi)
+echo "daemon off; master_process off; user root; pid nginx.pid; events {} http { access_log off; $temporary
+  server { listen 8080; location /kv/ { proxy_pass http://127.0.0.1:11000/; } } }" >nginx.conf
+/usr/sbin/nginx -p . -e stderr -c nginx.conf &
+exits 0 '' conclave lock 'a/b c' -a http://localhost:8080/kv/ --ttl 6s -- sh -c 'sleep 7; conclave put a 1'
 prints "$(ulimit -n)" conclave lock job -- sh -c 'ulimit -n'
 [[ $(conclave lock job </dev/null) =~ ^[0-9]+$ ]] || fail "no token"
 
@@ -42,7 +47,7 @@ eventually test -s pid
 kill -9 $holder; eventually is_gone "$(<pid)"
 
 # A broken lock ends a command that ignores TERM.
-setsid conclave lock job --ttl 3s -- sh -c 'trap "" TERM; sleep 100' 2>/dev/null & holder=$!
+setsid conclave lock job --ttl 6s -- sh -c 'trap "" TERM; sleep 100' 2>/dev/null & holder=$!
 eventually is_held job
 conclave unlock job >/dev/null; ends 79 $holder
 exits 1 'not held' conclave unlock job

@@ -127,6 +127,7 @@ pub(super) fn read(
         format,
         sink,
         done: 0,
+        refusal: None,
         is_at_entry: format == ExportFormat::Conclave,
     };
     let read = match format {
@@ -135,9 +136,15 @@ pub(super) fn read(
             .deserialize(&mut json)
             .and_then(|()| json.end()),
     };
-    read.map_err(|error| match reader.is_at_entry {
-        true => format!("entry {}: {error}", reader.done + 1),
-        false => error.to_string(),
+    read.map_err(|error| {
+        let reason = reader.refusal.unwrap_or_else(|| match error.is_syntax() {
+            true => format!("the input is not JSON: {error}"),
+            false => error.to_string(),
+        });
+        match reader.is_at_entry {
+            true => format!("entry {}: {reason}", reader.done + 1),
+            false => reason,
+        }
     })
 }
 
@@ -153,6 +160,8 @@ struct EntryReader<'a> {
     sink: KeySink<'a>,
     done: u64,
     is_at_entry: bool,
+    /// Why an entry was refused. serde would append a position to the text.
+    refusal: Option<String>,
 }
 
 impl EntryReader<'_> {
@@ -160,7 +169,7 @@ impl EntryReader<'_> {
         entry
             .decode(self.format)
             .and_then(&mut *self.sink)
-            .map_err(E::custom)?;
+            .map_err(|reason| E::custom(self.refusal.insert(reason)))?;
         self.done += 1;
         Ok(())
     }
@@ -276,7 +285,7 @@ mod tests {
                 r"entry 1: the key `\xff` is not UTF-8",
             ),
             (&ETCD[..ETCD.len() - 40], "entry 3: EOF"),
-            ("key\nvalue\n", "entry 1: expected value"),
+            ("key\nvalue\n", "entry 1: the input is not JSON"),
         ] {
             let error = keys(text.as_bytes()).unwrap_err();
             assert!(error.starts_with(wanted), "{error}");
