@@ -124,8 +124,8 @@ pub(crate) const MUTANTS: [MutantSpec; 19] = [
         id: "M16",
         what: "a wiped node rejoins with its old id",
         check: "process::startup::a_wiped_node_rejoins_under_its_name_with_a_new_id",
-        // The leader detects that a follower has lost log entries that it had acknowledged.
-        words: "this node cannot continue",
+        // The leader does not replicate to a member that lacks entries that it had acknowledged.
+        words: "no leader is known",
         budget: 90,
     },
     MutantSpec {
