@@ -57,7 +57,9 @@ hosts=(10.98.0.{1,2,3})
 for n in 0 1 2; do ip -n node$n address add "${hosts[n]}/24" dev eth0; new_volume $n; done
 start_all
 token=$(api 0 locks/job -d '{"ttl_ms": 600000}' | number token)
-for space in keys multi/keys; do api 0 "$space/${space%/*}-[1-900]" --no-globoff --rate 100/s -XPUT -d x >/dev/null 2>&1 & done
+for space in keys multi/keys; do
+  curl "${auth[@]}" --rate 100/s -XPUT -d x "https://${hosts[0]}:11000/api/$space/${space%/*}-[1-900]" >/dev/null 2>&1 &
+done
 has_load() { [ "$(keys 0 | wc -l)" -gt 100 ]; }
 eventually has_load
 keys 0 >before
@@ -65,7 +67,7 @@ keys 0 >before
 [ "$(stat -c %a conclave.backup)" = 600 ] || fail "the backup is not private"
 api 0 "locks/job?token=$token" -XDELETE >/dev/null
 lost_token=$(api 0 locks/job -d '{"ttl_ms": 600000}' | number token)
-jobs -p | xargs kill -9; wait 2>/dev/null || true
+jobs -p | xargs kill -9 || true; wait 2>/dev/null || true
 
 # All disks are lost. The restored cluster has only IPv6.
 hosts=(\[fd00::{1,2,3}\])
