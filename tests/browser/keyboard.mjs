@@ -6,11 +6,17 @@ const MOST_STOPS = 300;
 /** Presses Tab until a control has the focus. */
 export async function tabTo(control) {
   await control.waitFor();
+  let key = 'Tab';
   for (let stop = 0; stop < MOST_STOPS; stop += 1) {
-    if (await control.evaluate((element) => element === document.activeElement)) return;
-    const isAbove = await control.evaluate((element) =>
-      Boolean(document.activeElement.compareDocumentPosition(element) & Node.DOCUMENT_POSITION_PRECEDING));
-    await control.page().keyboard.press(isAbove ? 'Shift+Tab' : 'Tab');
+    const where = await control.evaluateAll(([element]) => {
+      if (!element) return 'absent';
+      if (element === document.activeElement) return 'here';
+      return document.activeElement.compareDocumentPosition(element) & Node.DOCUMENT_POSITION_PRECEDING ? 'above' : 'below';
+    });
+    if (where === 'here') return;
+    // A long list draws only the rows near the focus, so a row may be absent until the focus comes near.
+    if (where !== 'absent') key = where === 'above' ? 'Shift+Tab' : 'Tab';
+    await control.page().keyboard.press(key);
   }
   throw new Error(`Tab does not reach ${control}`);
 }
