@@ -17,12 +17,12 @@ if [ "${1-}" = secured ]; then
   prints n1 conclave lock admin -secret secret -- conclave members lead n1
   CONCLAVE_TOKEN_FILE='' CONCLAVE_CACERT='' exits 77 'add -secret FILE' conclave get a
 fi
-kill -9 "${pids[n0]}"
+kill -9 "${pids[n0]}"; wait "${pids[n0]}" || true
 # The commands know only this node's address.
 while :; do
   conclave -id n0 "${flags[@]}" n0 &
   conclave ready --wait 30s && sleep 2
-  kill -9 $!
+  kill -9 $!; wait $! || true
   sleep 0.3
 done >>n0.log 2>&1 & restarts=$!
 end_restarts() { kill -STOP $restarts; pkill -9 -P $restarts || true; }

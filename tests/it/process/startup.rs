@@ -49,7 +49,9 @@ async fn help_is_no_error_with_one_dash_or_two() {
     for flag in ["-h", "--help", "-help"] {
         let exit = run_node(&[flag], &[], REFUSED_WITHIN).await;
         assert_eq!(exit.status.code(), Some(0), "{flag}: {exit:#?}");
-        for known in ["-id", "-haddr", "-raddr", "-join", "-inmem", "DATA_DIR"] {
+        // `-h` is an overview, with only the main flags.
+        let all = ["-id", "-haddr", "-raddr", "-join", "-inmem", "DATA_DIR"];
+        for known in &all[..if flag == "-h" { 4 } else { all.len() }] {
             assert!(
                 exit.stdout.contains(known),
                 "{flag}: no {known} in {}",
