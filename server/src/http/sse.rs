@@ -178,8 +178,20 @@ impl<S: EventFormat> SseWriter<S> {
                 return Some(piece);
             }
             match self.watch.next().await {
-                Ok(Some(WatchEvent::Changes(selection))) => self.begin(selection),
-                Ok(Some(event)) => self.shape.write_event(&mut self.out, &event),
+                // A stream that catches up never has to wait. Without yielding, it would hold up the
+                // other connections of its thread.
+                Ok(Some(WatchEvent::Changes(selection))) => {
+                    if !selection.is_all() {
+                        tokio::task::yield_now().await;
+                    }
+                    self.begin(selection);
+                }
+                Ok(Some(event)) => {
+                    if matches!(event, WatchEvent::State(_)) {
+                        tokio::task::yield_now().await;
+                    }
+                    self.shape.write_event(&mut self.out, &event);
+                }
                 Ok(None) => return None,
                 Err(error) => {
                     tracing::error!(%error, "a change stream ended: {error}");
