@@ -25,8 +25,8 @@ while :; do
   kill -9 $!; wait $! || true
   sleep 0.3
 done >>n0.log 2>&1 & restarts=$!
-end_restarts() { kill -STOP $restarts; pkill -9 -P $restarts || true; }
-trap 'end_restarts; kill -9 $(jobs -p) 2>/dev/null || true' EXIT
+end_restarts() { kill -STOP $restarts && pkill -9 -P $restarts; }
+trap 'end_restarts || true; kill -9 $(jobs -p) 2>/dev/null || true' EXIT
 
 conclave watch app/ --state w -- sh -c 'cat >>events' & watcher=$!
 eventually test -s w

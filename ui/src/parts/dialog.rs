@@ -42,11 +42,19 @@ pub(crate) fn Dialog(
             on_close.run(());
         }
     };
+    // `close` comes some time after Esc. It would undo a shortcut that has opened the dialog again.
+    let cancelled = move |event: web_sys::Event| {
+        // A file input inside has an event of the same name.
+        if event.target() == event.current_target() {
+            on_close.run(());
+        }
+    };
     view! {
         <dialog
             node_ref=frame
             aria-label=label
             data-testid="dialog"
+            on:cancel=cancelled
             on:close=closed
             on:pointerdown=move |event| began_beside.set_value(is_beside(&event))
             on:click=move |event| {
