@@ -21,7 +21,8 @@ use join::JoinOptions;
 
 pub(super) use identity::{StartupData, load};
 
-/// How a node gets into a cluster. A directory id is that of an earlier attempt.
+/// How a node gets into a cluster. A `DirectoryId` is present if an earlier, unfinished start has
+/// already given the data directory an id.
 enum Start {
     /// The data directory has an identity.
     Resume(Identity),

@@ -1,4 +1,5 @@
-//! `--multi`: multi-master keys. Their writes have no id and no guard, so none is repeated.
+//! `--multi`: multi-master keys. Their writes have no idempotency key, so they are not retried
+//! after an unknown outcome. A lock cannot guard them.
 
 use bytes::Bytes;
 use conclave_client::Conclave;
