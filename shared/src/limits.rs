@@ -46,3 +46,13 @@ pub const KEY_TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=365 * 24 * 60 * 60
 pub const CLAIMS_PER_RENEWAL: usize = 1_000;
 /// Maximum number of keys and lock sessions that one Raft command expires.
 pub const EXPIRIES_PER_TICK: usize = 1_000;
+/// Shortest and longest TTL of a lease, milliseconds. The etcd API allows longer ones.
+pub const LEASE_TTL_MS: std::ops::RangeInclusive<u64> = 500..=365 * 24 * 60 * 60 * 1_000;
+/// Maximum number of leases.
+pub const LEASES: usize = 1_000_000;
+/// Maximum number of keys under one lease.
+pub const LEASE_KEYS: usize = 10_000;
+/// Maximum number of leases that one Raft command renews.
+pub const LEASES_PER_RENEWAL: usize = 1_000;
+/// Largest request of the etcd API, and so the largest value that can be stored.
+pub const ETCD_REQUEST_BYTES: usize = 3 << 19;

@@ -57,6 +57,7 @@ pub(crate) fn envelope_ref<'a>(
         mod_revision: record.mod_revision,
         version: record.version,
         ttl_ms: record.ttl_ms(now_ms),
+        lease: None,
         origin: &record.origin,
     }
 }
@@ -74,6 +75,7 @@ pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
         mod_revision: record.mod_revision,
         version: record.version,
         ttl_ms: shown.ttl_ms,
+        lease: shown.lease,
         origin: record.origin.to_string(),
     }
 }

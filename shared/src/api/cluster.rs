@@ -132,6 +132,15 @@ pub struct MemoryStatus {
     pub full: bool,
 }
 
+/// Request and response of `POST /api/cluster/format`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DataFormat {
+    /// The cluster's data format. Raising it cannot be undone.
+    pub format: u8,
+}
+
 /// `GET /api/status`: this node's local view. No other node is contacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -172,6 +181,19 @@ pub struct NodeStatus {
     /// the old and the new voters (Raft, section 6).
     #[serde(default)]
     pub joint: bool,
+    /// The cluster's data format. From 4 on it has leases and keys with a leading slash. Version
+    /// 0.2.0 reports none, and has format 3.
+    #[serde(default)]
+    pub format: Option<u8>,
+    /// The highest data format that this node's program can write.
+    #[serde(default)]
+    pub highest_format: Option<u8>,
+    /// Number of leases.
+    #[serde(default)]
+    pub leases: u64,
+    /// Address of this node's etcd API, `host:port`; null without `-etcd-addr`.
+    #[serde(default)]
+    pub etcd: Option<String>,
     /// Nodes of other clusters that tried to connect to this node, newest first.
     #[serde(default)]
     pub foreign_peers: Vec<ForeignPeer>,

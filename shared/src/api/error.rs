@@ -36,6 +36,10 @@ pub enum ErrorScope {
     Stream,
     Transaction,
     Lock,
+    /// Leases, and writes under a lease.
+    Lease,
+    /// Requests that switch the cluster to a newer data format.
+    Format,
     Members,
     /// Multi-master keys.
     Multi,
@@ -120,6 +124,10 @@ error_codes! {
     KeyNotFound = "key_not_found", 404, retry: false, [Key, Multi];
     /// The last voter cannot be removed.
     LastVoter = "last_voter", 409, retry: false, [Members];
+    /// A lease with this id exists.
+    LeaseExists = "lease_exists", 409, retry: false, [Lease];
+    /// The lease has expired, was revoked or never existed.
+    LeaseGone = "lease_gone", 404, retry: false, [Lease];
     /// Somebody else holds the lock. `lock` names the holder and your queue position.
     LockHeld = "lock_held", 423, retry: true, [Lock];
     /// The session no longer holds the lock or waits for it. `token` is the newer token.
@@ -128,6 +136,8 @@ error_codes! {
     LockNotHeld = "lock_not_held", 423, retry: false, [Write];
     /// There is no such member.
     MemberNotFound = "member_not_found", 404, retry: false, [Members];
+    /// The request needs data format 4, and the members in `detail` run an older version or are unreachable.
+    MembersTooOld = "members_too_old", 503, retry: true, [Format];
     /// Another membership change is under way, or this one is not possible now.
     MembershipConflict = "membership_conflict", 409, retry: true, [Members];
     /// The keys fill the memory limit of the smallest member. Reads and deletes continue.
@@ -171,7 +181,7 @@ error_codes! {
     /// The lock was granted again since. `token` is the newer token.
     TokenSuperseded = "token_superseded", 412, retry: false, [Write];
     /// The body, a value or a count is above its limit. `limit` has the limit.
-    TooLarge = "too_large", 413, retry: false, [Body, Key];
+    TooLarge = "too_large", 413, retry: false, [Body, Key, Lease];
     /// The node has reached its limit of open streams.
     TooManyStreams = "too_many_streams", 429, retry: true, [Stream];
     /// The cluster has reached its limit of voters.

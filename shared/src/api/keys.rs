@@ -26,6 +26,9 @@ pub struct Envelope<S = String> {
     /// Time until the key expires, milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// Id of the lease that the key ends with. Such a key has no `ttl_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease: Option<String>,
     /// Name of the node that received the last write from the client.
     pub origin: S,
 }

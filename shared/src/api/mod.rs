@@ -11,6 +11,7 @@ pub mod error;
 pub mod events;
 pub mod history;
 pub mod keys;
+pub mod lease;
 pub mod listing;
 pub mod lock;
 pub mod metrics;

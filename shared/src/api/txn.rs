@@ -69,6 +69,9 @@ pub enum Operation {
         /// TTL of the key, from 1 second to 365 days.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
+        /// Id of the lease that the key is to end with, instead of `ttl_ms`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        lease: Option<String>,
         /// Whether to return the previous record.
         #[serde(default)]
         prev: bool,

@@ -138,6 +138,7 @@ impl ImportPlan<'_> {
             value_base64,
             content_type: entry.content_type,
             ttl_ms: entry.ttl_ms.map(|ttl| ttl.max(*limits::KEY_TTL_MS.start())),
+            lease: None,
             prev: false,
         };
         let json = serde_json::to_string(&put).map_err(|error| error.to_string())?;

@@ -240,6 +240,7 @@ fn operation(input: &Operation) -> Result<TxnOp, Failure> {
             value_base64,
             content_type,
             ttl_ms,
+            lease: _,
             prev,
         } => {
             let Some(value) = bytes(value.as_deref(), value_base64.as_deref())? else {

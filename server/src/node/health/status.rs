@@ -113,6 +113,10 @@ impl Node {
             secret_id: inner.options.secret_id.clone(),
             exposed: inner.options.is_exposed,
             joint: facts.joint,
+            format: None,
+            highest_format: None,
+            leases: 0,
+            etcd: None,
             now_ms: clock::wall_ms(),
         }
     }
