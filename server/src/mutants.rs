@@ -70,6 +70,15 @@ pub enum Mutant {
     NoWaitForVotes = 25,
     /// M26: a leader waits forever for the target of its transfer.
     TransferWithoutEnd = 26,
+    /// M27: the renewal of a lease is acknowledged, but its deadline stays. The simulation detects
+    /// M27 and M28.
+    RenewalIgnored = 27,
+    /// M28: a key that is overwritten under a lease does not end with the lease.
+    KeyOutlivesLease = 28,
+    /// M29: the leader raises the data format without asking the members.
+    FormatGateSkipped = 29,
+    /// M30: a progress request of the etcd API is answered before the events up to its revision.
+    EarlyProgress = 30,
 }
 
 /// Returns whether this process has the defect.

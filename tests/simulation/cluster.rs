@@ -303,6 +303,7 @@ impl SimCluster {
 
 fn node_options(id: NodeId, raft: RaftOptions) -> NodeOptions {
     NodeOptions {
+        etcd: None,
         cluster: ClusterId([7; 16]),
         env: "sim".to_owned(),
         member: member(id),

@@ -313,7 +313,7 @@ pub(crate) fn put(key: &str, value: &str, condition: KeyCondition) -> Op {
             key: Key::try_from(key).expect("a key"),
             value: Bytes::copy_from_slice(value.as_bytes()),
             content_type: "text/plain".into(),
-            ttl_ms: None,
+            lifetime: None.into(),
         },
         condition,
         return_previous: false,

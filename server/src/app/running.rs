@@ -137,7 +137,6 @@ async fn start_node(
     let options = config.raft_options;
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
-    let local = local(config, &identity, multi);
     let (addresses, events) = (Addresses::default(), Events::default());
     let disk = disk::of(config)?;
     let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
@@ -146,6 +145,7 @@ async fn start_node(
         .following(&storage.log)
         .on_disk(disk.clone());
     let published = machine.published();
+    let local = local(config, &identity, multi, &published);
     let (late, full_disks) = (Arc::default(), FullDisks::default());
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = network(&local, &addresses, (&late, returned)).noting(full_disks.clone());
@@ -240,6 +240,7 @@ fn node_options(
         is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
         memory,
+        etcd: None,
     }
 }
 
@@ -257,7 +258,12 @@ fn reach_members(
     vec![runtime::spawn(callbacks), runtime::spawn(moved)]
 }
 
-fn local(config: &Config, identity: &Identity, multi: &Multi) -> LocalNode {
+fn local(
+    config: &Config,
+    identity: &Identity,
+    multi: &Multi,
+    state: &Arc<PublishedState>,
+) -> LocalNode {
     LocalNode {
         cluster: identity.cluster,
         id: identity.id,
@@ -266,6 +272,7 @@ fn local(config: &Config, identity: &Identity, multi: &Multi) -> LocalNode {
         round_trip: config.raft_options.round_trip,
         security: config.security.clone(),
         memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
+        state: Some(state.clone()),
     }
 }
 
@@ -366,6 +373,7 @@ mod tests {
             read_only: false,
             metrics: Metrics::default(),
             memory: MemoryLimits::default(),
+            etcd: None,
         };
         let peers = Arc::new(Peers::new(local, addresses));
         let node = Node::new(options, consensus, peers, Contact::default());

@@ -121,8 +121,7 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
     }
 }
 
-/// Returns a warning for a prefix that is valid but probably a mistake, such as `jobs/*` or
-/// `/jobs`.
+/// Returns a warning for a prefix that is valid but probably a mistake, such as `jobs/*`.
 fn likely_mistake(permission: &Permission) -> Option<String> {
     let (Permission::Read(prefix) | Permission::Write(prefix) | Permission::Lock(prefix)) =
         permission
@@ -131,8 +130,6 @@ fn likely_mistake(permission: &Permission) -> Option<String> {
     };
     let reason = if prefix.ends_with('*') {
         "`*` is not a wildcard here; leave it out to match everything with this prefix"
-    } else if prefix.starts_with('/') && !matches!(permission, Permission::Lock(_)) {
-        "keys never start with `/`"
     } else if [",read:", ",write:", ",lock:"]
         .iter()
         .any(|next| prefix.contains(next))

@@ -17,7 +17,7 @@ fn record(bytes: usize) -> Arc<Record> {
         mod_revision: 1,
         version: 1,
         origin: "n".into(),
-        deadline_ms: None,
+        expiry: crate::state::Expiry::Never,
     })
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_shared::api::access::Permission;
 use conclave_shared::{ReadLevel, limits};
 
 use super::{Caller, Gateway, GatewayError, Need};
@@ -14,7 +15,7 @@ use crate::node::{
     Answer, JoinOutcome, Node, ReadOptions, RevisionList, ServiceError, WriteRequest,
 };
 use crate::security::VerifiedToken;
-use crate::state::Outcome;
+use crate::state::{LeaseAccess, LeaseId, Op, Outcome};
 
 /// Pause between attempts to reach a leader.
 const RETRY: Duration = Duration::from_millis(100);
@@ -197,7 +198,8 @@ impl Gateway {
         }
     }
 
-    /// Checks a write's permissions, adds the token name to its client label, and applies it.
+    /// Checks a write's permissions, adds the token name to its client label and its lease, and
+    /// applies it.
     pub(crate) async fn write(
         &self,
         mut request: WriteRequest,
@@ -205,7 +207,28 @@ impl Gateway {
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_for_write(Need::Request(&request)).await?;
         request.client = self.client_label(request.client);
+        match &mut request.op {
+            Op::GrantLease { owner, .. } => {
+                *owner = self.token().map(|it| it.claims.name.as_str().into())
+            }
+            Op::RevokeLease(access) => access.user = self.lease_user(),
+            _ => {}
+        }
         Ok(node.write_if(request, revisions).await?)
+    }
+
+    /// Returns the name that a lease's owner must have for this caller to renew it, revoke it or see
+    /// its keys; `None` if the caller may do that with every lease.
+    pub(crate) fn lease_user(&self) -> Option<Arc<str>> {
+        let claims = &self.token()?.claims;
+        (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
+    }
+
+    /// Renews a lease of the caller, and returns its TTL in milliseconds.
+    pub(crate) async fn renew_lease(&self, id: LeaseId) -> Result<Answer<u64>, GatewayError> {
+        let node = self.node_for_write(Need::AnyWrite).await?;
+        let user = self.lease_user();
+        Ok(node.renew_lease(LeaseAccess { id, user }).await?)
     }
 
     /// Returns the multi-master store. The store opens before the node has started, but a revocable

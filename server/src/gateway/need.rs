@@ -7,7 +7,10 @@ use super::GatewayError;
 use crate::events::{ChangeKind, Filter};
 use crate::mutants::{self, Mutant};
 use crate::node::WriteRequest;
-use crate::state::{Op, Release, TxnCommand, TxnCondition, TxnOp};
+use crate::state::{Batch, Op, Release, Span, Step, TxnCommand, TxnCondition, TxnOp};
+
+/// Compaction needs the right to write this key, in which Kubernetes records its compactions.
+const COMPACTION_KEY: &str = "compact_rev_key";
 
 /// The action that a handler needs permission for. Each string is a key, a lock name, or the prefix
 /// of a listing.
@@ -20,12 +23,14 @@ pub(crate) enum Need<'a> {
     Backup,
     Write(&'a str),
     Lock(&'a str),
-    /// Permission to write some key. It allows withdrawing a request id.
+    /// Permission to write some key. It allows withdrawing a request id, and having leases.
     AnyWrite,
     /// Any permission beyond `status`. Every useful transaction needs one.
     AnyData,
     /// A write, which needs permission for its operation and for the lock in `Conclave-Lock`.
     Request(&'a WriteRequest),
+    /// A batch that only reads.
+    Batch(&'a Batch),
     Admin,
 }
 
@@ -94,6 +99,7 @@ impl<'a> PermissionCheck<'a> {
                     .iter()
                     .try_for_each(|guard| self.require(Permission::Lock(&guard.lock)))
             }
+            Need::Batch(batch) => self.batch(batch),
             Need::Admin => self.audited("administration".to_owned(), Permission::Admin),
         }
     }
@@ -105,7 +111,11 @@ impl<'a> PermissionCheck<'a> {
             Op::Delete { key, .. } => self.write(key),
             Op::DeletePrefix { prefix } => self.delete_prefix(prefix),
             Op::Transaction(transaction) => self.transaction(transaction),
-            Op::SettleRequest { .. } => self.need(Need::AnyWrite),
+            Op::Batch(batch) => self.batch(batch),
+            Op::Compact { .. } => self.write(COMPACTION_KEY),
+            Op::SettleRequest { .. } | Op::GrantLease { .. } | Op::RevokeLease(_) => {
+                self.need(Need::AnyWrite)
+            }
             Op::ReleaseLock {
                 lock,
                 by: Release::Break,
@@ -116,7 +126,11 @@ impl<'a> PermissionCheck<'a> {
                 lock,
                 by: Release::Claim { .. },
             } => self.require(Permission::Lock(lock)),
-            Op::AllocateNode { .. } | Op::KeepClaims { .. } | Op::Tick => self.need(Need::Admin),
+            Op::AllocateNode { .. }
+            | Op::KeepClaims { .. }
+            | Op::RenewLeases { .. }
+            | Op::RaiseFormat { .. }
+            | Op::Tick => self.need(Need::Admin),
         }
     }
 
@@ -130,16 +144,32 @@ impl<'a> PermissionCheck<'a> {
                 TxnCondition::Key { key, .. } => self.require(Permission::Read(key)),
                 TxnCondition::Lock { lock, .. } => self.read_lock(lock),
             })?;
-        transaction
-            .then
-            .iter()
-            .chain(transaction.or_else.iter().flatten())
-            .try_for_each(|op| match op {
-                TxnOp::Get { key } => self.require(Permission::Read(key)),
-                TxnOp::Put { put, .. } => self.write(&put.key),
-                TxnOp::Delete { key, .. } => self.write(key),
-                TxnOp::DeletePrefix { prefix } => self.delete_prefix(prefix),
-            })
+        transaction.operations().try_for_each(|op| match op {
+            TxnOp::Get { key } => self.require(Permission::Read(key)),
+            TxnOp::Put { put, .. } => self.write(&put.key),
+            TxnOp::Delete { key, .. } => self.write(key),
+            TxnOp::DeletePrefix { prefix } => self.delete_prefix(prefix),
+        })
+    }
+
+    /// Checks all branches. A span must lie within one permitted prefix.
+    fn batch(&mut self, batch: &'a Batch) -> PermissionResult<'a> {
+        batch.steps().iter().try_for_each(|step| match step {
+            Step::If { comparisons, .. } => comparisons
+                .iter()
+                .try_for_each(|it| self.read_span(&it.span)),
+            Step::Range(query) => self.read_span(&query.span),
+            Step::Put(step) => self.write(&step.put.key),
+            Step::Delete { span, .. } if span.overlaps(ADMIN_KEYS) => {
+                let start = String::from_utf8_lossy(span.start());
+                self.audited(format!("delete keys from {start:?} on"), Permission::Admin)
+            }
+            Step::Delete { span, .. } => self.require(Permission::Write(span.common_prefix())),
+        })
+    }
+
+    fn read_span(&self, span: &'a Span) -> PermissionResult<'a> {
+        self.require(Permission::Read(span.common_prefix()))
     }
 
     fn watch(&self, filter: &'a Filter) -> PermissionResult<'a> {

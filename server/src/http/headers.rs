@@ -19,6 +19,7 @@ pub(crate) const LOCK: HeaderName = HeaderName::from_static("conclave-lock");
 pub(crate) const TTL: HeaderName = HeaderName::from_static("ttl");
 pub(crate) const STORED_TYPE: HeaderName = HeaderName::from_static("conclave-content-type");
 pub(crate) const TTL_MS: HeaderName = HeaderName::from_static("conclave-ttl-ms");
+pub(crate) const LEASE: HeaderName = HeaderName::from_static("conclave-lease");
 /// Identifies the values of a multi-master key that a client has seen.
 pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("conclave-context");
 const VALUES: HeaderName = HeaderName::from_static("conclave-values");

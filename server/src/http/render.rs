@@ -17,7 +17,7 @@ use serde::Serialize;
 use super::error::Failure;
 use super::headers;
 use super::request::conditions;
-use crate::node::{Answer, AnswerMeta};
+use crate::node::{Answer, AnswerMeta, ServiceError};
 use crate::state::{HolderInfo, Outcome, Record, Rejection, SessionId, Stamps};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -57,7 +57,7 @@ pub(crate) fn envelope_ref<'a>(
         mod_revision: record.mod_revision,
         version: record.version,
         ttl_ms: record.ttl_ms(now_ms),
-        lease: None,
+        lease: record.lease().map(|id| id.to_string()),
         origin: &record.origin,
     }
 }
@@ -87,6 +87,9 @@ pub(crate) fn raw_value(record: &Record, meta: &AnswerMeta) -> Response {
     headers::put_with_stamps(headers, meta, record.stamps());
     if let Some(ttl_ms) = record.ttl_ms(meta.log_time_ms) {
         headers.insert(headers::TTL_MS, HeaderValue::from(ttl_ms));
+    }
+    if let Some(lease) = record.lease() {
+        headers.insert(headers::LEASE, HeaderValue::from(lease.0));
     }
     response
 }
@@ -220,6 +223,10 @@ pub(crate) fn unexpected(outcome: &Outcome) -> Failure {
         Outcome::LockReleased { .. } => "lock released",
         Outcome::ClaimsKept { .. } => "claims kept",
         Outcome::Ticked { .. } => "ticked",
+        Outcome::LeaseGranted { .. } => "lease granted",
+        Outcome::LeasesRenewed { .. } => "leases renewed",
+        Outcome::LeaseRevoked { .. } => "lease revoked",
+        Outcome::Batch(_) => "batch",
     };
     Failure::internal(&format_args!(
         "outcome `{kind}` does not match the request's operation"
@@ -287,10 +294,14 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
                 .with_token(token)
                 .with_meta(meta)
         }
-        // Not expected here: `node::writes` converts this rejection into `NotCaughtUp`.
-        Rejection::Forgotten { requested } => Failure::internal(&format_args!(
-            "unhandled rejection: request outcomes up to log index {requested} were evicted"
-        )),
+        Rejection::Lease(refusal) => Failure::from(ServiceError::from(refusal)).with_meta(meta),
+        // `node::write` converts the first into `NotCaughtUp`. Only the etcd API gets the others.
+        Rejection::Forgotten { .. }
+        | Rejection::BatchTooLarge(_)
+        | Rejection::Compacted
+        | Rejection::FutureRevision => {
+            Failure::internal(&format_args!("unhandled rejection: {rejection:?}"))
+        }
     }
 }
 
@@ -407,7 +418,7 @@ pub(crate) mod tests {
             mod_revision: 7,
             version: 2,
             origin: "node1".into(),
-            deadline_ms: None,
+            expiry: crate::state::Expiry::Never,
         }
     }
 

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
-    Compat, History, Key, Listing, Lock, Members, Multi, Read, Snapshot, Stream, Transaction, Write,
+    Compat, Format, History, Key, Lease, Listing, Lock, Members, Multi, Read, Snapshot, Stream,
+    Transaction, Write,
 };
 use conclave_shared::api::{
-    cluster, compat, events, keys, listing, lock, metrics, multi, requests, txn,
+    cluster, compat, events, keys, lease, listing, lock, metrics, multi, requests, txn,
 };
 use serde_json::Value;
 
@@ -20,7 +21,7 @@ use super::routing::{
 };
 use super::{api, dashboard, health, index, render};
 use crate::metrics::Route::{
-    Cluster, Consens, Dashboard, Events, Keys, Locks, Other, Probes, Raftdb, Requests, Txn,
+    Cluster, Consens, Dashboard, Events, Keys, Leases, Locks, Other, Probes, Raftdb, Requests, Txn,
 };
 
 const TEXT: Media = Media::Other(render::PLAIN);
@@ -31,6 +32,7 @@ const PAIRS: Media = json::<BTreeMap<String, String>>();
 pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
     let groups = [
         key_routes(),
+        lease_routes(),
         lock_routes(),
         multi_master_routes(),
         cluster_routes(),
@@ -91,7 +93,7 @@ fn key_routes() -> Vec<RouteRow> {
             .takes(&[p::WRITE, p::DRY_RUN])
             .body(json::<txn::Transaction>())
             .returns(200, json::<txn::TransactionResult>())
-            .errors(&[Write, Transaction]),
+            .errors(&[Write, Transaction, Lease]),
         get("/api/events", api::events::events)
             .about(Events, Needs::Varying, "Stream changes")
             .takes(&[p::EVENTS, p::RESUME])
@@ -115,6 +117,36 @@ fn key_routes() -> Vec<RouteRow> {
             .takes(&[p::ROUTING])
             .returns(200, json::<requests::RequestOutcome>())
             .errors(&[Write]),
+    ]
+}
+
+fn lease_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/leases", api::leases::list)
+            .about(Leases, Needs::Varying, "List leases")
+            .takes(&[p::READ, p::LEASE_START, p::LIMIT])
+            .returns(200, json::<lease::LeaseList>())
+            .errors(&[Read]),
+        post("/api/leases", api::leases::grant)
+            .about(Leases, Needs::Write, "Grant a lease")
+            .takes(&[p::WRITE])
+            .body(json::<lease::GrantLease>())
+            .returns(201, json::<lease::LeaseGrant>())
+            .errors(&[Write, Lease, Format]),
+        get("/api/leases/{id}", api::leases::show)
+            .about(Leases, Needs::Varying, "Show a lease and its keys")
+            .takes(&[p::READ])
+            .returns(200, json::<lease::LeaseInfo>())
+            .errors(&[Read, Lease]),
+        delete("/api/leases/{id}", api::leases::revoke)
+            .about(Leases, Needs::Write, "Revoke a lease and delete its keys")
+            .takes(&[p::WRITE])
+            .returns(200, json::<lease::LeaseRevoked>())
+            .errors(&[Write, Lease]),
+        post("/api/leases/{id}/renew", api::leases::renew)
+            .about(Leases, Needs::Write, "Renew a lease")
+            .returns(200, json::<lease::LeaseGrant>())
+            .errors(&[Write, Lease]),
     ]
 }
 
@@ -240,6 +272,15 @@ fn cluster_routes() -> Vec<RouteRow> {
             .body(Media::optional_json::<cluster::TransferRequest>())
             .returns(200, json::<cluster::TransferResult>())
             .errors(&[Members]),
+        post("/api/cluster/format", api::cluster::raise_format)
+            .about(
+                Cluster,
+                Needs::Admin,
+                "Switch to a newer data format, for ever",
+            )
+            .body(json::<cluster::DataFormat>())
+            .returns(200, json::<cluster::DataFormat>())
+            .errors(&[Write, Format]),
         get("/api/cluster/snapshot", api::backup::download)
             .about(Cluster, Needs::ReadAll, "Download a backup")
             .takes(&[p::BACKUP])
@@ -426,7 +467,7 @@ fn writing_a_key(row: RouteRow) -> RouteRow {
         .body(Media::Stored)
         .returns(200, json::<keys::WriteResult>())
         .returns(201, json::<keys::WriteResult>())
-        .errors(&[Write, Key, History])
+        .errors(&[Write, Key, History, Lease])
 }
 
 fn reading_a_lock(row: RouteRow) -> RouteRow {

@@ -42,6 +42,9 @@ labels! {
         Txn = "txn",
         Events = "events",
         Locks = "locks",
+        Leases = "leases",
+        /// Calls of the etcd API.
+        Etcd = "etcd",
         /// Outcomes of writes, `/api/requests/{id}`.
         Requests = "requests",
         /// Status, members and joining.

@@ -102,7 +102,7 @@ pub(crate) mod tests {
                 key: Key::try_from("a/1").unwrap(),
                 value: Bytes::from_static(b"value"),
                 content_type: "text/plain".into(),
-                ttl_ms: Some(60_000),
+                lifetime: Some(60_000).into(),
             },
             condition: KeyCondition::default(),
             return_previous: true,

@@ -25,6 +25,8 @@ use crate::raft::{
     ClusterId, Member, NodeId, RaftOptions, SnapshotMeta, TypeConfig, Vote, encoded,
 };
 use crate::security::{MaybeTls, NodeSecurity};
+use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
+use crate::storage::PublishedState;
 use crate::util::encoding;
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
@@ -36,6 +38,9 @@ pub(super) const FRAME_BYTES: usize = 16 << 20;
 const USUAL_BYTES: usize = 1 << 10;
 /// First bytes of every connection's first frame.
 const MAGIC: [u8; 4] = *b"CNCL";
+/// Precedes the sender's highest data format, at the end of a first frame. It is an invalid string,
+/// so version 0.2.0 cannot take it for an [`Introduction`].
+const FORMAT_MARK: [u8; 2] = [0x01, 0xff];
 /// Longest wait for the first frame of a connection, and for its acknowledgement.
 pub(super) const HANDSHAKE: Duration = Duration::from_secs(2);
 
@@ -53,6 +58,8 @@ pub struct LocalNode {
     pub security: Option<Arc<NodeSecurity>>,
     /// The limit that this node announces, and those that it has received.
     pub memory: MemoryLimits,
+    /// The applied state, which has the cluster's data format; `None` for a non-member.
+    pub state: Option<Arc<PublishedState>>,
 }
 
 impl Default for LocalNode {
@@ -65,6 +72,7 @@ impl Default for LocalNode {
             round_trip: RaftOptions::ROUND_TRIP,
             security: None,
             memory: MemoryLimits::default(),
+            state: None,
         }
     }
 }
@@ -129,7 +137,7 @@ impl Handshake {
 
 /// Extra fields appended to [`Handshake`] and [`HelloAck::Welcome`]. Earlier versions neither send
 /// nor read them. A new field would make this version drop the introductions of version 0.2.0: add
-/// a structure after [`Announcement`] instead.
+/// a structure at the end of the frame instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
     /// The sender's current Raft address.
@@ -341,16 +349,34 @@ pub(super) struct FirstFrame<T> {
     pub(super) message: T,
     pub(super) introduction: Option<Introduction>,
     announcement: Option<Announcement>,
+    highest_format: u8,
 }
 
 impl<T: DeserializeOwned> FirstFrame<T> {
     fn decode(frame: &[u8]) -> io::Result<Self> {
         let (message, rest) = split(frame)?;
-        let (introduction, rest) = split(rest).ok().unzip();
+        let (introduction, after) = split(rest).ok().unzip();
+        let (announcement, last) = after.and_then(|after| split(after).ok()).unzip();
+        let format = last.unwrap_or(rest).strip_prefix(&FORMAT_MARK);
         Ok(Self {
             message,
             introduction,
-            announcement: rest.and_then(|rest| postcard::from_bytes(rest).ok()),
+            announcement,
+            highest_format: format
+                .and_then(<[u8]>::first)
+                .map_or(FIRST_FORMAT, |it| *it),
+        })
+    }
+
+    /// Returns a refusal if the sender, named `peer`, cannot read the cluster's data format.
+    pub(super) fn too_old(&self, peer: &str, local: &LocalNode) -> Option<String> {
+        let format = local.state.as_ref()?.read(|view| view.state.format());
+        (self.highest_format < format).then(|| {
+            format!(
+                "the cluster has data format {format}, and `{peer}` runs a version that reads only \
+                 format {}: upgrade `{peer}`",
+                self.highest_format
+            )
         })
     }
 
@@ -363,7 +389,8 @@ impl<T: DeserializeOwned> FirstFrame<T> {
     }
 }
 
-/// Sends a connection's first frame. A member appends its `Introduction` and `Announcement`.
+/// Sends a connection's first frame, with this version's highest data format. A member adds its
+/// `Introduction` and `Announcement` before that.
 pub(super) async fn send_introduced<T: Serialize>(
     connection: &mut Connection,
     message: &T,
@@ -378,6 +405,7 @@ pub(super) async fn send_introduced<T: Serialize>(
             &mut frame,
         )?;
     }
+    frame.extend(FORMAT_MARK.into_iter().chain([HIGHEST_FORMAT]));
     connection.send(Bytes::from(frame)).await
 }
 
@@ -443,5 +471,17 @@ mod tests {
         assert_eq!(read(1), (None, None));
         assert_eq!(read(6), (raft.clone(), None), "version 0.2.0");
         assert_eq!(read(frame.len()), (raft, Some(Announcement { memory })));
+    }
+
+    #[test]
+    fn the_format_ends_the_first_frame_of_members_and_of_other_nodes() {
+        let read = |frame: &[u8]| {
+            let first = FirstFrame::<HelloAck>::decode(frame).unwrap();
+            (first.introduction.is_some(), first.highest_format)
+        };
+        assert_eq!(read(b"\x00"), (false, 3));
+        assert_eq!(read(b"\x00\x03h:1\x32"), (true, 3));
+        assert_eq!(read(b"\x00\x01\xff\x04"), (false, 4));
+        assert_eq!(read(b"\x00\x03h:1\x32\x00\x01\xff\x04"), (true, 4));
     }
 }

@@ -1,5 +1,5 @@
 //! Background tasks of every node: log state changes, maintain the membership, build snapshots,
-//! advance log time and renew lock sessions.
+//! advance log time and renew lock sessions and leases.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -29,6 +29,7 @@ pub struct BackgroundTasks {
     _ticks: Task,
     _beats: Task,
     _claims: [Task; 2],
+    _renewals: Task,
 }
 
 impl BackgroundTasks {
@@ -44,6 +45,7 @@ impl BackgroundTasks {
             _duties: runtime::spawn(duties(node.clone())),
             _ticks: runtime::spawn(super::leader::expiry::keep_ticking(node.clone())),
             _beats: runtime::spawn(keep_beating(node.clone())),
+            _renewals: runtime::spawn(node.clone().keep_renewing()),
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),
                 runtime::spawn(super::locks::keep_claims(node.clone())),

@@ -3,7 +3,7 @@
 use conclave_shared::{ErrorCode, MemberAddress};
 use serde::{Deserialize, Serialize};
 
-use crate::state::RequestId;
+use crate::state::{LEASE_FORMAT, LeaseRefusal, RequestId};
 
 /// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2).
 /// This type crosses the peer protocol, so new variants must be added at the end.
@@ -115,6 +115,14 @@ pub enum ServiceError {
         capacity: u64,
         used: u64,
     },
+    /// The text names the members.
+    #[error(
+        "data format {LEASE_FORMAT} needs every member to be reachable and to run version 0.3.0 or \
+         later: {0}"
+    )]
+    MembersTooOld(String),
+    #[error(transparent)]
+    Lease(#[from] LeaseRefusal),
 }
 
 impl ServiceError {
@@ -147,8 +155,15 @@ impl ServiceError {
             Self::WouldLoseQuorum(_) => ErrorCode::WouldLoseQuorum,
             Self::AlreadyVoter(_) => ErrorCode::AlreadyVoter,
             Self::TooManyVoters(_) => ErrorCode::TooManyVoters,
-            Self::TooFarBack { .. } => ErrorCode::TooLarge,
+            Self::TooFarBack { .. }
+            | Self::Lease(LeaseRefusal::TooManyLeases | LeaseRefusal::TooManyKeys(_)) => {
+                ErrorCode::TooLarge
+            }
             Self::ReadOnly => ErrorCode::ReadOnly,
+            Self::MembersTooOld(_) => ErrorCode::MembersTooOld,
+            Self::Lease(LeaseRefusal::Gone(_)) => ErrorCode::LeaseGone,
+            Self::Lease(LeaseRefusal::Exists(_)) => ErrorCode::LeaseExists,
+            Self::Lease(LeaseRefusal::NotOwner(_)) => ErrorCode::Forbidden,
         }
     }
 }

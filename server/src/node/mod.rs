@@ -13,6 +13,7 @@
 mod background;
 mod consensus;
 mod error;
+mod format;
 mod health;
 mod leader;
 pub mod locks;
@@ -76,6 +77,8 @@ pub struct NodeOptions {
     pub is_exposed: bool,
     pub metrics: Metrics,
     pub memory: MemoryLimits,
+    /// The advertised address of the etcd API, `host:port`.
+    pub etcd: Option<String>,
 }
 
 /// Handle to the service; cheap to clone.

@@ -35,6 +35,39 @@ pub enum Change {
     },
 }
 
+/// A change to a key, whatever caused it.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyChange<'a> {
+    pub key: &'a Key,
+    /// `None` if the key was deleted or has expired.
+    pub record: Option<&'a Arc<Record>>,
+    /// `None` if the key was created.
+    pub previous: Option<&'a Arc<Record>>,
+}
+
+impl Change {
+    /// Returns `None` for a change to a lock or the membership.
+    #[must_use]
+    pub const fn of_key(&self) -> Option<KeyChange<'_>> {
+        let (key, record, previous) = match self {
+            Self::Put {
+                key,
+                record,
+                previous,
+            } => (key, Some(record), previous.as_ref()),
+            Self::Delete { key, previous } | Self::Expire { key, previous } => {
+                (key, None, Some(previous))
+            }
+            Self::Lock(_) | Self::Members { .. } => return None,
+        };
+        Some(KeyChange {
+            key,
+            record,
+            previous,
+        })
+    }
+}
+
 /// A change to one claim on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimChange {

@@ -14,9 +14,9 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::{TxnCommand, TxnOp, texts};
+use super::{Batch, LeaseAccess, LeaseId, Step, TxnCommand, TxnOp, texts};
 
-/// A key: UTF-8, 1 to 1,024 bytes, no leading `/`.
+/// A key: UTF-8, 1 to 1,024 bytes.
 ///
 /// Up to 23 bytes are stored inline, because the map compares and copies keys constantly.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -29,8 +29,11 @@ pub enum InvalidKey {
     Empty,
     #[error("key of {0} bytes is above the limit of {limit} bytes", limit = limits::KEY_BYTES)]
     TooLong(usize),
-    #[error("key `{0}` starts with `/`")]
-    LeadingSlash(String),
+}
+
+impl Key {
+    /// Sorts before every key. Only a bound: no key is empty.
+    pub(super) const LEAST: Self = Self(SmolStr::new_inline(""));
 }
 
 impl TryFrom<&str> for Key {
@@ -40,7 +43,6 @@ impl TryFrom<&str> for Key {
         match text.len() {
             0 => Err(InvalidKey::Empty),
             n if n > limits::KEY_BYTES => Err(InvalidKey::TooLong(n)),
-            _ if text.starts_with('/') => Err(InvalidKey::LeadingSlash(text.to_owned())),
             _ => Ok(Self(text.into())),
         }
     }
@@ -231,11 +233,33 @@ pub struct Put {
     pub value: Bytes,
     #[serde(deserialize_with = "texts::decode")]
     pub content_type: ContentType,
-    /// The key expires this long after the write, in log time, unless it is written again.
-    pub ttl_ms: Option<u64>,
+    pub lifetime: Lifetime,
+}
+
+/// How long a key lasts unless it is written again. The first two variants have the encoding of an
+/// `Option`, which this field was in format 3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lifetime {
+    Forever,
+    /// Milliseconds of log time.
+    Ttl(u64),
+    Lease(LeaseId),
+}
+
+impl From<Option<u64>> for Lifetime {
+    fn from(ttl_ms: Option<u64>) -> Self {
+        ttl_ms.map_or(Self::Forever, Self::Ttl)
+    }
 }
 
 impl Put {
+    pub(super) const fn lease(&self) -> Option<LeaseId> {
+        match self.lifetime {
+            Lifetime::Lease(id) => Some(id),
+            Lifetime::Forever | Lifetime::Ttl(_) => None,
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.key.len() + self.value.len()
     }
@@ -251,7 +275,9 @@ pub enum Op {
         return_previous: bool,
     },
     /// Writes several keys at one revision. If a key appears twice, the last value wins.
-    PutMany { puts: Vec<Put> },
+    PutMany {
+        puts: Vec<Put>,
+    },
     /// Removes one key if `condition` holds.
     Delete {
         key: Key,
@@ -259,12 +285,18 @@ pub enum Op {
         return_previous: bool,
     },
     /// Removes every key that starts with `prefix`, or none if their number exceeds the limit.
-    DeletePrefix { prefix: String },
+    DeletePrefix {
+        prefix: String,
+    },
     /// Allocates a Raft id for a new data directory. The id is this entry's index, so it is never
     /// reused.
-    AllocateNode { name: Arc<str> },
+    AllocateNode {
+        name: Arc<str>,
+    },
     /// Settles a request id: returns its outcome, or withdraws it so that it can never be applied.
-    SettleRequest { id: RequestId },
+    SettleRequest {
+        id: RequestId,
+    },
     /// Runs one of two lists of operations atomically, depending on the conditions.
     Transaction(TxnCommand),
     /// Claims a lock, or renews the existing claim of `session`.
@@ -277,13 +309,42 @@ pub enum Op {
         queue: bool,
     },
     /// Resets a claim's TTL.
-    RenewLock { lock: LockName, session: SessionId },
+    RenewLock {
+        lock: LockName,
+        session: SessionId,
+    },
     /// As [`Self::RenewLock`] for claims that a node keeps alive for open connections.
-    KeepClaims { claims: Vec<(LockName, SessionId)> },
+    KeepClaims {
+        claims: Vec<(LockName, SessionId)>,
+    },
     /// Releases a lock, leaves its queue, or releases it by force.
-    ReleaseLock { lock: LockName, by: Release },
-    /// Advances log time and expires keys and claims. Only the leader proposes it.
+    ReleaseLock {
+        lock: LockName,
+        by: Release,
+    },
+    /// Advances log time and expires keys, leases and claims. Only the leader proposes it.
     Tick,
+    /// Raises the cluster's data format. Only the leader proposes it.
+    RaiseFormat {
+        format: u8,
+    },
+    /// Creates a lease, under a generated id if `id` is `None`.
+    GrantLease {
+        id: Option<LeaseId>,
+        ttl_ms: u64,
+        owner: Option<Arc<str>>,
+    },
+    /// Starts the TTLs of leases again.
+    RenewLeases {
+        leases: Vec<LeaseAccess>,
+    },
+    /// Ends a lease and deletes its keys.
+    RevokeLease(LeaseAccess),
+    Batch(Batch),
+    /// Raises the revision below which the etcd API refuses reads and watches. History is kept.
+    Compact {
+        revision: u64,
+    },
 }
 
 /// Selects the claim to release.
@@ -314,7 +375,13 @@ impl Op {
             Self::AcquireLock { lock, owner, .. } => lock.len() + owner.len(),
             Self::RenewLock { lock, .. } | Self::ReleaseLock { lock, .. } => lock.len(),
             Self::KeepClaims { claims } => claims.iter().map(|(lock, _)| lock.len() + 1).sum(),
-            Self::Tick => 0,
+            Self::RenewLeases { leases } => leases.len(),
+            Self::Batch(batch) => batch.bytes(),
+            Self::Tick
+            | Self::RaiseFormat { .. }
+            | Self::GrantLease { .. }
+            | Self::RevokeLease(_)
+            | Self::Compact { .. } => 0,
         }
     }
 
@@ -325,10 +392,13 @@ impl Op {
         match self {
             Self::Put { put, .. } => is_below(put),
             Self::PutMany { puts } => puts.iter().any(is_below),
-            Self::Transaction(TxnCommand { then, or_else, .. }) => then
-                .iter()
-                .chain(or_else.iter().flatten())
+            Self::Transaction(transaction) => transaction
+                .operations()
                 .any(|op| matches!(op, TxnOp::Put { put, .. } if is_below(put))),
+            Self::Batch(batch) => batch
+                .steps()
+                .iter()
+                .any(|step| matches!(step, Step::Put(step) if is_below(&step.put))),
             Self::Delete { .. }
             | Self::DeletePrefix { .. }
             | Self::AllocateNode { .. }
@@ -337,7 +407,12 @@ impl Op {
             | Self::RenewLock { .. }
             | Self::KeepClaims { .. }
             | Self::ReleaseLock { .. }
-            | Self::Tick => false,
+            | Self::Tick
+            | Self::RaiseFormat { .. }
+            | Self::GrantLease { .. }
+            | Self::RenewLeases { .. }
+            | Self::RevokeLease(_)
+            | Self::Compact { .. } => false,
         }
     }
 }
@@ -379,6 +454,12 @@ impl fmt::Display for Command {
             Op::KeepClaims { claims } => write!(f, "keep {} claims", claims.len()),
             Op::ReleaseLock { lock, .. } => write!(f, "release lock `{lock}`"),
             Op::Tick => f.write_str("tick"),
+            Op::RaiseFormat { format } => write!(f, "raise the format to {format}"),
+            Op::GrantLease { .. } => f.write_str("grant a lease"),
+            Op::RenewLeases { leases } => write!(f, "renew {} leases", leases.len()),
+            Op::RevokeLease(access) => write!(f, "revoke lease {}", access.id),
+            Op::Batch(_) => f.write_str("batch"),
+            Op::Compact { revision } => write!(f, "compact to revision {revision}"),
         }
     }
 }
@@ -388,17 +469,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_have_1_to_1024_bytes_and_no_leading_slash() {
+    fn keys_have_1_to_1024_bytes() {
         assert_eq!(Key::try_from(""), Err(InvalidKey::Empty));
         assert!(Key::try_from("k".repeat(1024).as_str()).is_ok());
         assert_eq!(
             Key::try_from("k".repeat(1025).as_str()),
             Err(InvalidKey::TooLong(1025))
         );
-        assert_eq!(
-            Key::try_from("/a"),
-            Err(InvalidKey::LeadingSlash("/a".into()))
-        );
+        assert_ne!(Key::try_from("/a").unwrap(), Key::try_from("a").unwrap());
         assert!(Key::try_from("a/b/../c").is_ok(), "a key is never a path");
     }
 

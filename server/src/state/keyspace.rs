@@ -8,7 +8,12 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{ContentType, Key, KeyCondition, Put, texts};
+use super::span::KeyBytes;
+use super::{ContentType, Key, KeyCondition, LeaseId, Lifetime, Put, Span, texts};
+use crate::mutants::{self, Mutant};
+
+/// Estimated memory of a key's entry in the index of leases, bytes.
+const LEASED_KEY_BYTES: u64 = 64;
 
 /// A key's value and metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +30,17 @@ pub struct Record {
     /// Name of the node that received the last write from the client.
     #[serde(deserialize_with = "texts::decode")]
     pub origin: Arc<str>,
-    /// Log time at which the key expires; `None` if it has no TTL.
-    pub deadline_ms: Option<u64>,
+    pub expiry: Expiry,
+}
+
+/// When a key ends. The first two variants have the encoding of an `Option`, which this field was
+/// in format 3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Expiry {
+    Never,
+    /// At this log time.
+    At(u64),
+    Lease(LeaseId),
 }
 
 /// The revisions and version number that identify one version of a key.
@@ -54,8 +68,20 @@ impl Record {
     /// Returns the remaining TTL in milliseconds at log time `now_ms`; `None` if the key has no
     /// TTL.
     #[must_use]
-    pub fn ttl_ms(&self, now_ms: u64) -> Option<u64> {
-        self.deadline_ms.map(|at| at.saturating_sub(now_ms))
+    pub const fn ttl_ms(&self, now_ms: u64) -> Option<u64> {
+        match self.expiry {
+            Expiry::At(at) => Some(at.saturating_sub(now_ms)),
+            Expiry::Never | Expiry::Lease(_) => None,
+        }
+    }
+
+    /// Returns the lease that the key ends with.
+    #[must_use]
+    pub const fn lease(&self) -> Option<LeaseId> {
+        match self.expiry {
+            Expiry::Lease(id) => Some(id),
+            Expiry::Never | Expiry::At(_) => None,
+        }
     }
 }
 
@@ -79,6 +105,9 @@ pub(super) struct KeySpace {
     keys: OrdMap<Key, HashedRecord>,
     /// Keys with a TTL, ordered by deadline in log time.
     deadlines: OrdSet<(u64, Key)>,
+    /// Keys under a lease, and their number per lease.
+    leased: OrdSet<(LeaseId, Key)>,
+    leased_counts: OrdMap<LeaseId, usize>,
     bytes: u64,
     footprint: u64,
     hash: u64,
@@ -136,8 +165,15 @@ impl KeySpace {
         self.bytes += size(key, &slot.record);
         self.footprint += record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_add(slot.digest);
-        if let Some(at) = slot.record.deadline_ms {
-            self.deadlines.insert((at, key.clone()));
+        match slot.record.expiry {
+            Expiry::Never => {}
+            Expiry::At(at) => drop(self.deadlines.insert((at, key.clone()))),
+            Expiry::Lease(_)
+                if slot.record.version > 1 && mutants::is(Mutant::KeyOutlivesLease) => {}
+            Expiry::Lease(id) => {
+                self.leased.insert((id, key.clone()));
+                *self.leased_counts.entry(id).or_insert(0) += 1;
+            }
         }
     }
 
@@ -145,9 +181,51 @@ impl KeySpace {
         self.bytes -= size(key, &slot.record);
         self.footprint -= record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_sub(slot.digest);
-        if let Some(at) = slot.record.deadline_ms {
-            self.deadlines.remove(&(at, key.clone()));
+        match slot.record.expiry {
+            Expiry::Never => {}
+            Expiry::At(at) => drop(self.deadlines.remove(&(at, key.clone()))),
+            Expiry::Lease(id) => {
+                self.leased.remove(&(id, key.clone()));
+                match self.count_of_lease(id) {
+                    0 | 1 => self.leased_counts.remove(&id),
+                    count => self.leased_counts.insert(id, count - 1),
+                };
+            }
         }
+    }
+
+    pub(super) fn of_lease(&self, id: LeaseId) -> impl Iterator<Item = &Key> {
+        let from_first = self.leased.range((id, Key::LEAST)..);
+        from_first.map_while(move |(lease, key)| (*lease == id).then_some(key))
+    }
+
+    pub(super) fn count_of_lease(&self, id: LeaseId) -> usize {
+        self.leased_counts.get(&id).copied().unwrap_or(0)
+    }
+
+    pub(super) fn span<'a>(
+        &'a self,
+        span: &'a Span,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
+        // A look-up is cheaper than a range, which needs a cursor for each end.
+        let (one, many) = match span {
+            Span::Key(key) => (self.keys.get_key_value(&KeyBytes(key)), None),
+            Span::Range {
+                start,
+                end: Some(end),
+            } if end <= start => (None, None),
+            Span::Range { start, end } => {
+                let end = end
+                    .as_ref()
+                    .map_or(Bound::Unbounded, |end| Bound::Excluded(KeyBytes(end)));
+                (
+                    None,
+                    Some(self.keys.range((Bound::Included(KeyBytes(start)), end))),
+                )
+            }
+        };
+        let all = one.into_iter().chain(many.into_iter().flatten());
+        all.map(|(key, slot)| (key, &slot.record))
     }
 
     pub(super) fn next_deadline_ms(&self) -> Option<u64> {
@@ -194,7 +272,8 @@ pub fn footprint(key: &str, value: &[u8], content_type: &str) -> u64 {
 }
 
 fn record_footprint(key: &Key, record: &Record) -> u64 {
-    footprint(key, &record.value, &record.content_type)
+    let index = record.lease().map_or(0, |_| LEASED_KEY_BYTES);
+    footprint(key, &record.value, &record.content_type) + index
 }
 
 /// Returns whether a condition holds for a record, or for a missing key.
@@ -219,7 +298,11 @@ fn next_record(context: &WriteStamp<'_>, put: &Put, current: Option<&Arc<Record>
         mod_revision: context.index,
         version: current.map_or(1, |old| old.version + 1),
         origin: context.origin.clone(),
-        deadline_ms: put.ttl_ms.map(|ttl| context.now_ms.saturating_add(ttl)),
+        expiry: match put.lifetime {
+            Lifetime::Forever => Expiry::Never,
+            Lifetime::Ttl(ttl_ms) => Expiry::At(context.now_ms.saturating_add(ttl_ms)),
+            Lifetime::Lease(id) => Expiry::Lease(id),
+        },
     }
 }
 
@@ -234,7 +317,10 @@ fn hash(key: &Key, record: &Record) -> u64 {
         record.create_revision,
         record.mod_revision,
         record.version,
-        record.deadline_ms.map_or(0, |at| at + 1),
+        match record.expiry {
+            Expiry::Never | Expiry::Lease(_) => 0,
+            Expiry::At(at) => at.wrapping_add(1),
+        },
     ];
     for (chunk, number) in stamps.chunks_exact_mut(8).zip(numbers) {
         chunk.copy_from_slice(&number.to_le_bytes());
@@ -248,5 +334,7 @@ fn hash(key: &Key, record: &Record) -> u64 {
     ];
     parts
         .into_iter()
-        .fold(0, |seed, part| xxh3_64_with_seed(part, seed))
+        .fold(record.lease().map_or(0, |id| id.0), |seed, part| {
+            xxh3_64_with_seed(part, seed)
+        })
 }

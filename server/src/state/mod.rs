@@ -5,28 +5,43 @@
 //! use a clone to read one revision while later commands are applied. [`Requests`] is an ordinary
 //! table, because its only other readers are outcome lookups and snapshots.
 
+mod batch;
 mod change;
 mod command;
+mod format;
 mod keyspace;
+mod leases;
 pub mod listing;
 mod locks;
 mod machine;
 mod outcome;
+mod range;
 mod requests;
+mod span;
+mod stored_outcome;
 mod texts;
 mod transaction;
 mod view;
 
-pub use change::{Change, ChangeSet, ClaimChange, LockChangeKind};
-pub use command::{
-    Command, ContentType, Guard, Key, KeyCondition, LockName, Op, Put, Release, RequestId,
-    SessionId,
+pub use batch::{
+    Batch, BatchLimit, BatchOutcome, Comparison, InvalidBatch, Operand, PutStep, Relation, Step,
+    StepResult,
 };
-pub use keyspace::{Record, Stamps, footprint};
+pub use change::{Change, ChangeSet, ClaimChange, KeyChange, LockChangeKind};
+pub use command::{
+    Command, ContentType, Guard, Key, KeyCondition, Lifetime, LockName, Op, Put, Release,
+    RequestId, SessionId,
+};
+pub use format::{FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
+pub use keyspace::{Expiry, Record, Stamps, footprint};
+pub use leases::{Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases};
 pub use locks::{Claim, HolderInfo, Lock, Locks};
-pub use machine::State;
+pub use machine::{EarlierStates, State};
 pub use outcome::{Outcome, Rejection};
-pub use requests::{Requests, SettledRequest, StoredOutcome};
+pub use range::{Allowance, RangeDetail, RangeQuery, RangeResult, SortField};
+pub use requests::{Requests, SettledRequest};
+pub use span::Span;
+pub use stored_outcome::StoredOutcome;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use texts::decode as decode_shared;
 pub use texts::shared;

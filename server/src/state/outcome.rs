@@ -6,12 +6,15 @@ use std::sync::Arc;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{HolderInfo, LockName, Record, SessionId, SettledRequest, Stamps, TxnResult};
+use super::{
+    BatchLimit, BatchOutcome, HolderInfo, LeaseId, LeaseRefusal, LockName, Record, SessionId,
+    SettledRequest, Stamps, TxnResult,
+};
 
 /// The result of a command, identical on every replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The entry carried no command.
+    /// The entry carried no command, or one without a result.
     Nothing,
     /// One key was written, at revision `stamps.mod_revision`.
     Put {
@@ -19,16 +22,24 @@ pub enum Outcome {
         previous: Option<Arc<Record>>,
     },
     /// Several keys were written at one revision.
-    PutMany { revision: u64, keys: u64 },
+    PutMany {
+        revision: u64,
+        keys: u64,
+    },
     /// One key was removed.
     Deleted {
         revision: u64,
         previous: Option<Arc<Record>>,
     },
     /// A prefix was removed; `keys` may be 0, and then nothing changed.
-    DeletedPrefix { revision: u64, keys: u64 },
+    DeletedPrefix {
+        revision: u64,
+        keys: u64,
+    },
     /// A new Raft id that has never been used.
-    NodeAllocated { id: u64 },
+    NodeAllocated {
+        id: u64,
+    },
     /// Nothing was changed.
     Rejected(Rejection),
     /// The final outcome of a request id.
@@ -60,11 +71,31 @@ pub enum Outcome {
         holder: Option<HolderInfo>,
     },
     /// The lock was released, or a waiter left the queue.
-    LockReleased { revision: u64 },
+    LockReleased {
+        revision: u64,
+    },
     /// Claims were renewed, except the `lost` ones.
-    ClaimsKept { lost: Vec<(LockName, SessionId)> },
+    ClaimsKept {
+        lost: Vec<(LockName, SessionId)>,
+    },
     /// Log time advanced. `more` is set if expired keys or claims remain for the next tick.
-    Ticked { more: bool },
+    Ticked {
+        more: bool,
+    },
+    LeaseGranted {
+        id: LeaseId,
+        ttl_ms: u64,
+    },
+    /// For each lease of the command: its TTL, or why it was not renewed.
+    LeasesRenewed {
+        ttls_ms: Vec<Result<u64, LeaseRefusal>>,
+    },
+    /// A lease was ended; `keys` may be 0, and then there is no new revision.
+    LeaseRevoked {
+        revision: u64,
+        keys: u64,
+    },
+    Batch(BatchOutcome),
 }
 
 /// Decodes a replayed outcome. Nesting is refused, because it could overflow the stack.
@@ -86,9 +117,13 @@ pub enum Rejection {
     /// The key to delete is absent.
     KeyNotFound,
     /// The condition does not hold; `current` is the record it was checked against.
-    PreconditionFailed { current: Option<Arc<Record>> },
+    PreconditionFailed {
+        current: Option<Arc<Record>>,
+    },
     /// A recursive delete would remove more keys than one command may.
-    TooManyKeys { keys: u64 },
+    TooManyKeys {
+        keys: u64,
+    },
     /// The request id was used for a different request.
     KeyReused,
     /// The request id was withdrawn.
@@ -96,9 +131,13 @@ pub enum Rejection {
     /// The request may be a retry that can no longer be detected. Outcomes up to log index
     /// `requested` were evicted, and the origin node received the request before it had applied
     /// that index.
-    Forgotten { requested: u64 },
+    Forgotten {
+        requested: u64,
+    },
     /// The condition at zero-based index `at` failed, and the transaction has no `else` branch.
-    ConditionFailed { at: u64 },
+    ConditionFailed {
+        at: u64,
+    },
     /// The lock is held by another session, and the caller does not wait. `holder` is `None` in a
     /// replayed outcome.
     LockHeld {
@@ -110,13 +149,25 @@ pub enum Rejection {
     LockQueueFull,
     /// The claim no longer exists. `token` is the current holder's fencing token, if the lock is
     /// held.
-    LockLost { token: Option<u64> },
+    LockLost {
+        token: Option<u64>,
+    },
     /// The lock that guards the write is now held under a newer fencing token, `token`.
-    TokenSuperseded { token: u64 },
+    TokenSuperseded {
+        token: u64,
+    },
     /// The lock that guards the write is not held under the fencing token that the client sent.
     LockNotHeld,
     /// The values that the transaction would return exceed the size limit.
-    ResultsTooLong { bytes: u64 },
+    ResultsTooLong {
+        bytes: u64,
+    },
+    Lease(LeaseRefusal),
+    BatchTooLarge(BatchLimit),
+    /// The revision is below the last compaction, or its history is not kept.
+    Compacted,
+    /// The revision is above the cluster's.
+    FutureRevision,
 }
 
 #[cfg(test)]

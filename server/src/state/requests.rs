@@ -14,7 +14,7 @@ use hashbrown::HashTable;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::{Command, Op, Outcome, Rejection, RequestId, SessionId, Stamps};
+use super::{Command, Op, Outcome, Rejection, RequestId, StoredOutcome};
 use crate::mutants::{self, Mutant};
 
 /// Number of ids retained regardless of age.
@@ -28,202 +28,6 @@ const BYTES: u64 = 16 << 20;
 const HASHED_BYTES: usize = 3 * 8 + 5 * 10;
 /// Bytes counted for each entry in addition to the length of its id.
 const ENTRY_BYTES: u64 = 96;
-
-/// The outcome of a request's first attempt, as stored for retries. It never includes a key's
-/// value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum StoredOutcome {
-    Put(Stamps),
-    PutMany {
-        revision: u64,
-        keys: u64,
-    },
-    Deleted {
-        revision: u64,
-    },
-    DeletedPrefix {
-        revision: u64,
-        keys: u64,
-    },
-    NodeAllocated {
-        id: u64,
-    },
-    KeyNotFound,
-    PreconditionFailed,
-    TooManyKeys {
-        keys: u64,
-    },
-    /// The id was withdrawn before any request under it was applied: none ever will be.
-    Withdrawn,
-    Transaction {
-        succeeded: bool,
-        revision: u64,
-    },
-    ConditionFailed {
-        at: u64,
-    },
-    LockGranted {
-        session: SessionId,
-        token: u64,
-        ttl_ms: u64,
-    },
-    LockQueued {
-        session: SessionId,
-        position: u64,
-    },
-    LockHeld {
-        position: u64,
-    },
-    LockQueueFull,
-    LockReleased {
-        revision: u64,
-    },
-    LockLost {
-        token: Option<u64>,
-    },
-    TokenSuperseded {
-        token: u64,
-    },
-    LockNotHeld,
-    ResultsTooLong {
-        bytes: u64,
-    },
-}
-
-impl StoredOutcome {
-    /// Returns the stored form of an outcome; `None` for outcomes that are not stored by request
-    /// id.
-    fn of(outcome: &Outcome) -> Option<Self> {
-        Some(match outcome {
-            Outcome::Put { stamps, .. } => Self::Put(*stamps),
-            Outcome::PutMany { revision, keys } => Self::PutMany {
-                revision: *revision,
-                keys: *keys,
-            },
-            Outcome::Deleted { revision, .. } => Self::Deleted {
-                revision: *revision,
-            },
-            Outcome::DeletedPrefix { revision, keys } => Self::DeletedPrefix {
-                revision: *revision,
-                keys: *keys,
-            },
-            Outcome::NodeAllocated { id } => Self::NodeAllocated { id: *id },
-            Outcome::Rejected(Rejection::KeyNotFound) => Self::KeyNotFound,
-            Outcome::Rejected(Rejection::PreconditionFailed { .. }) => Self::PreconditionFailed,
-            Outcome::Rejected(Rejection::TooManyKeys { keys }) => Self::TooManyKeys { keys: *keys },
-            Outcome::Rejected(Rejection::ResultsTooLong { bytes }) => {
-                Self::ResultsTooLong { bytes: *bytes }
-            }
-            Outcome::Transaction {
-                succeeded,
-                revision,
-                ..
-            } => Self::Transaction {
-                succeeded: *succeeded,
-                revision: *revision,
-            },
-            Outcome::LockGranted {
-                session,
-                token,
-                ttl_ms,
-            } => Self::LockGranted {
-                session: *session,
-                token: *token,
-                ttl_ms: *ttl_ms,
-            },
-            Outcome::LockQueued {
-                session, position, ..
-            } => Self::LockQueued {
-                session: *session,
-                position: *position,
-            },
-            Outcome::LockReleased { revision } => Self::LockReleased {
-                revision: *revision,
-            },
-            Outcome::Rejected(Rejection::ConditionFailed { at }) => {
-                Self::ConditionFailed { at: *at }
-            }
-            Outcome::Rejected(Rejection::LockHeld { position, .. }) => Self::LockHeld {
-                position: *position,
-            },
-            Outcome::Rejected(Rejection::LockQueueFull) => Self::LockQueueFull,
-            Outcome::Rejected(Rejection::LockLost { token }) => Self::LockLost { token: *token },
-            Outcome::Rejected(Rejection::TokenSuperseded { token }) => {
-                Self::TokenSuperseded { token: *token }
-            }
-            Outcome::Rejected(Rejection::LockNotHeld) => Self::LockNotHeld,
-            Outcome::ClaimsKept { .. }
-            | Outcome::Ticked { .. }
-            | Outcome::Nothing
-            | Outcome::Settlement(_)
-            | Outcome::Replayed(_)
-            | Outcome::Rejected(
-                Rejection::KeyReused | Rejection::Withdrawn | Rejection::Forgotten { .. },
-            ) => return None,
-        })
-    }
-
-    /// Returns the outcome that a repeated request gets.
-    fn replay(self) -> Outcome {
-        let outcome = match self {
-            Self::Put(stamps) => Outcome::Put {
-                stamps,
-                previous: None,
-            },
-            Self::PutMany { revision, keys } => Outcome::PutMany { revision, keys },
-            Self::Deleted { revision } => Outcome::Deleted {
-                revision,
-                previous: None,
-            },
-            Self::DeletedPrefix { revision, keys } => Outcome::DeletedPrefix { revision, keys },
-            Self::NodeAllocated { id } => Outcome::NodeAllocated { id },
-            Self::KeyNotFound => Outcome::Rejected(Rejection::KeyNotFound),
-            Self::PreconditionFailed => {
-                Outcome::Rejected(Rejection::PreconditionFailed { current: None })
-            }
-            Self::TooManyKeys { keys } => Outcome::Rejected(Rejection::TooManyKeys { keys }),
-            Self::ResultsTooLong { bytes } => {
-                Outcome::Rejected(Rejection::ResultsTooLong { bytes })
-            }
-            Self::Withdrawn => return Outcome::Rejected(Rejection::Withdrawn),
-            Self::Transaction {
-                succeeded,
-                revision,
-            } => Outcome::Transaction {
-                succeeded,
-                revision,
-                results: Vec::new(),
-            },
-            Self::ConditionFailed { at } => Outcome::Rejected(Rejection::ConditionFailed { at }),
-            Self::LockGranted {
-                session,
-                token,
-                ttl_ms,
-            } => Outcome::LockGranted {
-                session,
-                token,
-                ttl_ms,
-            },
-            Self::LockQueued { session, position } => Outcome::LockQueued {
-                session,
-                position,
-                holder: None,
-            },
-            Self::LockHeld { position } => Outcome::Rejected(Rejection::LockHeld {
-                holder: None,
-                position,
-            }),
-            Self::LockQueueFull => Outcome::Rejected(Rejection::LockQueueFull),
-            Self::LockReleased { revision } => Outcome::LockReleased { revision },
-            Self::LockLost { token } => Outcome::Rejected(Rejection::LockLost { token }),
-            Self::TokenSuperseded { token } => {
-                Outcome::Rejected(Rejection::TokenSuperseded { token })
-            }
-            Self::LockNotHeld => Outcome::Rejected(Rejection::LockNotHeld),
-        };
-        Outcome::Replayed(Box::new(outcome))
-    }
-}
 
 /// A request id and its final outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -289,7 +93,7 @@ impl Requests {
         // These commands are safe to repeat and need no entry.
         let is_repeatable = matches!(
             command.op,
-            Op::RenewLock { .. } | Op::KeepClaims { .. } | Op::Tick
+            Op::RenewLock { .. } | Op::KeepClaims { .. } | Op::RenewLeases { .. } | Op::Tick
         );
         if is_repeatable {
             return;
@@ -498,7 +302,7 @@ mod tests {
                 key: Key::try_from("k").unwrap(),
                 value: bytes::Bytes::copy_from_slice(value.as_bytes()),
                 content_type: "text/plain".into(),
-                ttl_ms: None,
+                lifetime: crate::state::Lifetime::Forever,
             },
             condition,
             return_previous: false,

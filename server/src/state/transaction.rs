@@ -66,6 +66,11 @@ pub enum TxnResult {
 }
 
 impl TxnCommand {
+    /// Returns the operations of both branches.
+    pub fn operations(&self) -> impl Iterator<Item = &TxnOp> {
+        self.then.iter().chain(self.or_else.iter().flatten())
+    }
+
     /// Returns an upper bound on the number of key operations.
     #[must_use]
     pub fn work(&self) -> usize {
@@ -88,8 +93,7 @@ impl TxnCommand {
             }
             TxnCondition::Lock { lock, .. } => lock.len(),
         });
-        let ops = self.then.iter().chain(self.or_else.iter().flatten());
-        let ops = ops.map(|op| match op {
+        let ops = self.operations().map(|op| match op {
             TxnOp::Get { key } | TxnOp::Delete { key, .. } => key.len(),
             TxnOp::Put { put, .. } => put.bytes(),
             TxnOp::DeletePrefix { prefix } => prefix.len(),

@@ -41,7 +41,7 @@ impl StateView {
     /// Returns the digest of the whole replicated state; equal on nodes that have applied the same
     /// entries.
     #[must_use]
-    pub const fn hash(&self) -> u64 {
+    pub fn hash(&self) -> u64 {
         self.state.hash().wrapping_add(self.requests_hash)
     }
 }

@@ -11,10 +11,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::raft::encoded::Encodable;
+use crate::state::FIRST_FORMAT;
 use crate::util::encoding;
 
-/// Format of all records written by this version.
-pub(super) const FORMAT: u8 = 3;
+/// Format of all records, except the header of a snapshot in a later data format.
+pub(super) const FORMAT: u8 = FIRST_FORMAT;
 /// Initial buffer size, enough for most records.
 const USUAL_BYTES: usize = 512;
 
@@ -125,7 +126,7 @@ mod tests {
             key: Key::try_from(key).unwrap(),
             value: Bytes::from_static(b"v"),
             content_type: "t".into(),
-            ttl_ms: None,
+            lifetime: crate::state::Lifetime::Forever,
         }
     }
 
@@ -198,7 +199,7 @@ mod tests {
                     }],
                     then: vec![TxnOp::Put {
                         put: Put {
-                            ttl_ms: Some(1_000),
+                            lifetime: Some(1_000).into(),
                             ..put("k")
                         },
                         return_previous: false,

@@ -4,16 +4,17 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::layout::only_own_entries;
 use crate::formation::{DirectoryId, Founder, Founding, Pledge, SeekerState};
 use crate::raft::{ClusterId, Member, NodeId};
+use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
 
-/// The data directory's format version, equal to that of the log records. A directory with any
-/// other version is refused and left untouched.
-const FORMAT: u32 = super::codec::FORMAT as u32;
+/// Held while an identity file is read, changed and written again.
+static CHANGING_IDENTITY: Mutex<()> = Mutex::new(());
 pub const IDENTITY_FILE: &str = "node.json";
 pub(super) const LOCK_FILE: &str = "LOCK";
 /// Cluster formation state, kept until the directory has an [`IDENTITY_FILE`].
@@ -34,6 +35,9 @@ pub enum Formation {
 /// in `docs/architecture.md`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
+    /// The highest data format that the log and the snapshots may hold. A directory with a format
+    /// that this version does not know is refused and left untouched.
+    pub format: u8,
     pub cluster: ClusterId,
     pub id: NodeId,
     pub name: String,
@@ -49,7 +53,7 @@ pub struct Identity {
 /// The identity file as it is on disk.
 #[derive(Debug, Serialize, Deserialize)]
 struct IdentityFile {
-    format: u32,
+    format: u8,
     cluster_id: String,
     node_id: NodeId,
     name: String,
@@ -126,7 +130,7 @@ impl FoundingEntry {
 /// [`SeekerState`] as it is on disk.
 #[derive(Debug, Serialize, Deserialize)]
 struct SeekingFile {
-    format: u32,
+    format: u8,
     directory_id: String,
     pledged_to: String,
     attempt: u64,
@@ -173,7 +177,7 @@ pub enum DirectoryError {
     #[error("{SEEKING_FILE} in `{}` is damaged: {reason}", path.display())]
     SeekingDamaged { path: PathBuf, reason: String },
     #[error(
-        "data directory `{}` was written by another version: it has format {found}, this version reads {FORMAT}",
+        "data directory `{}` was written by another version: it has format {found}, this version reads {FIRST_FORMAT} and {HIGHEST_FORMAT}",
         path.display()
     )]
     OtherFormat { path: PathBuf, found: u32 },
@@ -314,6 +318,7 @@ impl DataDirectory {
         let directory = file.directory_id.map(|text| text.parse());
         let founding = file.founding.map(|entry| entry.read(cluster));
         Ok(Some(Identity {
+            format: file.format,
             cluster,
             id: file.node_id,
             name: file.name,
@@ -342,7 +347,18 @@ impl DataDirectory {
         self.mark(|identity| identity.unconfirmed = false)
     }
 
+    /// Records durably that the directory at `path` may hold data of this format, before any is
+    /// stored. An earlier version then reports another version instead of damaged files. Blocks.
+    pub(super) fn raise_format(path: &Path, format: u8) -> io::Result<()> {
+        let directory = Self {
+            path: path.to_owned(),
+            _lock: None,
+        };
+        directory.mark(|identity| identity.format = identity.format.max(format))
+    }
+
     fn mark(&self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
+        let _alone = CHANGING_IDENTITY.lock();
         let Some(before) = self.identity(None).map_err(io::Error::other)? else {
             return Ok(());
         };
@@ -361,7 +377,7 @@ impl DataDirectory {
     /// The disk fails; then the node must not start.
     pub fn write_identity(&self, identity: &Identity) -> io::Result<()> {
         let mut file = IdentityFile {
-            format: FORMAT,
+            format: identity.format,
             cluster_id: identity.cluster.to_string(),
             node_id: identity.id,
             name: identity.name.clone(),
@@ -415,10 +431,12 @@ impl DataDirectory {
 fn refuse_other_format(path: &Path, text: &str) -> Result<(), DirectoryError> {
     let fields: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
     match fields["format"].as_u64() {
-        Some(found) if found != u64::from(FORMAT) => Err(DirectoryError::OtherFormat {
-            path: path.to_owned(),
-            found: u32::try_from(found).unwrap_or(u32::MAX),
-        }),
+        Some(found) if !(FIRST_FORMAT.into()..=HIGHEST_FORMAT.into()).contains(&found) => {
+            Err(DirectoryError::OtherFormat {
+                path: path.to_owned(),
+                found: u32::try_from(found).unwrap_or(u32::MAX),
+            })
+        }
         _ => Ok(()),
     }
 }
@@ -430,7 +448,7 @@ fn refuse_other_format(path: &Path, text: &str) -> Result<(), DirectoryError> {
 /// The disk fails; then the new state must not be sent to other nodes.
 pub fn write_seeking(directory: &Path, seeking: &SeekerState) -> io::Result<()> {
     let file = SeekingFile {
-        format: FORMAT,
+        format: FIRST_FORMAT,
         directory_id: seeking.directory.to_string(),
         pledged_to: seeking.pledge.leader.to_string(),
         attempt: seeking.pledge.attempt,
@@ -480,6 +498,7 @@ mod tests {
 
     fn identity() -> Identity {
         Identity {
+            format: FIRST_FORMAT,
             cluster: ClusterId([7; 16]),
             id: 12,
             name: "node0".to_owned(),

@@ -202,7 +202,7 @@ pub(crate) mod tests {
             key: key(name),
             value: Bytes::from(format!("value of {name}")),
             content_type: "text/plain".into(),
-            ttl_ms,
+            lifetime: ttl_ms.into(),
         }
     }
 

@@ -7,11 +7,14 @@ use std::ops::{Bound, RangeBounds};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
+use super::DataDirectory;
 use super::log_facts::LogBounds;
 use super::memory_log::MemoryLog;
 use super::sync_monitor::SyncMonitor;
 use super::wal::Wal;
 use crate::raft::{Entry, LogId, NodeId, Payload, TypeConfig, Vote};
+use crate::runtime;
+use crate::state::Op;
 
 /// Size limits of one `AppendEntries` request.
 const REPLICATE_ENTRIES: u64 = 512;
@@ -107,6 +110,16 @@ impl LogStore {
     }
 }
 
+fn raised_format(entry: &Entry) -> Option<u8> {
+    match &entry.payload {
+        Payload::Normal(command) => match command.op {
+            Op::RaiseFormat { format } => Some(format),
+            _ => None,
+        },
+        Payload::Blank | Payload::Membership(_) => None,
+    }
+}
+
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -190,7 +203,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         match self {
-            Self::Durable(wal) => wal.append(entries, callback),
+            Self::Durable(wal) => {
+                if let Some(format) = entries.iter().filter_map(raised_format).max() {
+                    let data = wal.data_directory();
+                    runtime::blocking(move || DataDirectory::raise_format(&data, format)).await??;
+                }
+                wal.append(entries, callback)
+            }
             Self::Memory(memory) => {
                 memory.append(entries);
                 callback.io_completed(Ok(()));

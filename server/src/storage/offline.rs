@@ -269,6 +269,7 @@ impl FullState {
             File::open(path.join(folder))?.sync_all()?;
         }
         let identity = Identity {
+            format: self.state.format(),
             cluster: ClusterId::random(),
             id,
             name: member.name.clone(),

@@ -108,7 +108,7 @@ impl PublishedState {
     #[must_use]
     pub fn snapshot_estimate(&self) -> u64 {
         let live = self.live.read();
-        let records = live.view.state.len() + live.requests.len();
+        let records = live.view.state.len() + live.view.state.leases().len() + live.requests.len();
         live.view.state.bytes() + records as u64 * RECORD_BYTES + TAIL_BYTES as u64
     }
 

@@ -17,7 +17,10 @@ use super::codec;
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
 use crate::raft::{SnapshotMeta, encoded};
-use crate::state::{ChangeSet, Key, Lock, LockName, Record, Requests, SettledRequest, State};
+use crate::state::{
+    ChangeSet, FIRST_FORMAT, HIGHEST_FORMAT, Key, LEASE_FORMAT, Lease, LeaseId, Lock, LockName,
+    Record, Requests, SettledRequest, State,
+};
 
 /// Maximum record length; anything longer is corrupt. A request and a stored change set are each at
 /// most 8 MiB.
@@ -141,8 +144,55 @@ pub(super) struct SnapshotHeader {
     changes: u64,
     /// Every change after this revision is included.
     floor: u64,
-    /// Digest of keys, locks and requests.
+    /// Digest of the state and the requests.
     hash: u64,
+    /// Follows the other fields in a header with the format byte 4.
+    #[serde(skip)]
+    extension: HeaderExtension,
+}
+
+/// The fields that format 4 adds to a header.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct HeaderExtension {
+    format: u8,
+    compacted: u64,
+    /// Number of leases. The file stores them between the locks and the change sets.
+    leases: u64,
+}
+
+impl SnapshotHeader {
+    /// Keeps the first format until the cluster has raised it, so that version 0.2.0 can read it.
+    fn write(&self, out: &mut impl Write) -> io::Result<()> {
+        if self.extension.format == FIRST_FORMAT {
+            return put(out, self);
+        }
+        let mut record = codec::encode(&(self, &self.extension))?;
+        record[0] = LEASE_FORMAT;
+        put_record(out, &record)
+    }
+
+    fn read(input: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<Self> {
+        take_record(input, buffer)?;
+        match buffer.first().copied() {
+            Some(LEASE_FORMAT) => buffer[0] = codec::FORMAT,
+            Some(format) if format > HIGHEST_FORMAT => return Err(too_new(format)),
+            _ => return codec::decode(buffer),
+        }
+        let (header, extension): (Self, HeaderExtension) = codec::decode(buffer)?;
+        match extension.format {
+            format if format > HIGHEST_FORMAT => Err(too_new(format)),
+            _ => Ok(Self {
+                extension,
+                ..header
+            }),
+        }
+    }
+}
+
+fn too_new(format: u8) -> io::Error {
+    codec::invalid(format!(
+        "the snapshot has format {format}, but this version reads only formats {FIRST_FORMAT} and {HIGHEST_FORMAT}"
+    ))
 }
 
 /// A snapshot's contents, without its log position.
@@ -156,7 +206,10 @@ pub(super) struct Contents {
 }
 
 fn put<T: Serialize>(out: &mut impl Write, value: &T) -> io::Result<()> {
-    let record = codec::encode(value)?;
+    put_record(out, &codec::encode(value)?)
+}
+
+fn put_record(out: &mut impl Write, record: &[u8]) -> io::Result<()> {
     let length = u32::try_from(record.len()).map_err(io::Error::other)?;
     if length > RECORD_BYTES {
         // Otherwise an unreadable snapshot would replace a readable one.
@@ -164,8 +217,8 @@ fn put<T: Serialize>(out: &mut impl Write, value: &T) -> io::Result<()> {
         return Err(io::Error::other(message));
     }
     out.write_all(&length.to_be_bytes())?;
-    out.write_all(&crc32fast::hash(&record).to_be_bytes())?;
-    out.write_all(&record)
+    out.write_all(&crc32fast::hash(record).to_be_bytes())?;
+    out.write_all(record)
 }
 
 fn take<T: DeserializeOwned>(input: &mut impl Read, buffer: &mut Vec<u8>) -> io::Result<T> {
@@ -216,8 +269,13 @@ pub(super) fn write(
         changes: tail.entries.len() as u64,
         floor: tail.floor,
         hash: state.hash().wrapping_add(requests.hash()),
+        extension: HeaderExtension {
+            format: state.format(),
+            compacted: state.compacted(),
+            leases: state.leases().len() as u64,
+        },
     };
-    put(&mut out, &header)?;
+    header.write(&mut out)?;
     for (key, record) in state.from("") {
         put(&mut out, &(key, record))?;
     }
@@ -226,6 +284,9 @@ pub(super) fn write(
     }
     for (name, lock) in state.locks().from("") {
         put(&mut out, &(name, lock))?;
+    }
+    for lease in state.leases().from(LeaseId(0)) {
+        put(&mut out, &lease)?;
     }
     for entry in &tail.entries {
         put(&mut out, entry.set())?;
@@ -243,15 +304,21 @@ pub(super) fn sync(file: &File) -> io::Result<()> {
 /// Reads only the log position and membership.
 pub(super) fn read_meta(file: &File) -> io::Result<SnapshotMeta> {
     let mut input = BufReader::new(from_start(file));
-    Ok(take::<SnapshotHeader>(&mut input, &mut Vec::new())?.meta)
+    Ok(SnapshotHeader::read(&mut input, &mut Vec::new())?.meta)
 }
 
 /// Checks every record's checksum and the record count, without building the state.
 pub(super) fn verify(input: impl Read) -> io::Result<SnapshotHeader> {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = Vec::new();
-    let header: SnapshotHeader = take(&mut input, &mut buffer)?;
-    for records in [header.keys, header.requests, header.locks, header.changes] {
+    let header = SnapshotHeader::read(&mut input, &mut buffer)?;
+    for records in [
+        header.keys,
+        header.requests,
+        header.locks,
+        header.extension.leases,
+        header.changes,
+    ] {
         for _ in 0..records {
             take_record(&mut input, &mut buffer)?;
         }
@@ -273,7 +340,7 @@ fn nothing_follows(input: &mut impl Read) -> io::Result<()> {
 pub(super) fn read(input: impl Read) -> io::Result<(SnapshotMeta, Contents)> {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = Vec::new();
-    let header: SnapshotHeader = take(&mut input, &mut buffer)?;
+    let header = SnapshotHeader::read(&mut input, &mut buffer)?;
     let mut state = State::restore(header.revision, header.log_time_ms, header.wall_time_ms);
     for _ in 0..header.keys {
         let (key, record): (Key, Record) = take(&mut input, &mut buffer)?;
@@ -287,6 +354,11 @@ pub(super) fn read(input: impl Read) -> io::Result<(SnapshotMeta, Contents)> {
     for _ in 0..header.locks {
         let (name, lock): (LockName, Lock) = take(&mut input, &mut buffer)?;
         state.restore_lock(&name, lock);
+    }
+    state.restore_format(header.extension.format, header.extension.compacted);
+    for _ in 0..header.extension.leases {
+        let (id, lease): (LeaseId, Lease) = take(&mut input, &mut buffer)?;
+        state.restore_lease(id, lease);
     }
     let mut tail = Vec::new();
     for _ in 0..header.changes {

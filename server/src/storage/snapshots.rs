@@ -8,12 +8,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
+use super::DataDirectory;
 use super::snapshot_file::{self, Contents, PartialFile, SnapshotFile, sync};
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
 use crate::platform;
 use crate::raft::SnapshotMeta;
-use crate::state::{Requests, State};
+use crate::state::{FIRST_FORMAT, Requests, State};
 
 #[derive(Debug)]
 enum SnapshotStore {
@@ -176,6 +177,12 @@ impl Snapshots {
     /// Verifies a whole snapshot and makes it the current one. Blocks.
     pub(super) fn install(&self, file: SnapshotFile) -> io::Result<(SnapshotMeta, Contents)> {
         let (meta, contents) = file.read()?;
+        if let SnapshotStore::Directory(directory) = &*self.store
+            && let Some(data) = directory.parent()
+            && contents.state.format() > FIRST_FORMAT
+        {
+            DataDirectory::raise_format(data, contents.state.format())?;
+        }
         self.publish(&meta, file)?;
         Ok((meta, contents))
     }

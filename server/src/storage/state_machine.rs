@@ -255,6 +255,9 @@ fn work(entry: &Entry) -> usize {
         Op::Transaction(transaction) => transaction.work(),
         Op::KeepClaims { claims } => claims.len(),
         Op::Tick => limits::EXPIRIES_PER_TICK,
+        Op::RenewLeases { leases } => leases.len(),
+        Op::RevokeLease(_) => limits::LEASE_KEYS,
+        Op::Batch(batch) => batch.work(),
         _ => 1,
     };
     // Hashing takes about a microsecond per 8 KiB.

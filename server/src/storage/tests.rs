@@ -76,7 +76,7 @@ fn put_key(key: &str, index: u64, bytes: usize) -> Payload {
         key: Key::try_from(key).unwrap(),
         value: Bytes::from(vec![7; bytes]),
         content_type: "text/plain".into(),
-        ttl_ms: None,
+        lifetime: crate::state::Lifetime::Forever,
     };
     let command = Command {
         log_time_ms: index,
@@ -510,6 +510,7 @@ async fn dead_node(written: Vec<Entry>) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let directory = DataDirectory::open(folder.path()).unwrap();
     let identity = Identity {
+        format: crate::state::FIRST_FORMAT,
         cluster: ClusterId([7; 16]),
         id: 1,
         name: "n".to_owned(),

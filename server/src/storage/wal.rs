@@ -91,6 +91,11 @@ impl std::fmt::Debug for Wal {
 }
 
 impl Wal {
+    /// Returns the directory that contains the log's folder.
+    pub(super) fn data_directory(&self) -> PathBuf {
+        self.directory.with_file_name("")
+    }
+
     /// Opens or creates the log; syncs are counted in `metrics`. Blocks while it replays every
     /// file.
     ///

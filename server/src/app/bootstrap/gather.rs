@@ -143,6 +143,7 @@ fn identity(
         "forming cluster {} with members {}", founding.cluster, names.join(", ")
     );
     Ok(Identity {
+        format: crate::state::FIRST_FORMAT,
         cluster: founding.cluster,
         id,
         name: parts.config.name.clone(),

@@ -131,6 +131,7 @@ async fn adopt(
     directory: Option<DirectoryId>,
 ) -> anyhow::Result<RunningNode> {
     let identity = Identity {
+        format: crate::state::FIRST_FORMAT,
         cluster: invitation.cluster,
         id: invitation.id,
         name: parts.config.name.clone(),

@@ -200,6 +200,7 @@ mod tests {
             founders: vec![founder(1), founder(2)],
         };
         let identity = Identity {
+            format: crate::state::FIRST_FORMAT,
             cluster,
             id: 1,
             name: "n".to_owned(),

@@ -38,7 +38,7 @@ impl HistoryModel {
             mod_revision: self.revision,
             version: before.map_or(1, |record| record.version + 1),
             origin: "node0".into(),
-            deadline_ms: None,
+            expiry: crate::state::Expiry::Never,
         });
         self.keys.insert(key.to_owned(), record.clone());
         let key = Key::try_from(key).unwrap();

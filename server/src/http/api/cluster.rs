@@ -3,7 +3,7 @@
 use axum::extract::{Request, State};
 use axum::response::Response;
 use conclave_shared::api::cluster::{
-    MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
+    DataFormat, MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
 };
 use conclave_shared::limits;
 use http::{StatusCode, Uri};
@@ -15,6 +15,7 @@ use crate::http::request::body;
 use crate::http::request::params::{Params, decode_path};
 use crate::http::{members, render};
 use crate::node::{ChangeRequest, JoinRequest, MemberRef};
+use crate::state::LEASE_FORMAT;
 
 /// Prefix of the routes that have a member's name in the path.
 const MEMBERS: &str = "/api/cluster/members/";
@@ -134,6 +135,26 @@ pub(crate) async fn transfer(
         .transfer_leader(transfer.to)
         .await?;
     render::json(StatusCode::OK, &TransferResult { leader })
+}
+
+/// `POST /api/cluster/format {"format":4}`.
+pub(crate) async fn raise_format(
+    State(edge): State<Edge>,
+    request: Request,
+) -> Result<Response, Failure> {
+    let (parts, body) = request.into_parts();
+    Params::parse(parts.uri.query())?.finish()?;
+    let DataFormat { format } = body::read_json(&edge, &parts.headers, body).await?;
+    if format != LEASE_FORMAT {
+        return Err(Failure::invalid(format!(
+            "`format` is {format}; this version can switch only to format {LEASE_FORMAT}"
+        )));
+    }
+    edge.node_for_write(Need::Admin)
+        .await?
+        .raise_format()
+        .await?;
+    render::json(StatusCode::OK, &DataFormat { format })
 }
 
 /// `POST /api/cluster/snapshot`: builds a snapshot of this node's state now.

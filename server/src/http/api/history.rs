@@ -13,7 +13,7 @@ use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
 use crate::node::ReadOptions;
 use crate::node::read::history::HistoryPoint;
-use crate::state::{Key, Put};
+use crate::state::{Key, Lifetime, Put};
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
 pub(super) async fn history(
@@ -98,7 +98,7 @@ pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result
             key: key.clone(),
             value: record.value.clone(),
             content_type: record.content_type.clone(),
-            ttl_ms: None,
+            lifetime: Lifetime::Forever,
         }),
         None => {
             let detail = format!("there was no key `{key}` at revision {revision}");

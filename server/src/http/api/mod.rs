@@ -6,6 +6,7 @@ pub(super) mod cluster;
 pub(super) mod events;
 mod history;
 pub(super) mod keys;
+pub(super) mod leases;
 mod list;
 pub(super) mod locks;
 pub(super) mod multi;

@@ -11,6 +11,7 @@ use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, decode_path};
+use crate::node::ServiceError;
 use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
 const REQUESTS: &str = "/api/requests/";
@@ -67,8 +68,15 @@ fn render(request: &SettledRequest) -> RequestOutcome {
             (status, Some(stamps.mod_revision), None)
         }
         StoredOutcome::PutMany { revision, keys }
+        | StoredOutcome::LeaseRevoked { revision, keys }
         | StoredOutcome::DeletedPrefix { revision, keys } => (200, Some(revision), Some(keys)),
-        StoredOutcome::Deleted { revision } => (200, Some(revision), None),
+        StoredOutcome::LeaseGranted { .. } => (201, None, None),
+        StoredOutcome::LeaseRefused(refusal) => {
+            (ServiceError::from(refusal).code().status(), None, None)
+        }
+        StoredOutcome::Deleted { revision } | StoredOutcome::Batch { revision } => {
+            (200, Some(revision), None)
+        }
         StoredOutcome::NodeAllocated { .. } => (200, None, None),
         StoredOutcome::KeyNotFound => (404, None, None),
         StoredOutcome::PreconditionFailed => (412, None, None),

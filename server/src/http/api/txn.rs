@@ -142,7 +142,7 @@ fn condition(input: &txn::Condition) -> Result<TxnCondition, Failure> {
                 return Err(contradiction(key));
             }
             Ok(TxnCondition::Key {
-                key: extract::to_key(key)?,
+                key: extract::to_native_key(key)?,
                 condition: KeyCondition {
                     exists,
                     mod_revision,
@@ -232,7 +232,7 @@ fn operations(input: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
 fn operation(input: &Operation) -> Result<TxnOp, Failure> {
     Ok(match input {
         Operation::Get { key } => TxnOp::Get {
-            key: extract::to_key(key)?,
+            key: extract::to_native_key(key)?,
         },
         Operation::Put {
             key,
@@ -240,7 +240,7 @@ fn operation(input: &Operation) -> Result<TxnOp, Failure> {
             value_base64,
             content_type,
             ttl_ms,
-            lease: _,
+            lease,
             prev,
         } => {
             let Some(value) = bytes(value.as_deref(), value_base64.as_deref())? else {
@@ -256,21 +256,24 @@ fn operation(input: &Operation) -> Result<TxnOp, Failure> {
             let content_type = content_type.as_deref().unwrap_or(by_kind);
             TxnOp::Put {
                 put: Put {
-                    key: extract::to_key(key)?,
+                    key: extract::to_native_key(key)?,
                     value,
                     content_type: extract::to_content_type(content_type)?,
-                    ttl_ms: ttl_ms.map(extract::checked_ttl).transpose()?,
+                    lifetime: extract::ttl_or_lease(
+                        ttl_ms.map(extract::checked_ttl).transpose()?,
+                        lease.as_deref(),
+                    )?,
                 },
                 return_previous: *prev,
             }
         }
         Operation::Delete { key, prev } => TxnOp::Delete {
-            key: extract::to_key(key)?,
+            key: extract::to_native_key(key)?,
             return_previous: *prev,
         },
         Operation::DeletePrefix { prefix } => TxnOp::DeletePrefix {
             // Validated like a key. That refuses the empty prefix, which would delete everything.
-            prefix: extract::to_key(prefix)?.to_string(),
+            prefix: extract::to_native_key(prefix)?.to_string(),
         },
     })
 }
@@ -339,7 +342,9 @@ mod tests {
             &parsed.conditions[2],
             TxnCondition::Lock { token: 7, .. }
         ));
-        assert!(matches!(&parsed.then[0], TxnOp::Put { put, .. } if put.ttl_ms == Some(5_000)));
+        assert!(
+            matches!(&parsed.then[0], TxnOp::Put { put, .. } if put.lifetime == Some(5_000).into())
+        );
         assert_eq!(parsed.or_else.unwrap().len(), 2);
         assert!(parse("{}").unwrap().then.is_empty());
     }

@@ -66,7 +66,7 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
         key: key.clone(),
         value,
         content_type,
-        ttl_ms,
+        lifetime: ttl_ms.into(),
     };
     let request = frame.request(Op::Put {
         put,

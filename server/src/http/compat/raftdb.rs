@@ -92,7 +92,7 @@ fn put(key: &str, value: Value, ttl_ms: Option<u64>) -> Result<Put, Failure> {
         key,
         value: Bytes::from(text),
         content_type: PLAIN.into(),
-        ttl_ms,
+        lifetime: ttl_ms.into(),
     })
 }
 

@@ -14,7 +14,7 @@ use super::params::{Params, decode_path, number};
 use crate::http::error::Failure;
 use crate::http::headers;
 use crate::node::{ReadOptions, Routing, WriteRequest};
-use crate::state::{self, ContentType, Guard, Key, LockName, Op, RequestId};
+use crate::state::{self, ContentType, Guard, Key, LeaseId, Lifetime, LockName, Op, RequestId};
 use crate::util::units;
 
 /// Returns the key of a request: the rest of its path after `prefix`, or `?key=`, but not both.
@@ -27,12 +27,27 @@ pub(crate) fn key(
     prefix: &str,
     params: &mut Params<'_>,
 ) -> Result<Option<Key>, Failure> {
+    native_key(path, prefix, params)?
+        .map(without_slash)
+        .transpose()
+}
+
+/// As [`key`], but the key may start with a slash: as `%2F` in the path, or in the query.
+pub(crate) fn native_key(
+    path: &str,
+    prefix: &str,
+    params: &mut Params<'_>,
+) -> Result<Option<Key>, Failure> {
     let rest = path.strip_prefix(prefix).filter(|rest| !rest.is_empty());
+    if let Some(rest) = rest.filter(|rest| rest.starts_with('/')) {
+        // A doubled slash is more often the mistake of a script that joins paths.
+        without_slash(to_native_key(&decode_path(rest)?)?)?;
+    }
     let in_path = rest.map(decode_path).transpose()?;
     let in_query = params.take("key")?;
     match (in_path, in_query) {
         (None, None) => Ok(None),
-        (Some(text), None) | (None, Some(text)) => to_key(&text).map(Some),
+        (Some(text), None) | (None, Some(text)) => to_native_key(&text).map(Some),
         (Some(_), Some(_)) => Err(Failure::invalid(
             "the key is given in the path and as `?key=`; give it once",
         )),
@@ -45,12 +60,45 @@ pub(crate) fn required_key(
     prefix: &str,
     params: &mut Params<'_>,
 ) -> Result<Key, Failure> {
-    key(path, prefix, params)?
-        .ok_or_else(|| Failure::invalid("no key: give it in the path or as `?key=`"))
+    key(path, prefix, params)?.ok_or_else(no_key)
 }
 
+pub(crate) fn no_key() -> Failure {
+    Failure::invalid("no key: give it in the path or as `?key=`")
+}
+
+/// Checks a key of a compatibility API or a multi-master key, which never start with a slash.
 pub(crate) fn to_key(text: &str) -> Result<Key, Failure> {
+    without_slash(to_native_key(text)?)
+}
+
+pub(crate) fn to_native_key(text: &str) -> Result<Key, Failure> {
     Key::try_from(text).map_err(|error| Failure::invalid(error.to_string()))
+}
+
+fn without_slash(key: Key) -> Result<Key, Failure> {
+    match key.has_leading_slash() {
+        true => Err(Failure::invalid(format!("key `{key}` starts with `/`"))),
+        false => Ok(key),
+    }
+}
+
+pub(crate) fn lease_id(text: &str) -> Result<LeaseId, Failure> {
+    match text.parse() {
+        Ok(id @ 1..) => Ok(LeaseId(id)),
+        Ok(0) | Err(_) => Err(Failure::invalid(format!(
+            "the lease id is `{text}`; expected a decimal number above 0"
+        ))),
+    }
+}
+
+/// Combines a put's TTL and lease, of which it may have one.
+pub(crate) fn ttl_or_lease(ttl_ms: Option<u64>, lease: Option<&str>) -> Result<Lifetime, Failure> {
+    match (ttl_ms, lease) {
+        (Some(_), Some(_)) => Err(Failure::invalid("a key has a TTL or a lease, not both")),
+        (None, Some(lease)) => lease_id(lease).map(Lifetime::Lease),
+        (ttl_ms, None) => Ok(ttl_ms.into()),
+    }
 }
 
 /// Consumes the read parameters.

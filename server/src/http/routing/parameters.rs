@@ -170,10 +170,23 @@ pub(crate) const KEY_READ: &[Parameter] = &[
     ),
 ];
 
-pub(crate) const KEY_PUT: &[Parameter] = &[query(
-    "restore",
-    Number,
-    "Restore the value that the key had at this revision. The body is ignored.",
+pub(crate) const KEY_PUT: &[Parameter] = &[
+    query(
+        "restore",
+        Number,
+        "Restore the value that the key had at this revision. The body is ignored.",
+    ),
+    query(
+        "lease",
+        Text,
+        "Id of the lease that the key is to end with, instead of a TTL.",
+    ),
+];
+
+pub(crate) const LEASE_START: &[Parameter] = &[query(
+    "start",
+    Text,
+    "Begin with the lease of this id, or the next one.",
 )];
 
 pub(crate) const KEY_DELETE: &[Parameter] = &[query(

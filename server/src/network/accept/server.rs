@@ -295,7 +295,8 @@ async fn run(
             %leader,
             "a previous leader did not finish adding this node: `{leader}` is adding it with id {id}"
         );
-        return send(&mut connection, &HelloAck::Invited(member.clone(), id)).await;
+        let invited = HelloAck::Invited(member.clone(), id);
+        return send_introduced(&mut connection, &invited, &running.local).await;
     }
     if let Some(reason) = mismatch(hello, &running.local) {
         if seeks_former_member(hello, running) {
@@ -309,6 +310,9 @@ async fn run(
                 address: from,
             });
         }
+        return server.refuse(connection, from, hello, reason).await;
+    }
+    if let Some(reason) = first.too_old(&shown_name(&hello.from_name), &running.local) {
         return server.refuse(connection, from, hello, reason).await;
     }
     if hello.purpose == Purpose::Multi
@@ -455,7 +459,8 @@ async fn invited(
     member: &Member,
     adopt: &InviteHandler,
 ) -> io::Result<()> {
-    send(&mut connection, &HelloAck::Waiting(member.clone())).await?;
+    let waiting = HelloAck::Waiting(member.clone());
+    send_introduced(&mut connection, &waiting, &LocalNode::default()).await?;
     // The timeout is long because the leader first commits an id for this node.
     let Invite(invitation) = within(Duration::from_secs(30), receive(&mut connection)).await?;
     let reply = match adopt(invitation).await {

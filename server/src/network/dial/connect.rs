@@ -261,7 +261,10 @@ impl DialContext {
             }
             greeted => greeted?,
         };
+        let name = self.addresses.get(hello.to).map(|member| member.name);
+        let too_old = answer.too_old(name.as_deref().unwrap_or(&address), &self.local);
         let (reason, is_refusal) = match answer.message {
+            HelloAck::Welcome if too_old.is_some() => (too_old.unwrap_or_default(), true),
             HelloAck::Welcome => {
                 answer.note_memory(hello.to, &self.local);
                 let round_trip = answer.introduction.map(|theirs| theirs.round_trip());

@@ -35,13 +35,17 @@ pub(super) async fn invite(
     let (mut connection, answer) = within(HANDSHAKE, dial(&raft_address, &hello, &local))
         .await
         .map_err(|error| not_waiting(format!("cannot connect: {error}")))?;
-    let (member, has) = match answer.message {
+    let (member, has) = match answer.message.clone() {
         HelloAck::Waiting(member) => (member, None),
         HelloAck::Invited(member, id) => (member, Some(id)),
         HelloAck::Refused(reason) | HelloAck::NotYet(reason) => return Err(not_waiting(reason)),
         HelloAck::Welcome => return Err(not_waiting("unexpected handshake reply".to_owned())),
     };
     let invitation = make(member.clone(), has).await?;
+    // Checked only now: by allocating the id, a new leader has applied every earlier entry.
+    if let Some(reason) = answer.too_old(&member.name, &local) {
+        return Err(ServiceError::InvalidArgument(reason));
+    }
     let id = invitation.id;
     if has.is_some() {
         return Ok((member, id));

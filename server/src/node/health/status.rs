@@ -13,7 +13,7 @@ use crate::clock;
 use crate::node::consensus::Facts;
 use crate::node::{Node, PeerReply, PeerRequest};
 use crate::raft::{Member, NodeId};
-use crate::state::StateView;
+use crate::state::{HIGHEST_FORMAT, StateView};
 
 /// Longest wait for one member's status.
 const MEMBER_WAIT: Duration = Duration::from_millis(800);
@@ -26,6 +26,8 @@ struct StateStats {
     hash: u64,
     keys: u64,
     locks: u64,
+    leases: u64,
+    format: u8,
     bytes: u64,
 }
 
@@ -38,6 +40,8 @@ impl StateStats {
             hash: view.hash(),
             keys: view.state.len() as u64,
             locks: view.state.locks().len() as u64,
+            leases: view.state.leases().len() as u64,
+            format: view.state.format(),
             bytes: view.state.bytes(),
         }
     }
@@ -113,10 +117,10 @@ impl Node {
             secret_id: inner.options.secret_id.clone(),
             exposed: inner.options.is_exposed,
             joint: facts.joint,
-            format: None,
-            highest_format: None,
-            leases: 0,
-            etcd: None,
+            format: Some(view.format),
+            highest_format: Some(HIGHEST_FORMAT),
+            leases: view.leases,
+            etcd: inner.options.etcd.clone(),
             now_ms: clock::wall_ms(),
         }
     }

@@ -1,4 +1,4 @@
-//! The leader's tick: advances log time and expires keys and lock sessions.
+//! The leader's tick: advances log time and expires keys, leases and lock sessions.
 //!
 //! Deadlines are in log time, which advances only when a command is applied (invariant 1). So while
 //! a key or a claim has a deadline, the leader commits a tick at least every [`INTERVAL`], and at

@@ -76,6 +76,9 @@ impl Node {
             PeerRequest::Status => serde_json::to_vec(&self.status())
                 .map(PeerReply::Status)
                 .map_err(|error| ServiceError::Internal(error.to_string())),
+            PeerRequest::RaiseFormat => Box::pin(self.raise_format_here())
+                .await
+                .map(PeerReply::ReadIndex),
             PeerRequest::Join(request) => self.add_here(request).await.map(PeerReply::Joined),
             PeerRequest::TransferLeader { to } => self
                 .transfer_here(to.as_deref())

@@ -69,6 +69,8 @@ pub enum PeerRequest {
         min_revision: Option<u64>,
         wait: Duration,
     },
+    /// Switches to the data format with leases. The reply is the log index to wait for.
+    RaiseFormat,
 }
 
 /// The answer to each [`PeerRequest`].

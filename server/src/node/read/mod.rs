@@ -2,6 +2,7 @@
 
 mod age;
 pub mod backup;
+mod batch;
 #[cfg(not(feature = "simulation"))]
 pub mod history;
 pub mod listing;
@@ -375,7 +376,11 @@ impl Node {
     }
 
     /// Waits until this node has applied `requested`.
-    async fn wait_applied(&self, requested: u64, wait: Duration) -> Result<(), ServiceError> {
+    pub(super) async fn wait_applied(
+        &self,
+        requested: u64,
+        wait: Duration,
+    ) -> Result<(), ServiceError> {
         let published = self.0.consensus.published();
         if published.position().applied_index >= requested {
             return Ok(());

@@ -18,7 +18,7 @@ use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::state::{Command, Op};
 
-/// Room above the capacity for new locks, so that a job that deletes keys can take its lock.
+/// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
 const LOCK_BYTES: u64 = 8 << 20;
 /// Revocations up to this size are never refused.
 const REVOCATION_BYTES: usize = 4 << 10;
@@ -116,8 +116,12 @@ impl Node {
     ) -> Result<(), ServiceError> {
         let op = &command.op;
         let extra = match op {
-            Op::Put { .. } | Op::PutMany { .. } | Op::Transaction(_) if op.may_put_below("") => 0,
-            Op::AcquireLock { .. } => LOCK_BYTES,
+            Op::Put { .. } | Op::PutMany { .. } | Op::Transaction(_) | Op::Batch(_)
+                if op.may_put_below("") =>
+            {
+                0
+            }
+            Op::AcquireLock { .. } | Op::GrantLease { .. } => LOCK_BYTES,
             _ => return Ok(()),
         };
         self.check_capacity(facts, pending, extra).or_else(|full| {

@@ -6,10 +6,12 @@ mod log_clock;
 pub(super) mod memory;
 mod outcomes;
 pub(super) mod proposals;
+mod renewals;
 mod request_ids;
 pub(super) mod revision_lists;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_shared::ReadLevel;
@@ -24,9 +26,10 @@ use crate::clock;
 use crate::metrics::ProposalResult;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
-use crate::state::{Command, Op, Outcome, Rejection, RequestId};
+use crate::state::{BatchOutcome, Command, LEASE_FORMAT, Op, Outcome, Rejection, RequestId};
 use log_clock::LogClock;
 use proposals::{MemoryPermit, Proposals};
+use renewals::RenewalQueue;
 use request_ids::RequestIds;
 
 /// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
@@ -40,6 +43,9 @@ pub(super) struct WriteState {
     free_kib: Arc<Semaphore>,
     proposals: Proposals,
     request_ids: RequestIds,
+    renewals: RenewalQueue,
+    /// The highest log index of a forwarded write that this node has answered.
+    answered: AtomicU64,
 }
 
 impl WriteState {
@@ -55,6 +61,8 @@ impl WriteState {
             free_kib: Arc::new(Semaphore::new(WRITE_KIB)),
             proposals,
             request_ids: RequestIds::new(options.secret_id.is_some()),
+            renewals: RenewalQueue::default(),
+            answered: AtomicU64::new(0),
         }
     }
 }
@@ -69,6 +77,9 @@ impl Node {
     /// `NoLeader`, `Overloaded`, `DiskFull`, `MemoryFull`, `Redirect`: certainly not applied. `OutcomeUnknown`:
     /// may have been applied (invariant 9). Dropping the future does not cancel a proposal.
     pub async fn write(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
+        if request.op.needs_lease_format() && self.format() < LEASE_FORMAT {
+            Box::pin(self.prepare_format(&request.op)).await?;
+        }
         let memory = self.reserve_memory(&request.op)?;
         let mut proposal = self.own_proposal(request.op);
         if let Some(id) = request.request_id {
@@ -90,6 +101,12 @@ impl Node {
         }
     }
 
+    /// Returns the log index of a write that this node has answered but not yet applied.
+    pub(super) fn answered_index(&self) -> Option<u64> {
+        let answered = self.0.writes.answered.load(Ordering::Relaxed);
+        (answered > self.0.consensus.published().position().applied_index).then_some(answered)
+    }
+
     pub(super) fn new_request_id(&self) -> RequestId {
         self.0.writes.request_ids.make()
     }
@@ -104,6 +121,9 @@ impl Node {
             routing: request.routing,
             ..ReadOptions::level(ReadLevel::Consistent)
         };
+        if request.op.needs_lease_format() {
+            Box::pin(self.prepare_format(&request.op)).await?;
+        }
         let Answer { value: view, meta } = self.view(&options).await?;
         let proposal = self.own_proposal(request.op);
         let command = Command {
@@ -230,6 +250,10 @@ impl Node {
         let limit = self.write_wait() + self.leader_wait();
         match self.0.peers.call(leader.id, request, limit).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {
+                self.0
+                    .writes
+                    .answered
+                    .fetch_max(answer.meta.applied_index, Ordering::Relaxed);
                 answer.meta.forwarded = true;
                 answer.meta.timing.forward = Some(clock::since(began));
                 Ok(answer)
@@ -287,10 +311,14 @@ fn changed_at(outcome: &Outcome) -> Option<u64> {
         | Outcome::Deleted { revision, .. }
         | Outcome::DeletedPrefix { revision, .. }
         | Outcome::Transaction { revision, .. }
+        | Outcome::LeaseRevoked { revision, .. }
+        | Outcome::Batch(BatchOutcome { revision, .. })
         | Outcome::LockReleased { revision } => Some(*revision),
         Outcome::LockGranted { .. }
         | Outcome::LockQueued { .. }
         | Outcome::ClaimsKept { .. }
+        | Outcome::LeaseGranted { .. }
+        | Outcome::LeasesRenewed { .. }
         | Outcome::Ticked { .. }
         | Outcome::Nothing
         | Outcome::NodeAllocated { .. }

@@ -1,5 +1,8 @@
 //! The replicated state and what each command does to it.
 
+mod batch;
+mod leases;
+mod restore;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -7,17 +10,25 @@ mod transaction;
 use std::sync::Arc;
 
 use conclave_shared::{MemberAddress, limits};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::change::Change;
 use super::keyspace::{KeySpace, WriteStamp, holds};
-use super::locks::{ClaimOptions, Lock, LockContext, Locks};
-use super::{Command, Guard, Key, KeyCondition, LockName, Op, Outcome, Put, Record, Rejection};
+use super::locks::{ClaimOptions, LockContext, Locks};
+use super::{
+    Command, FIRST_FORMAT, Guard, Key, KeyCondition, Leases, Op, Outcome, Put, Record, Rejection,
+    Span,
+};
 use crate::mutants::{self, Mutant};
+
+pub use batch::EarlierStates;
 
 /// Estimated memory of a lock's holder or waiter with the longest names, bytes.
 const CLAIM_BYTES: u64 = 1 << 10;
+/// Estimated memory of a lease without its keys, bytes.
+const LEASE_BYTES: u64 = 256;
 
-/// Keys and locks at one revision.
+/// Keys, leases and locks at one revision.
 #[derive(Debug, Clone, Default)]
 pub struct State {
     revision: u64,
@@ -25,6 +36,11 @@ pub struct State {
     wall_time_ms: u64,
     keys: KeySpace,
     locks: Locks,
+    leases: Leases,
+    /// The data format, once it was raised.
+    raised_format: Option<u8>,
+    /// The revision of the last compaction; 0 if there was none.
+    compacted: u64,
 }
 
 /// The command being applied, and the list that collects its changes.
@@ -113,7 +129,35 @@ impl State {
                     .release(&mut moment(self.log_time_ms, step), lock, by)
             }
             Op::Tick => self.tick(step),
+            Op::RaiseFormat { format } => {
+                self.raise_format(*format);
+                Outcome::Nothing
+            }
+            Op::GrantLease { id, ttl_ms, owner } => {
+                self.grant_lease(step, *id, *ttl_ms, owner.clone())
+            }
+            Op::RenewLeases { leases } => self.renew_leases(leases),
+            Op::RevokeLease(access) => self.revoke_lease(step, access),
+            Op::Batch(batch) => self.apply_batch(step, batch),
+            Op::Compact { revision } => self.compact(*revision),
         }
+    }
+
+    fn raise_format(&mut self, format: u8) {
+        if format > self.format() {
+            self.raised_format = Some(format);
+        }
+    }
+
+    fn compact(&mut self, revision: u64) -> Outcome {
+        if revision > self.revision.max(1) {
+            return Outcome::Rejected(Rejection::FutureRevision);
+        }
+        if self.compacted >= revision.max(1) {
+            return Outcome::Rejected(Rejection::Compacted);
+        }
+        self.compacted = revision;
+        Outcome::Nothing
     }
 
     /// Records a membership change, which does not affect the key space.
@@ -143,6 +187,9 @@ impl State {
                 return rejected(current);
             }
         }
+        if let Err(rejection) = self.check_leases([put].into_iter()) {
+            return Outcome::Rejected(rejection);
+        }
         let (record, previous) = self.put(step, put);
         Outcome::Put {
             stamps: record.stamps(),
@@ -151,6 +198,9 @@ impl State {
     }
 
     fn put_many(&mut self, step: &mut ApplyContext<'_>, puts: &[Put]) -> Outcome {
+        if let Err(rejection) = self.check_leases(puts.iter()) {
+            return Outcome::Rejected(rejection);
+        }
         for (at, put) in puts.iter().enumerate() {
             let is_overwritten = puts.iter().skip(at + 1).any(|later| later.key == put.key);
             if !is_overwritten {
@@ -243,11 +293,12 @@ impl State {
         keys.len() as u64
     }
 
-    /// Expires due claims first, then due keys, up to the limit per tick.
+    /// Expires due claims first, then leases, then keys, up to the limit per tick.
     fn tick(&mut self, step: &mut ApplyContext<'_>) -> Outcome {
         let most = limits::EXPIRIES_PER_TICK;
         let now_ms = self.log_time_ms;
         let mut ended = self.locks.expire(&mut moment(now_ms, step), most);
+        ended += self.expire_leases(step, most.saturating_sub(ended));
         while ended < most {
             let Some(key) = self.keys.due(now_ms) else {
                 break;
@@ -312,17 +363,40 @@ impl State {
         self.keys.bytes()
     }
 
-    /// Estimates the memory that keys and locks take, in bytes.
+    /// Estimates the memory that keys, leases and locks take, in bytes.
     #[must_use]
     pub fn footprint(&self) -> u64 {
-        self.keys.footprint() + self.locks.claims() as u64 * CLAIM_BYTES
+        let leases = self.leases.len() as u64 * LEASE_BYTES;
+        self.keys.footprint() + leases + self.locks.claims() as u64 * CLAIM_BYTES
     }
 
-    /// Returns a digest of all keys, records, locks and claims, kept incrementally: the wrapping
+    /// Returns a digest of all keys, records, leases, locks and claims, kept incrementally: the wrapping
     /// sum of one XXH3 hash for each, so that it does not depend on the order of the writes.
     #[must_use]
-    pub const fn hash(&self) -> u64 {
-        self.keys.hash().wrapping_add(self.locks.hash())
+    pub fn hash(&self) -> u64 {
+        // 0 in the first format, whose digest must stay as it is.
+        let numbers = self
+            .raised_format
+            .map_or(0, |format| xxh3_64_with_seed(&[format], self.compacted));
+        let parts = [self.keys.hash(), self.locks.hash(), self.leases.hash()];
+        parts.into_iter().fold(numbers, u64::wrapping_add)
+    }
+
+    /// Returns the cluster's data format.
+    #[must_use]
+    pub fn format(&self) -> u8 {
+        self.raised_format.unwrap_or(FIRST_FORMAT)
+    }
+
+    /// Returns the revision of the last compaction; 0 if there was none.
+    #[must_use]
+    pub const fn compacted(&self) -> u64 {
+        self.compacted
+    }
+
+    /// Returns the keys of a span, in byte order.
+    pub fn span<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
+        self.keys.span(span)
     }
 
     /// Returns a key's record.
@@ -351,11 +425,15 @@ impl State {
         &self.locks
     }
 
-    /// Returns the earliest deadline of any key or claim, in log time; `None` if nothing has a TTL.
+    /// Returns the earliest deadline of any key, lease or claim, in log time; `None` if nothing has a TTL.
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<u64> {
-        let both = [self.keys.next_deadline_ms(), self.locks.next_deadline_ms()];
-        both.into_iter().flatten().min()
+        let all = [
+            self.keys.next_deadline_ms(),
+            self.leases.next_deadline_ms(),
+            self.locks.next_deadline_ms(),
+        ];
+        all.into_iter().flatten().min()
     }
 }
 
@@ -375,44 +453,6 @@ impl State {
         let mut copy = self.clone();
         copy.execute(self.revision + 1, command, &mut Vec::new());
         copy.footprint() > self.footprint()
-    }
-}
-
-/// Rebuilding from a snapshot.
-impl State {
-    /// Returns an empty state with a snapshot's revision, log time and wall time.
-    #[must_use]
-    pub fn restore(revision: u64, log_time_ms: u64, wall_time_ms: u64) -> Self {
-        Self {
-            revision,
-            log_time_ms,
-            wall_time_ms,
-            ..Self::default()
-        }
-    }
-
-    /// Continues a restored state at a later revision, and returns the changes of its locks. They
-    /// stay held until their TTL, but no client has their sessions and tokens: the lost cluster may
-    /// have granted them again.
-    pub fn continue_at(&mut self, revision: u64) -> Vec<Change> {
-        let mut changes = Vec::new();
-        self.revision = revision;
-        self.locks.supersede_all(&mut LockContext {
-            index: revision,
-            now_ms: self.log_time_ms,
-            changes: &mut changes,
-        });
-        changes
-    }
-
-    /// Restores one key from a snapshot.
-    pub fn restore_key(&mut self, key: &Key, record: Arc<Record>) {
-        self.keys.insert(key, record);
-    }
-
-    /// Restores one lock from a snapshot.
-    pub fn restore_lock(&mut self, name: &LockName, lock: Lock) {
-        self.locks.restore(name, lock);
     }
 }
 

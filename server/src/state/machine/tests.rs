@@ -34,7 +34,7 @@ fn item(k: &str, value: &str) -> Put {
         key: key(k),
         value: Bytes::copy_from_slice(value.as_bytes()),
         content_type: "text/plain".into(),
-        ttl_ms: None,
+        lifetime: crate::state::Lifetime::Forever,
     }
 }
 
@@ -243,7 +243,7 @@ fn at(log_time_ms: u64, op: Op) -> Command {
 fn with_ttl(k: &str, ttl_ms: Option<u64>) -> Op {
     Op::Put {
         put: Put {
-            ttl_ms,
+            lifetime: ttl_ms.into(),
             ..item(k, "v")
         },
         condition: KeyCondition::default(),

@@ -26,6 +26,13 @@ impl State {
         if let Some(rejection) = self.too_many(prefixes(ops)) {
             return Outcome::Rejected(rejection);
         }
+        let puts = ops.iter().filter_map(|op| match op {
+            TxnOp::Put { put, .. } => Some(put),
+            TxnOp::Get { .. } | TxnOp::Delete { .. } | TxnOp::DeletePrefix { .. } => None,
+        });
+        if let Err(rejection) = self.check_leases(puts) {
+            return Outcome::Rejected(rejection);
+        }
         let bytes: u64 = ops.iter().map(|op| self.returned_bytes(ops, op)).sum();
         if bytes > limits::TXN_RESULT_BYTES as u64 {
             return Outcome::Rejected(Rejection::ResultsTooLong { bytes });

@@ -5,3 +5,16 @@ mod write;
 
 pub(crate) use read::read;
 pub(crate) use write::{delete, put};
+
+use crate::gateway::Need;
+use crate::http::edge::Edge;
+use crate::http::error::Failure;
+use crate::state::Key;
+
+/// Refuses to read a key with a leading slash while the cluster's data format has no such keys.
+async fn check_leading_slash(edge: &Edge, key: &Key) -> Result<(), Failure> {
+    if key.has_leading_slash() {
+        Box::pin(edge.node(Need::Read(key))?.allow_leading_slash()).await?;
+    }
+    Ok(())
+}

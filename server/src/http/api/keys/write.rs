@@ -22,7 +22,7 @@ use crate::state::{Key, Op, Outcome, Put, listing};
 pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
-    let key = extract::required_key(uri.path(), KEYS, &mut params)?;
+    let key = extract::native_key(uri.path(), KEYS, &mut params)?.ok_or_else(extract::no_key)?;
     let return_previous = params.is_on("prev")?;
     // Validate before waiting for the body. A form may add parameters, which are checked later.
     let frame = WriteFrame::parse(&headers, &mut params)?;
@@ -31,6 +31,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
         params.finish()?;
         edge.authorize(Need::Write(&key))?;
+        super::check_leading_slash(&edge, &key).await?;
         let op = Op::Put {
             put: history::to_restore(&edge, &key, &revision).await?,
             condition,
@@ -42,13 +43,14 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
     let (body, _share) = body::read(&edge, &headers, body).await?;
     let submitted = form::submitted(&headers, body, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
+    let lifetime = extract::ttl_or_lease(ttl_ms, params.take("lease")?.as_deref())?;
     let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
     params.finish()?;
     let put = Put {
         key: key.clone(),
         value: submitted.value,
         content_type: submitted.content_type,
-        ttl_ms,
+        lifetime,
     };
     let op = Op::Put {
         put,
@@ -96,7 +98,7 @@ pub(crate) async fn delete(
 ) -> Result<Response, Failure> {
     let (Parts { uri, headers, .. }, _) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
-    let key = extract::required_key(uri.path(), KEYS, &mut params)?;
+    let key = extract::native_key(uri.path(), KEYS, &mut params)?.ok_or_else(extract::no_key)?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     let is_recursive = params.is_on("recursive")?;
@@ -167,6 +169,7 @@ async fn delete_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<
 }
 
 async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<Response, Failure> {
+    super::check_leading_slash(edge, prefix).await?;
     let options = ReadOptions::level(ReadLevel::Consistent);
     // A dry run needs the same permissions as the real delete, so it also reveals a missing one.
     let deletion = frame.request(Op::DeletePrefix {

@@ -1,0 +1,313 @@
+//! Batches: steps on spans of keys, with nested conditions, applied at one revision or not at all.
+//!
+//! The steps are a flat list, so that decoding never recurses. An [`Step::If`] is followed by the
+//! steps of its two branches.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use conclave_shared::limits;
+use serde::{Deserialize, Serialize};
+
+use super::{Key, Put, RangeQuery, RangeResult, Record, Span};
+
+/// Maximum number of steps in all branches together.
+const STEPS: usize = 1_024;
+/// Maximum number of nested conditions.
+const DEPTH: usize = 8;
+/// Maximum number of keys that a batch in the log may look at.
+pub(super) const VISITED_KEYS: usize = 100_000;
+
+/// A valid list of steps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Batch {
+    steps: Vec<Step>,
+}
+
+/// One step. It sees the effects of earlier steps, but every `If` sees the state before the batch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// Runs the next `then` steps if all comparisons hold, and else the `or_else` steps after them.
+    If {
+        comparisons: Vec<Comparison>,
+        then: usize,
+        or_else: usize,
+    },
+    Range(RangeQuery),
+    Put(PutStep),
+    Delete {
+        span: Span,
+        return_previous: bool,
+    },
+}
+
+/// Writes one key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PutStep {
+    pub put: Put,
+    /// The key must exist, and keeps its value and content type.
+    pub keeps_value: bool,
+    /// The key must exist, and keeps its lease or its deadline.
+    pub keeps_lease: bool,
+    pub return_previous: bool,
+}
+
+/// Holds if it does for every key of the span. Without a key, numbers count as 0 and every
+/// comparison of values fails.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    pub span: Span,
+    pub relation: Relation,
+    pub operand: Operand,
+}
+
+/// How a key's field must relate to the operand.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Relation {
+    Equal,
+    NotEqual,
+    Less,
+    Greater,
+}
+
+/// A field of a key, and what it is compared with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Operand {
+    Version(i64),
+    CreateRevision(i64),
+    ModRevision(i64),
+    Value(Bytes),
+    /// The lease's id as a signed number; 0 for a key without a lease.
+    Lease(i64),
+}
+
+/// What a batch did.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchOutcome {
+    /// The state's revision before the batch.
+    pub previous_revision: u64,
+    /// The state's revision after the batch.
+    pub revision: u64,
+    /// One result per step that ran, in order. Empty in a replayed outcome.
+    pub results: Vec<StepResult>,
+}
+
+/// The result of one step.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepResult {
+    If {
+        succeeded: bool,
+    },
+    Range(RangeResult),
+    Put {
+        previous: Option<(Key, Arc<Record>)>,
+    },
+    Deleted {
+        keys: u64,
+        previous: Vec<(Key, Arc<Record>)>,
+    },
+}
+
+/// Why steps are not a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidBatch {
+    #[error(
+        "a transaction has at most {} entries in a list, {STEPS} operations and {DEPTH} levels",
+        limits::OPS_PER_REQUEST
+    )]
+    TooManySteps,
+    #[error("a transaction must not put a key twice, or put and delete it")]
+    KeyChangedTwice,
+    #[error("a transaction that writes cannot read a past revision")]
+    WritesAndReadsHistory,
+}
+
+/// The limit that a batch would pass.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+pub enum BatchLimit {
+    #[error("a request that writes may look at {VISITED_KEYS} keys at most")]
+    Visited,
+    #[error("a request may delete {} keys at most", limits::RECURSIVE_DELETE_KEYS)]
+    Deleted,
+    #[error(
+        "a request that writes may return {} bytes at most",
+        limits::TXN_RESULT_BYTES
+    )]
+    Returned,
+}
+
+/// One step of the branches that a batch takes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum PathStep<'a> {
+    Chose(bool),
+    Range(&'a RangeQuery),
+    Put(&'a PutStep),
+    Delete(&'a Span, bool),
+}
+
+impl Batch {
+    /// # Errors
+    ///
+    /// The steps pass a limit, or could change a key twice: history has one change per key and
+    /// revision.
+    pub fn new(steps: Vec<Step>) -> Result<Self, InvalidBatch> {
+        if steps.len() > STEPS {
+            return Err(InvalidBatch::TooManySteps);
+        }
+        if steps.len() > 1 || matches!(steps.first(), Some(Step::If { .. })) {
+            checked_writes(&steps, DEPTH)?;
+        }
+        let batch = Self { steps };
+        match batch.may_write() && batch.ranges().any(|query| query.revision.is_some()) {
+            true => Err(InvalidBatch::WritesAndReadsHistory),
+            false => Ok(batch),
+        }
+    }
+
+    /// Returns the steps of all branches.
+    #[must_use]
+    pub fn steps(&self) -> &[Step] {
+        &self.steps
+    }
+
+    /// Returns the range steps of all branches.
+    pub fn ranges(&self) -> impl Iterator<Item = &RangeQuery> {
+        self.steps.iter().filter_map(|step| match step {
+            Step::Range(query) => Some(query),
+            Step::If { .. } | Step::Put(_) | Step::Delete { .. } => None,
+        })
+    }
+
+    /// Returns true if any branch puts or deletes.
+    #[must_use]
+    pub fn may_write(&self) -> bool {
+        let writes = |step: &Step| matches!(step, Step::Put(_) | Step::Delete { .. });
+        self.steps.iter().any(writes)
+    }
+
+    /// Returns an upper bound on the number of keys that the batch looks at.
+    #[must_use]
+    pub fn work(&self) -> usize {
+        let of_span = |span: &Span| match span {
+            Span::Key(_) => 1,
+            Span::Range { .. } => VISITED_KEYS,
+        };
+        let each = self.steps.iter().map(|step| match step {
+            Step::If { comparisons, .. } => comparisons.iter().map(|it| of_span(&it.span)).sum(),
+            Step::Range(RangeQuery { span, .. }) | Step::Delete { span, .. } => of_span(span),
+            Step::Put(_) => 1,
+        });
+        each.sum()
+    }
+
+    /// Returns the size of the batch's keys and values, in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let of_comparison = |it: &Comparison| match &it.operand {
+            Operand::Value(value) => it.span.bytes() + value.len(),
+            _ => it.span.bytes(),
+        };
+        let each = self.steps.iter().map(|step| match step {
+            Step::If { comparisons, .. } => comparisons.iter().map(of_comparison).sum(),
+            Step::Range(RangeQuery { span, .. }) | Step::Delete { span, .. } => span.bytes(),
+            Step::Put(step) => step.put.bytes(),
+        });
+        each.sum()
+    }
+
+    /// Returns the steps that run when `holds` decides each condition.
+    pub(super) fn path(
+        &self,
+        mut holds: impl FnMut(&[Comparison]) -> Result<bool, BatchLimit>,
+    ) -> Result<Vec<PathStep<'_>>, BatchLimit> {
+        let (mut path, mut later, mut list) = (Vec::new(), Vec::new(), &self.steps[..]);
+        loop {
+            let Some((step, rest)) = list.split_first() else {
+                let Some(next) = later.pop() else {
+                    return Ok(path);
+                };
+                list = next;
+                continue;
+            };
+            list = rest;
+            path.push(match step {
+                Step::If {
+                    comparisons,
+                    then,
+                    or_else,
+                } => {
+                    let [then, or_else, after] = branches(rest, *then, *or_else);
+                    let succeeded = holds(comparisons)?;
+                    later.push(after);
+                    list = if succeeded { then } else { or_else };
+                    PathStep::Chose(succeeded)
+                }
+                Step::Range(query) => PathStep::Range(query),
+                Step::Put(step) => PathStep::Put(step),
+                Step::Delete {
+                    span,
+                    return_previous,
+                } => PathStep::Delete(span, *return_previous),
+            });
+        }
+    }
+}
+
+/// Splits the steps after an `If` into its two branches and the rest.
+fn branches(steps: &[Step], then: usize, or_else: usize) -> [&[Step]; 3] {
+    let (then, rest) = steps.split_at(then.min(steps.len()));
+    let (or_else, after) = rest.split_at(or_else.min(rest.len()));
+    [then, or_else, after]
+}
+
+/// What any branch of some steps may change.
+#[derive(Default)]
+struct PossibleWrites<'a> {
+    puts: Vec<&'a Key>,
+    deletes: Vec<&'a Span>,
+}
+
+impl PossibleWrites<'_> {
+    fn changes(&self, key: &Key) -> bool {
+        self.puts.contains(&key) || self.deletes.iter().any(|span| span.contains(key))
+    }
+
+    fn add(&mut self, other: Self) {
+        self.puts.extend(other.puts);
+        self.deletes.extend(other.deletes);
+    }
+}
+
+/// Checks one list of steps with its branches, which may be nested `depth` more times.
+fn checked_writes(mut list: &[Step], depth: usize) -> Result<PossibleWrites<'_>, InvalidBatch> {
+    let (mut all, mut entries) = (PossibleWrites::default(), 0);
+    while let Some((step, rest)) = list.split_first() {
+        (list, entries) = (rest, entries + 1);
+        let mut own = PossibleWrites::default();
+        match step {
+            Step::If { comparisons, .. }
+                if depth == 0 || comparisons.len() > limits::OPS_PER_REQUEST =>
+            {
+                return Err(InvalidBatch::TooManySteps);
+            }
+            Step::If { then, or_else, .. } => {
+                let [then, or_else, after] = branches(rest, *then, *or_else);
+                own = checked_writes(then, depth - 1)?;
+                own.add(checked_writes(or_else, depth - 1)?);
+                list = after;
+            }
+            Step::Put(step) => own.puts.push(&step.put.key),
+            Step::Delete { span, .. } => own.deletes.push(span),
+            Step::Range(_) => {}
+        }
+        if entries > limits::OPS_PER_REQUEST {
+            return Err(InvalidBatch::TooManySteps);
+        }
+        let is_clash = own.puts.iter().any(|key| all.changes(key))
+            || all.puts.iter().any(|key| own.changes(key));
+        if is_clash {
+            return Err(InvalidBatch::KeyChangedTwice);
+        }
+        all.add(own);
+    }
+    Ok(all)
+}

@@ -1,0 +1,207 @@
+//! Runs batches: those that write on the state, and those that only read on a view of it.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use conclave_shared::limits;
+
+use super::ApplyContext;
+use crate::state::batch::PathStep;
+use crate::state::{
+    Allowance, Batch, BatchLimit, BatchOutcome, Comparison, Expiry, Key, Lifetime, Operand,
+    Outcome, PutStep, Record, Rejection, Relation, Span, State, StepResult,
+};
+
+/// For each revision that a batch names: a state with the batch's spans as they were then, or why
+/// there is none.
+pub type EarlierStates = BTreeMap<u64, Result<State, Rejection>>;
+
+impl From<BatchLimit> for Rejection {
+    fn from(limit: BatchLimit) -> Self {
+        Self::BatchTooLarge(limit)
+    }
+}
+
+impl State {
+    pub(super) fn apply_batch(&mut self, step: &mut ApplyContext<'_>, batch: &Batch) -> Outcome {
+        let mut left = Allowance::LOGGED;
+        let path = match batch.path(|comparisons| self.all_hold(comparisons, &mut left)) {
+            Ok(path) => path,
+            Err(limit) => return Outcome::Rejected(limit.into()),
+        };
+        // Each step checks before it changes anything, so only a longer path needs a way back. The
+        // clone makes its writes copy tree nodes.
+        let operations = path.iter().filter(|it| !matches!(it, PathStep::Chose(_)));
+        let saved = (operations.count() > 1).then(|| self.keys.clone());
+        let before = step.changes.len();
+        let mut deletes = limits::RECURSIVE_DELETE_KEYS;
+        let results = path.into_iter().map(|next| match next {
+            PathStep::Chose(succeeded) => Ok(StepResult::If { succeeded }),
+            PathStep::Range(query) => Ok(StepResult::Range(query.run(self, &mut left)?)),
+            PathStep::Put(put) => self.put_step(step, put, &mut left),
+            PathStep::Delete(span, return_previous) => {
+                let found = self.to_delete(span, return_previous, &mut deletes, &mut left)?;
+                for (key, _) in &found {
+                    self.delete(step, key);
+                }
+                Ok(StepResult::Deleted {
+                    keys: found.len() as u64,
+                    previous: if return_previous { found } else { Vec::new() },
+                })
+            }
+        });
+        match results.collect() {
+            Ok(results) => Outcome::Batch(BatchOutcome {
+                previous_revision: self.revision,
+                revision: match step.changes.len() > before {
+                    true => step.index,
+                    false => self.revision,
+                },
+                results,
+            }),
+            Err(rejection) => {
+                if let Some(keys) = saved {
+                    self.keys = keys;
+                }
+                step.changes.truncate(before);
+                Outcome::Rejected(rejection)
+            }
+        }
+    }
+
+    /// Runs the steps of a batch that only read. A range at a revision uses `earlier`.
+    ///
+    /// # Errors
+    ///
+    /// The batch needs more than `left`, or a revision that is not available.
+    pub fn read_batch(
+        &self,
+        batch: &Batch,
+        earlier: &EarlierStates,
+        mut left: Allowance,
+    ) -> Result<BatchOutcome, Rejection> {
+        let mut results = Vec::new();
+        for next in batch.path(|comparisons| self.all_hold(comparisons, &mut left))? {
+            results.push(match next {
+                PathStep::Chose(succeeded) => StepResult::If { succeeded },
+                PathStep::Range(query) => {
+                    let state = match query.revision.and_then(|revision| earlier.get(&revision)) {
+                        Some(state) => state.as_ref().map_err(Rejection::clone)?,
+                        None => self,
+                    };
+                    StepResult::Range(query.run(state, &mut left)?)
+                }
+                PathStep::Put(_) | PathStep::Delete(..) => continue,
+            });
+        }
+        Ok(BatchOutcome {
+            previous_revision: self.revision,
+            revision: self.revision,
+            results,
+        })
+    }
+
+    /// Returns a copy in which the given keys have their earlier records; `None` removes a key.
+    #[must_use]
+    pub fn with_records(&self, records: BTreeMap<Key, Option<Arc<Record>>>) -> Self {
+        let mut copy = self.clone();
+        for (key, record) in records {
+            copy.keys.remove(&key);
+            if let Some(record) = record {
+                copy.keys.insert(&key, record);
+            }
+        }
+        copy
+    }
+
+    fn all_hold(&self, all: &[Comparison], left: &mut Allowance) -> Result<bool, BatchLimit> {
+        for comparison in all {
+            let mut has_keys = false;
+            for (_, record) in self.span(&comparison.span) {
+                left.visit()?;
+                has_keys = true;
+                if !holds_for(comparison, Some(record)) {
+                    return Ok(false);
+                }
+            }
+            if !has_keys && !holds_for(comparison, None) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn put_step(
+        &mut self,
+        step: &mut ApplyContext<'_>,
+        wanted: &PutStep,
+        left: &mut Allowance,
+    ) -> Result<StepResult, Rejection> {
+        let mut put = wanted.put.clone();
+        if wanted.keeps_value || wanted.keeps_lease {
+            let current = self.get(&put.key).ok_or(Rejection::KeyNotFound)?;
+            if wanted.keeps_value {
+                put.value = current.value.clone();
+                put.content_type = current.content_type.clone();
+            }
+            if wanted.keeps_lease {
+                put.lifetime = match current.expiry {
+                    Expiry::Never => Lifetime::Forever,
+                    Expiry::At(at) => Lifetime::Ttl(at.saturating_sub(self.log_time_ms)),
+                    Expiry::Lease(id) => Lifetime::Lease(id),
+                };
+            }
+        }
+        self.check_leases([&put].into_iter())?;
+        if wanted.return_previous
+            && let Some(current) = self.get(&put.key)
+        {
+            left.keep(&put.key, current)?;
+        }
+        let (_, previous) = self.put(step, &put);
+        let previous = previous.filter(|_| wanted.return_previous);
+        Ok(StepResult::Put {
+            previous: previous.map(|record| (put.key, record)),
+        })
+    }
+
+    /// Returns the records of a span, if the batch may still delete that many.
+    fn to_delete(
+        &self,
+        span: &Span,
+        are_returned: bool,
+        deletes: &mut usize,
+        left: &mut Allowance,
+    ) -> Result<Vec<(Key, Arc<Record>)>, BatchLimit> {
+        let found = self.span(span).map(|(key, record)| {
+            *deletes = deletes.checked_sub(1).ok_or(BatchLimit::Deleted)?;
+            left.visit()?;
+            if are_returned {
+                left.keep(key, record)?;
+            }
+            Ok((key.clone(), record.clone()))
+        });
+        found.collect()
+    }
+}
+
+fn holds_for(comparison: &Comparison, record: Option<&Arc<Record>>) -> bool {
+    let number = |field: fn(&Record) -> u64| record.map_or(0, |it| field(it).cast_signed());
+    let order = match &comparison.operand {
+        Operand::Version(wanted) => number(|it| it.version).cmp(wanted),
+        Operand::CreateRevision(wanted) => number(|it| it.create_revision).cmp(wanted),
+        Operand::ModRevision(wanted) => number(|it| it.mod_revision).cmp(wanted),
+        Operand::Lease(wanted) => number(|it| it.lease().map_or(0, |id| id.0)).cmp(wanted),
+        Operand::Value(wanted) => match record {
+            Some(record) => record.value.cmp(wanted),
+            None => return false,
+        },
+    };
+    match comparison.relation {
+        Relation::Equal => order == Ordering::Equal,
+        Relation::NotEqual => order != Ordering::Equal,
+        Relation::Less => order == Ordering::Less,
+        Relation::Greater => order == Ordering::Greater,
+    }
+}

@@ -1,0 +1,54 @@
+//! Rebuilds a state from a snapshot.
+
+use std::sync::Arc;
+
+use crate::state::locks::LockContext;
+use crate::state::{Change, Key, Lease, LeaseId, Lock, LockName, Record, State};
+
+impl State {
+    /// Returns an empty state with a snapshot's revision, log time and wall time.
+    #[must_use]
+    pub fn restore(revision: u64, log_time_ms: u64, wall_time_ms: u64) -> Self {
+        Self {
+            revision,
+            log_time_ms,
+            wall_time_ms,
+            ..Self::default()
+        }
+    }
+
+    /// Continues a restored state at a later revision, and returns the changes of its locks. They
+    /// stay held until their TTL, but no client has their sessions and tokens: the lost cluster may
+    /// have granted them again.
+    pub fn continue_at(&mut self, revision: u64) -> Vec<Change> {
+        let mut changes = Vec::new();
+        self.revision = revision;
+        self.locks.supersede_all(&mut LockContext {
+            index: revision,
+            now_ms: self.log_time_ms,
+            changes: &mut changes,
+        });
+        changes
+    }
+
+    /// Restores one key from a snapshot.
+    pub fn restore_key(&mut self, key: &Key, record: Arc<Record>) {
+        self.keys.insert(key, record);
+    }
+
+    /// Restores one lock from a snapshot.
+    pub fn restore_lock(&mut self, name: &LockName, lock: Lock) {
+        self.locks.restore(name, lock);
+    }
+
+    /// Restores one lease from a snapshot.
+    pub fn restore_lease(&mut self, id: LeaseId, lease: Lease) {
+        self.leases.insert(id, lease);
+    }
+
+    /// Restores the data format and the revision of the last compaction from a snapshot.
+    pub fn restore_format(&mut self, format: u8, compacted: u64) {
+        self.raise_format(format);
+        self.compacted = compacted;
+    }
+}

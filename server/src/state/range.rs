@@ -1,0 +1,173 @@
+//! Reads of a span: filtered, then sorted, then limited.
+
+use std::cmp::Ordering;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use conclave_shared::limits;
+use serde::{Deserialize, Serialize};
+
+use super::batch::{BatchLimit, VISITED_KEYS};
+use super::{Key, Record, Span, State};
+
+/// Bytes counted for a returned record in addition to its texts and its value.
+const RECORD_BYTES: usize = 48;
+
+/// Selects records of a span.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeQuery {
+    pub span: Span,
+    pub limit: Option<u64>,
+    pub order: SortField,
+    pub is_descending: bool,
+    pub create_revisions: RangeInclusive<u64>,
+    pub mod_revisions: RangeInclusive<u64>,
+    pub detail: RangeDetail,
+    /// Reads the span as it was at this revision. Not in the log: applying never reads history.
+    #[serde(skip)]
+    pub revision: Option<u64>,
+}
+
+/// The field that records are sorted by. Records that are equal in it stay in key order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SortField {
+    Key,
+    Version,
+    CreateRevision,
+    ModRevision,
+    Value,
+}
+
+/// What a range returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RangeDetail {
+    Records,
+    /// Records with empty values.
+    Keys,
+    Count,
+}
+
+/// The answer to a [`RangeQuery`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeResult {
+    pub records: Vec<(Key, Arc<Record>)>,
+    /// The limit left out records.
+    pub more: bool,
+    /// Number of keys in the span, whatever the limit and the revision bounds are.
+    pub count: u64,
+}
+
+/// The work that a batch may still do.
+#[derive(Debug, Clone, Copy)]
+pub struct Allowance {
+    /// Keys that may be looked at.
+    pub visits: usize,
+    /// Bytes that may be returned.
+    pub bytes: usize,
+}
+
+impl Allowance {
+    /// For a batch in the log, which blocks all other writes while it is applied.
+    pub(super) const LOGGED: Self = Self {
+        visits: VISITED_KEYS,
+        bytes: limits::TXN_RESULT_BYTES,
+    };
+
+    pub(super) fn visit(&mut self) -> Result<(), BatchLimit> {
+        self.visits = self.visits.checked_sub(1).ok_or(BatchLimit::Visited)?;
+        Ok(())
+    }
+
+    /// Counts a record that is returned or kept.
+    ///
+    /// # Errors
+    ///
+    /// No bytes are left for it.
+    pub fn keep(&mut self, key: &Key, record: &Record) -> Result<(), BatchLimit> {
+        let texts = key.len() + record.content_type.len() + record.origin.len();
+        let left = self
+            .bytes
+            .checked_sub(RECORD_BYTES + texts + record.value.len());
+        self.bytes = left.ok_or(BatchLimit::Returned)?;
+        Ok(())
+    }
+}
+
+impl RangeQuery {
+    /// Returns a query for all records of a span, in key order.
+    #[must_use]
+    pub const fn of(span: Span) -> Self {
+        Self {
+            span,
+            limit: None,
+            order: SortField::Key,
+            is_descending: false,
+            create_revisions: 0..=u64::MAX,
+            mod_revisions: 0..=u64::MAX,
+            detail: RangeDetail::Records,
+            revision: None,
+        }
+    }
+
+    pub(super) fn run(
+        &self,
+        state: &State,
+        left: &mut Allowance,
+    ) -> Result<RangeResult, BatchLimit> {
+        let limit = self.limit.map_or(usize::MAX, |limit| limit as usize);
+        let is_sorted = self.order == SortField::Key && !self.is_descending;
+        let wanted = match self.detail {
+            RangeDetail::Count => 0,
+            RangeDetail::Records | RangeDetail::Keys if is_sorted => limit.saturating_add(1),
+            RangeDetail::Records | RangeDetail::Keys => usize::MAX,
+        };
+        let (mut found, mut count) = (Vec::new(), 0);
+        for (key, record) in state.span(&self.span) {
+            left.visit()?;
+            count += 1;
+            if found.len() < wanted
+                && self.create_revisions.contains(&record.create_revision)
+                && self.mod_revisions.contains(&record.mod_revision)
+            {
+                found.push((key, record));
+            }
+        }
+        if !is_sorted {
+            found.sort_by(|one, other| match self.is_descending {
+                false => self.compare(*one, *other),
+                true => self.compare(*other, *one),
+            });
+        }
+        let records = found.iter().take(limit).map(|(key, record)| {
+            let record = match self.detail {
+                RangeDetail::Keys => Arc::new(Record {
+                    value: Bytes::new(),
+                    ..Record::clone(record)
+                }),
+                RangeDetail::Records | RangeDetail::Count => Arc::clone(record),
+            };
+            left.keep(key, &record)?;
+            Ok((Key::clone(key), record))
+        });
+        Ok(RangeResult {
+            records: records.collect::<Result<_, _>>()?,
+            more: found.len() > limit,
+            count,
+        })
+    }
+
+    fn compare(
+        &self,
+        (key, a): (&Key, &Arc<Record>),
+        (other, b): (&Key, &Arc<Record>),
+    ) -> Ordering {
+        match self.order {
+            SortField::Key => key.cmp(other),
+            SortField::Version => a.version.cmp(&b.version),
+            SortField::CreateRevision => a.create_revision.cmp(&b.create_revision),
+            SortField::ModRevision => a.mod_revision.cmp(&b.mod_revision),
+            SortField::Value => a.value.cmp(&b.value),
+        }
+    }
+}
