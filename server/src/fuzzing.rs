@@ -4,6 +4,7 @@
 //! are in `tests/fuzz`, and `cargo xtask fuzz` runs them. Compiled only for tests and with the
 //! `fuzzing` feature.
 
+pub use crate::etcd::fuzzing::etcd;
 pub use crate::http::fuzzing::http;
 pub use crate::network::fuzzing::peer_frame;
 pub use crate::storage::fuzzing::{log_entry, snapshot};
@@ -19,11 +20,12 @@ mod tests {
 
     type Target = fn(&[u8]);
 
-    const TARGETS: [(&str, Target); 4] = [
+    const TARGETS: [(&str, Target); 5] = [
         ("log_entry", log_entry),
         ("snapshot", snapshot),
         ("peer_frame", peer_frame),
         ("http", http),
+        ("etcd", etcd),
     ];
     /// Generated inputs per target, in addition to the seed corpus.
     const INPUTS: usize = 2_000;
@@ -109,8 +111,8 @@ mod tests {
         }
     }
 
-    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. The `http` corpus is
-    /// plain text.
+    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. Those of `http` and
+    /// `etcd` have no format of ours.
     #[test]
     fn the_seeds_are_what_this_version_writes() {
         #[expect(clippy::disallowed_methods, reason = "a switch for developers")]

@@ -30,6 +30,8 @@ pub mod clock;
 pub mod config;
 #[cfg(not(feature = "simulation"))]
 pub mod discovery;
+#[cfg(not(feature = "simulation"))]
+pub mod etcd;
 pub mod events;
 pub mod formation;
 #[cfg(any(test, feature = "fuzzing"))]

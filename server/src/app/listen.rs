@@ -39,17 +39,22 @@ pub(super) fn connections(wanted: usize) -> usize {
 pub(super) struct Listeners {
     pub(super) http: Vec<TcpListener>,
     pub(super) raft: Vec<TcpListener>,
+    pub(super) etcd: Vec<TcpListener>,
 }
 
-/// Binds both ports of a node.
+/// Binds the ports of a node.
 ///
 /// # Errors
 ///
 /// As [`bind`].
-pub(super) async fn both(config: &Config) -> anyhow::Result<Listeners> {
+pub(super) async fn all(config: &Config) -> anyhow::Result<Listeners> {
     Ok(Listeners {
         http: bind("-haddr", &config.http_listen).await?,
         raft: bind("-raddr", &config.raft_listen).await?,
+        etcd: match &config.etcd {
+            Some(etcd) => bind("-etcd-addr", &etcd.listen).await?,
+            None => Vec::new(),
+        },
     })
 }
 

@@ -70,7 +70,7 @@ pub async fn run(
     config.security = secure::prepare(&config, found.identity.is_none())?;
     let _certificate = certificate::watch(&config, &metrics).await;
     let listeners = tokio::select! {
-        listeners = listen::both(&config) => listeners?,
+        listeners = listen::all(&config) => listeners?,
         () = stop.cancelled() => return Ok(()),
     };
 
@@ -82,6 +82,10 @@ pub async fn run(
     let http_tasks = TaskTracker::new();
     for listener in listeners.http {
         let serve = crate::http::serve(listener, edge.clone(), clients.clone(), http_stop.clone());
+        http_tasks.spawn_on(serve, clients.accepting());
+    }
+    for listener in listeners.etcd {
+        let serve = crate::etcd::serve(listener, edge.clone(), clients.clone(), http_stop.clone());
         http_tasks.spawn_on(serve, clients.accepting());
     }
     let _status = systemd::tell(gateway.clone(), stop.clone());
@@ -145,7 +149,10 @@ fn edge(config: &Config, gateway: &Gateway, metrics: &Metrics) -> Edge {
         read_only: config.read_only,
         security: config.security.clone(),
         host_check: (config.is_local() && config.security.is_none()).then(|| HostCheck {
-            port: config.http_listen.port,
+            ports: [config.http_listen.port]
+                .into_iter()
+                .chain(config.etcd.iter().map(|it| it.listen.port))
+                .collect(),
             names: config.hosts.clone(),
         }),
         max_connections: listen::connections(defaults.max_connections),
@@ -266,6 +273,9 @@ async fn serve(
         "node `{}` is up: dashboard at {scheme}://{url}/ui/, {data}",
         started.node.name()
     );
+    if let Some(etcd) = &parts.config.etcd {
+        tracing::info!("etcd's API is at {scheme}://{}", etcd.advertised);
+    }
     let cluster = started.node.status().cluster_id;
     if let Some(discovery) = parts.discovery {
         // A member only advertises itself; it no longer needs to search.

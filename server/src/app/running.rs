@@ -121,7 +121,11 @@ pub(super) async fn start(
         tracing::warn!(%error, "cannot record this node's address in the data directory: {error}");
     }
     let keeping = (parts.metrics, parts.multi);
-    let started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
+    let mut started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
+    if parts.config.etcd.is_some() {
+        let raising = started.node.clone().keep_raising_format();
+        started.tasks.push(runtime::spawn(raising));
+    }
     parts.presence.runs(&started.node);
     Ok(started)
 }
@@ -240,7 +244,7 @@ fn node_options(
         is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
         memory,
-        etcd: None,
+        etcd: config.etcd.as_ref().map(|it| it.advertised.to_string()),
     }
 }
 

@@ -33,6 +33,7 @@ pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Ar
     }
     let hosts = [&config.http.host, &config.http_listen.host]
         .into_iter()
+        .chain(config.etcd_addresses().map(|address| &address.host))
         .chain(&config.hosts);
     let names = certificate_names(hosts.map(String::as_str));
     let security = NodeSecurity::new(&secret, &names, directory)

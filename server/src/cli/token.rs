@@ -1,6 +1,6 @@
 //! `conclave token`: creates and revokes access tokens.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Parser;
@@ -13,7 +13,7 @@ use super::secret::CredentialFlags;
 use super::tool::{HOW_TO_LOG_IN, Report, Status, ToolError};
 use crate::clock;
 use crate::config::values::duration;
-use crate::security::{revocation_key, token_name};
+use crate::security::{Secret, revocation_key, token_name};
 
 const TOKEN_HELP: &str = "\
 Permissions (an empty PREFIX matches everything):
@@ -26,10 +26,11 @@ Permissions (an empty PREFIX matches everything):
 Examples:
   conclave token create jobs write:jobs/ lock:jobs/ -secret node0/secret > token
   conclave token create ci write:ci/ -ttl 1h -secret node0/secret
+  conclave token create k8s write:/registry/ write:compact_rev_key -certificate k8s.pem
   conclave token revoke jobs -at n0:11000 -secret node0/secret
 
 Exit codes: 0 done, 64 invalid command line, 65 a file is damaged, 66 no such file,
-69 the node cannot be reached or refuses, 74 disk error.";
+69 the node cannot be reached or refuses, 73 the certificate cannot be written, 74 disk error.";
 
 /// Creates or revokes an access token for clients.
 ///
@@ -49,6 +50,10 @@ pub(super) enum TokenCommand {
         /// Let the token expire after this time, such as 720h [default: never].
         #[arg(long, value_name = "TIME", value_parser = lifetime)]
         ttl: Option<Duration>,
+        /// Write a key and a client certificate to this new file, instead of printing a token. For
+        /// programs of the etcd API that cannot send a password.
+        #[arg(long, value_name = "FILE")]
+        certificate: Option<PathBuf>,
         /// The cluster's secret.
         #[arg(
             long,
@@ -94,6 +99,7 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
             name,
             allow,
             ttl,
+            certificate,
             secret,
         } => {
             allow
@@ -109,15 +115,37 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
                         .div_ceil(1_000)
                 }),
             };
-            let token = secret::read(secret)?.token_key().sign(&claims);
+            let secret = secret::read(secret)?;
+            // A certificate has the limits of a token.
+            let token = secret.token_key().sign(&claims);
             let token = token.map_err(|reason| ToolError::new(Status::Usage, reason))?;
-            Ok(Report::new(token.expose().to_owned()))
+            match certificate {
+                Some(path) => write_certificate(&secret, &claims, path),
+                None => Ok(Report::new(token.expose().to_owned())),
+            }
         }
         TokenCommand::Revoke {
             name,
             at,
             credentials,
         } => revoke(credentials, name, at).await,
+    }
+}
+
+fn write_certificate(
+    secret: &Secret,
+    claims: &TokenClaims,
+    path: &Path,
+) -> Result<Report, ToolError> {
+    let (name, file) = (&claims.name, path.display());
+    match secret.write_client_certificate(claims, path) {
+        Ok(()) => Ok(Report::new(format!(
+            "wrote the key and the certificate of `{name}` to `{file}`"
+        ))),
+        Err(error) => Err(ToolError::new(
+            Status::CannotCreate,
+            format!("cannot create `{file}`: {error}"),
+        )),
     }
 }
 

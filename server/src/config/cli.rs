@@ -13,7 +13,7 @@ use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
     address, dead_after, duration, host_name, memory_limit, refuse_secret_text, round_trip, size,
 };
-use super::{Config, ConfigError, HistoryOptions, HostPort, LogFormat};
+use super::{Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat};
 use crate::memory::MemoryLimit;
 use crate::platform;
 use crate::raft::RaftOptions;
@@ -57,6 +57,15 @@ pub(crate) struct Flags {
     /// Listen for peers here instead of on -raddr.
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
+
+    /// Serve etcd's API on this address, such as localhost:2379. This switches the cluster to data
+    /// format 4, which version 0.2.0 cannot read [default: off].
+    #[arg(long, env = "CONCLAVE_ETCD_ADDR", value_name = "HOST:PORT")]
+    etcd_addr: Option<String>,
+
+    /// Listen for etcd clients here instead of on -etcd-addr.
+    #[arg(long, env = "CONCLAVE_ETCD_LISTEN", value_name = "HOST:PORT")]
+    etcd_listen: Option<String>,
 
     /// Require TLS and the cluster's secret from nodes, and a token from clients. The first node of
     /// a new cluster creates the secret: the file `secret` in its data directory.
@@ -293,6 +302,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     let memory = flags.memory_limit.or_else(platform::memory_bytes);
     let memory = memory.filter(|bytes| *bytes > 0);
     Ok(Config {
+        etcd: EtcdAddresses::of(flags.etcd_addr.as_deref(), flags.etcd_listen.as_deref())?,
         memory_limit: memory.map(|bytes| MemoryLimit::new(bytes, !flags.inmem)),
         tls_files: flags.tls_cert.zip(flags.tls_key),
         name_given,

@@ -14,4 +14,4 @@ mod yzma;
 pub use address::{HostPort, InvalidAddress};
 pub use forming::{CompatEnvironment, FormationMode};
 pub use security::{SecretError, SecretPlan};
-pub use settings::{Config, ConfigError, HistoryOptions, LogFormat};
+pub use settings::{Config, ConfigError, EtcdAddresses, HistoryOptions, LogFormat};

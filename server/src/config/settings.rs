@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use conclave_shared::limits;
 
+use super::cli::listen;
+use super::values::address;
 use super::{FormationMode, HostPort, InvalidAddress};
 use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
@@ -38,6 +40,33 @@ impl Default for HistoryOptions {
     }
 }
 
+/// Where the etcd API is served.
+#[derive(Debug, Clone)]
+pub struct EtcdAddresses {
+    pub advertised: HostPort,
+    pub listen: HostPort,
+}
+
+impl EtcdAddresses {
+    /// Checks `-etcd-addr` and `-etcd-listen`.
+    pub(super) fn of(
+        advertised: Option<&str>,
+        bound: Option<&str>,
+    ) -> Result<Option<Self>, ConfigError> {
+        let advertised = match (advertised, bound) {
+            (Some(text), _) => address("-etcd-addr", text)?,
+            (None, None) => return Ok(None),
+            (None, Some(_)) => {
+                return Err(ConfigError::Usage(
+                    "-etcd-listen needs -etcd-addr".to_owned(),
+                ));
+            }
+        };
+        let listen = listen("-etcd-addr", "-etcd-listen", &advertised, bound)?;
+        Ok(Some(Self { advertised, listen }))
+    }
+}
+
 /// A node's validated configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -48,6 +77,8 @@ pub struct Config {
     pub raft: HostPort,
     pub http_listen: HostPort,
     pub raft_listen: HostPort,
+    /// `None` without `-etcd-addr`.
+    pub etcd: Option<EtcdAddresses>,
     /// Entries of `-hosts`, in lower case.
     pub hosts: Vec<String>,
     /// `-secure`: the node must not start without a secret.
@@ -92,7 +123,15 @@ impl Config {
     /// Returns the first address that is not a loopback address.
     pub(super) fn reachable_address(&self) -> Option<&HostPort> {
         let addresses = [&self.http, &self.http_listen, &self.raft, &self.raft_listen];
-        addresses.into_iter().find(|address| !address.is_loopback())
+        let mut all = addresses.into_iter().chain(self.etcd_addresses());
+        all.find(|address| !address.is_loopback())
+    }
+
+    /// Returns the advertised and the listen address of the etcd API, if it is served.
+    pub fn etcd_addresses(&self) -> impl Iterator<Item = &HostPort> {
+        self.etcd
+            .iter()
+            .flat_map(|etcd| [&etcd.advertised, &etcd.listen])
     }
 }
 

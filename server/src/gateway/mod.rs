@@ -20,7 +20,8 @@ use tokio_util::sync::CancellationToken;
 use crate::clock;
 use crate::multi::Multi;
 use crate::node::read::listing::Pins;
-use crate::node::{JoinOutcome, Node, ServiceError};
+use crate::node::{JoinOutcome, Node, NodeStamp, ServiceError};
+use crate::state::LEASE_FORMAT;
 
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
@@ -228,6 +229,25 @@ impl Gateway {
     /// Returns the node's status for probes and browser checks, which need no token.
     pub(crate) fn status(&self) -> Result<NodeStatus, ServiceError> {
         Ok(self.unchecked_node()?.status())
+    }
+
+    /// Returns the node's identity and position, for the headers of the etcd API.
+    pub(crate) fn stamp(&self) -> Result<NodeStamp, ServiceError> {
+        Ok(self.unchecked_node()?.stamp())
+    }
+
+    /// Returns why the etcd API cannot serve every call now. Needs no token.
+    pub(crate) fn etcd_obstacle(&self) -> Option<&'static str> {
+        match self.unchecked_node() {
+            Err(_starting) => Some("the node is starting"),
+            Ok(_) if self.is_draining() => Some("the node is stopping"),
+            Ok(node) if !node.has_leader() => Some("there is no leader"),
+            Ok(node) if !node.has_caught_up() => Some("the node is catching up"),
+            Ok(node) if node.format() < LEASE_FORMAT => {
+                Some("the cluster does not have data format 4 yet")
+            }
+            Ok(_) => None,
+        }
     }
 
     /// Returns true once the node's state has been current since it started.

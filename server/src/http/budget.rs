@@ -32,6 +32,7 @@ pub(crate) struct RequestBudget {
     kib: Option<Arc<Semaphore>>,
     /// Limits the pages that are being rendered, whose size is not known yet.
     pages: Option<Arc<Semaphore>>,
+    bytes: Option<usize>,
 }
 
 /// A part of the budget, returned on drop.
@@ -74,7 +75,23 @@ impl RequestBudget {
         Self {
             kib: bytes.map(|bytes| Arc::new(Semaphore::new(kib(bytes)))),
             pages: bytes.map(|bytes| Arc::new(Semaphore::new(bytes / BYTES_PER_PAGE))),
+            bytes,
         }
+    }
+
+    /// Returns the size of the whole budget; `None` without a limit.
+    pub(crate) const fn bytes(&self) -> Option<usize> {
+        self.bytes
+    }
+
+    /// Reserves `bytes`, or the whole budget if that is less.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::reserve`].
+    pub(crate) async fn reserve_exactly(&self, bytes: usize) -> Result<BudgetShare, Failure> {
+        let wanted = kib(bytes.min(self.bytes.unwrap_or(0)));
+        acquire(self.kib.as_ref(), wanted).await.map(BudgetShare)
     }
 
     /// Reserves the memory for a request body of up to `bytes`.
@@ -110,7 +127,7 @@ impl BudgetShare {
     }
 
     /// Keeps a response body's size reserved until the client has read it.
-    fn hold(mut self, body: Bytes) -> Bytes {
+    pub(crate) fn hold(mut self, body: Bytes) -> Bytes {
         struct HeldBytes {
             body: Bytes,
             _share: BudgetShare,

@@ -3,6 +3,8 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
+
 use super::access::RefusalLog;
 use super::budget::RequestBudget;
 use super::connection::options::HttpOptions;
@@ -24,6 +26,8 @@ struct EdgeInner {
     metrics: Metrics,
     budget: RequestBudget,
     refusals: RefusalLog,
+    /// The free connection slots of all client ports.
+    connection_slots: Arc<Semaphore>,
 }
 
 impl Deref for Edge {
@@ -52,6 +56,7 @@ impl Edge {
     ) -> Self {
         let shared = Arc::new(EdgeInner {
             budget: RequestBudget::new(options.request_bytes),
+            connection_slots: Arc::new(Semaphore::new(options.max_connections)),
             options,
             http_address,
             metrics,
@@ -90,6 +95,10 @@ impl Edge {
 
     pub(crate) fn budget(&self) -> &RequestBudget {
         &self.shared.budget
+    }
+
+    pub(super) fn connection_slots(&self) -> &Arc<Semaphore> {
+        &self.shared.connection_slots
     }
 
     pub(crate) fn refusals(&self) -> &RefusalLog {

@@ -35,10 +35,15 @@ mod random_input;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use access::AuditEntry;
 pub use browser::host_check::HostCheck;
+pub(crate) use budget::{BudgetShare, SMALL_BYTES};
+pub(crate) use connection::listener::accept_clients;
 pub use connection::listener::serve;
 pub use connection::options::HttpOptions;
+pub(crate) use connection::stream::ClientStream;
 pub use connection::threads::Threads;
 pub(crate) use dashboard::UI_BUILD;
 pub use edge::Edge;
+pub(crate) use service::check_browser;
 pub use service::{RequestService, service};

@@ -140,7 +140,7 @@ fn answer(
 }
 
 /// Refuses what a browser sends on behalf of another site.
-fn check_browser(edge: &Edge, request: &Request<Body>) -> Result<(), Failure> {
+pub(crate) fn check_browser<B>(edge: &Edge, request: &Request<B>) -> Result<(), Failure> {
     if let Some(hosts) = &edge.options().host_check {
         hosts.check(request.headers())?;
     }

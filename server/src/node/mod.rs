@@ -47,8 +47,8 @@ pub use peer::messages::{
 };
 pub use read::staleness::{Beat, BeatReceiver, BeatSender, Contact, Freshness};
 pub use types::{
-    Answer, AnswerMeta, ChangeRequest, IdStatus, JoinOutcome, JoinRequest, MemberRef, ReadOptions,
-    Routing, Timing, WriteRequest,
+    Answer, AnswerMeta, ChangeRequest, IdStatus, JoinOutcome, JoinRequest, MemberRef, NodeStamp,
+    ReadOptions, Routing, Timing, WriteRequest,
 };
 pub use write::disk::FullDisks;
 pub use write::memory::MemoryLimits;

@@ -75,6 +75,15 @@ impl WriteRequest {
     }
 }
 
+/// A node's identity and position, without waiting for anything.
+#[derive(Debug, Clone, Copy)]
+pub struct NodeStamp {
+    pub cluster: [u8; 16],
+    pub id: NodeId,
+    pub term: u64,
+    pub revision: u64,
+}
+
 /// A value with metadata about the node and state that produced it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Answer<T> {

@@ -63,24 +63,32 @@ pub(super) fn issue(secret: &Secret, names: &BTreeSet<String>) -> io::Result<Key
         CertificateParams::new(Vec::from_iter(names.iter().cloned())).map_err(io::Error::other)?;
     let mut params = never_expiring(INTERNAL_NAME);
     params.subject_alt_names = named.subject_alt_names;
-    params.is_ca = IsCa::ExplicitNoCa;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
+    let pair = sign(secret, params)?;
+    verified(secret, &pair).map_err(io::Error::other)?;
+    Ok(pair)
+}
+
+/// Creates a key, and a certificate for it that can sign no other.
+pub(super) fn sign(
+    secret: &Secret,
+    mut params: CertificateParams,
+) -> io::Result<KeyAndCertificate> {
+    params.is_ca = IsCa::ExplicitNoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     // Strict verification requires this extension, and Python 3.13 verifies strictly by default.
     params.use_authority_key_identifier_extension = true;
     let key = generate_key()?;
     let signed = params
         .signed_by(&key, &secret.issuer)
         .map_err(io::Error::other)?;
-    let pair = KeyAndCertificate {
+    Ok(KeyAndCertificate {
         certificate: signed.into(),
         key: key.serialize_der().into(),
-    };
-    verified(secret, &pair).map_err(io::Error::other)?;
-    Ok(pair)
+    })
 }
 
 /// Checks that the secret signed the certificate and that the key matches it.

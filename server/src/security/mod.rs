@@ -5,6 +5,7 @@
 //! revoked token names. This module does not depend on HTTP, Raft or the state.
 
 mod certificate;
+mod client_certificate;
 mod credentials;
 mod crypto;
 mod custom;
@@ -16,6 +17,7 @@ mod tls;
 mod token;
 
 pub use certificate::{certificate_names, missing_from_certificate};
+pub use client_certificate::client_token;
 pub use credentials::{Credentials, read_certificates};
 pub use custom::CustomCertificate;
 pub use files::keep_new_files_private;

@@ -1,4 +1,4 @@
-//! TLS on both ports of a secured node: mutual TLS 1.3 between nodes, and TLS 1.2 or 1.3 for
+//! TLS on all ports of a secured node: mutual TLS 1.3 between nodes, and TLS 1.2 or 1.3 for
 //! clients.
 
 use std::collections::BTreeSet;
@@ -69,6 +69,7 @@ pub struct NodeSecurity {
     certificate: CertificateDer<'static>,
     choice: Arc<CertificateChoice>,
     https: Arc<ServerConfig>,
+    etcd: Arc<ServerConfig>,
     peer_server: Arc<ServerConfig>,
     peer_client: Arc<ClientConfig>,
     unknown_names: LoggedOnce,
@@ -111,6 +112,12 @@ impl NodeSecurity {
 
         let members =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider());
+        let optional = members.clone().allow_unauthenticated().build();
+        let mut etcd = server(rustls::ALL_VERSIONS)?
+            .with_client_cert_verifier(optional.map_err(io::Error::other)?)
+            .with_cert_resolver(choice.clone());
+        etcd.alpn_protocols = vec![b"h2".to_vec(), HTTP.to_vec()];
+
         let only_newest = [&TLS13];
         let mut peer_server = server(&only_newest)?
             .with_client_cert_verifier(members.build().map_err(io::Error::other)?)
@@ -131,6 +138,7 @@ impl NodeSecurity {
             certificate: pair.certificate,
             choice,
             https: Arc::new(https),
+            etcd: Arc::new(etcd),
             peer_server: Arc::new(peer_server),
             peer_client: Arc::new(peer_client),
             unknown_names: LoggedOnce::default(),
@@ -188,6 +196,28 @@ impl NodeSecurity {
         stream: S,
         from: IpAddr,
     ) -> io::Result<MaybeTls<S>> {
+        self.accept_with(&self.https, stream, from).await
+    }
+
+    /// Performs the TLS handshake on the etcd port, where a client may show a certificate.
+    ///
+    /// # Errors
+    ///
+    /// The handshake fails, or the secret has not signed the client's certificate.
+    pub async fn accept_etcd_client<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        stream: S,
+        from: IpAddr,
+    ) -> io::Result<MaybeTls<S>> {
+        self.accept_with(&self.etcd, stream, from).await
+    }
+
+    async fn accept_with<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        config: &Arc<ServerConfig>,
+        stream: S,
+        from: IpAddr,
+    ) -> io::Result<MaybeTls<S>> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let name = start.client_hello().server_name().map(str::to_owned);
         if let Some(name) = name.as_ref().filter(|name| {
@@ -197,7 +227,7 @@ impl NodeSecurity {
                 "a client asked for {name}, which is not in this node's certificate: add it to -hosts"
             ));
         }
-        let accepted = start.into_stream(self.https.clone()).await;
+        let accepted = start.into_stream(config.clone()).await;
         if let (Err(error), Some(INTERNAL_NAME)) = (&accepted, name.as_deref()) {
             self.report_other_secret(error, from);
         }

@@ -10,6 +10,8 @@ use conclave_shared::api::access::{Permission, REVOCATION_KEYS, TOKEN_PREFIX, To
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
 
+const MALFORMED: &str =
+    "the token is invalid: it is incomplete, or was not made by conclave token create";
 const TOKEN_BYTES: usize = 4 << 10;
 const NAME_BYTES: usize = 32;
 const PERMISSIONS: usize = 32;
@@ -119,8 +121,6 @@ impl TokenKey {
 
     /// Verifies and decodes a token. The signature is checked before the claims are parsed.
     pub(super) fn verify(&self, text: &str) -> Result<VerifiedToken, &'static str> {
-        const MALFORMED: &str =
-            "the token is invalid: it is incomplete, or was not made by conclave token create";
         let (signed, signature) = text
             .rsplit_once('.')
             .filter(|_| text.len() <= TOKEN_BYTES)
@@ -131,14 +131,21 @@ impl TokenKey {
             "the token is invalid: it was changed, or made with another secret",
         ))?;
         let json = BASE64.decode(payload).or(Err(MALFORMED))?;
-        let claims: TokenClaims = serde_json::from_slice(&json).or(Err(
+        VerifiedToken::of_signed(&json)
+    }
+}
+
+impl VerifiedToken {
+    /// Parses claims whose signature has been checked.
+    pub(super) fn of_signed(json: &[u8]) -> Result<Self, &'static str> {
+        let claims: TokenClaims = serde_json::from_slice(json).or(Err(
             "the token is invalid: it has a field or permission that this version does not support",
         ))?;
         let is_root = claims.name == ROOT;
         if claims.allow.len() > PERMISSIONS || !(is_root || token_name(&claims.name).is_ok()) {
             return Err(MALFORMED);
         }
-        Ok(VerifiedToken {
+        Ok(Self {
             revocation_key: (!is_root).then(|| revocation_key(&claims.name)),
             claims,
         })

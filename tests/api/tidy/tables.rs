@@ -95,6 +95,13 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "platform",
         ],
     ),
+    // `http` has what both client ports share: the accept loop, the threads and the budget.
+    (
+        "etcd",
+        &[
+            "http", "gateway", "node", "state", "clock", "metrics", "security",
+        ],
+    ),
     (
         "config",
         &["raft", "util", "storage", "security", "memory", "platform"],
@@ -107,7 +114,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "listener", "memory", "util",
         ],
     ),
-    ("fuzzing", &["http", "network", "storage"]),
+    ("fuzzing", &["etcd", "http", "network", "storage"]),
     ("app", EVERYTHING),
     ("cli/mod", EVERYTHING),
     ("main", &["cli"]),
@@ -136,6 +143,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "node",
     "gateway",
     "http",
+    "etcd",
     "config",
     "telemetry",
     "cli",
@@ -147,8 +155,11 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("axum", &["http"]),
     ("tower", &["http"]),
     ("tower_http", &["http"]),
-    ("hyper", &["http", "client"]),
-    ("hyper_util", &["http", "client"]),
+    ("tonic", &["etcd"]),
+    ("prost", &["etcd"]),
+    ("webpki", &["security"]),
+    ("hyper", &["http", "etcd", "client"]),
+    ("hyper_util", &["http", "etcd", "client"]),
     ("rcgen", &["security"]),
     ("rustls", &["security"]),
     ("rustls_pki_types", &["security"]),
@@ -193,7 +204,7 @@ pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[(
 )];
 
 /// The modules that serve clients.
-pub(super) const APIS: &[&str] = &["http"];
+pub(super) const APIS: &[&str] = &["http", "etcd"];
 
 /// What an API would have to name to reach keys or locks without `gateway`: the types that hold
 /// them, and the calls that hand them to the gateway.

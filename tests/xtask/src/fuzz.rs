@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The fuzz targets, each with a folder in `tests/fuzz/seeds`.
-const TARGETS: [&str; 4] = ["log_entry", "snapshot", "peer_frame", "http"];
+const TARGETS: [&str; 5] = ["log_entry", "snapshot", "peer_frame", "http", "etcd"];
 /// Default run time per target.
 pub(crate) const SECONDS: u64 = 60;
 /// Timeout for one fuzz input.

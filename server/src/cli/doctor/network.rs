@@ -13,14 +13,20 @@ use crate::config::{Config, FormationMode, HostPort};
 pub(super) async fn names(config: &Config) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut raft_is_local = false;
-    for (flag, address) in [
+    let always = [
         ("-haddr", &config.http),
         ("-raddr", &config.raft),
         ("-hlisten", &config.http_listen),
         ("-rlisten", &config.raft_listen),
-    ] {
-        let bound = [&config.http, &config.raft];
-        if flag.ends_with("listen") && bound.contains(&address) {
+    ];
+    let etcd = ["-etcd-addr", "-etcd-listen"]
+        .into_iter()
+        .zip(config.etcd_addresses());
+    for (flag, address) in always.into_iter().chain(etcd) {
+        let mut advertised = [&config.http, &config.raft]
+            .into_iter()
+            .chain(config.etcd_addresses().take(1));
+        if flag.ends_with("listen") && advertised.any(|it| it == address) {
             continue; // the same name again
         }
         let what = format!("name {flag} {address}");
@@ -69,17 +75,19 @@ fn list(found: &[SocketAddr]) -> String {
     found.join(", ")
 }
 
-/// Tries to bind both ports. A port in use is fine if this node itself holds it.
+/// Tries to bind all ports. A port in use is fine if this node itself holds it.
 pub(super) async fn ports(
     config: &Config,
     running: Option<&NodeStatus>,
     dir_info: &DirectoryInfo,
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(shared_port(config).await);
-    for (flag, address) in [
+    let always = [
         ("-haddr", &config.http_listen),
         ("-raddr", &config.raft_listen),
-    ] {
+    ];
+    let etcd = config.etcd.iter().map(|etcd| ("-etcd-addr", &etcd.listen));
+    for (flag, address) in always.into_iter().chain(etcd) {
         let what = format!("port {flag} {address}");
         let Ok(resolved) = address.resolve().await else {
             continue; // already reported by `names`

@@ -7,10 +7,9 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use axum::extract::Request;
 use axum::response::Response;
 use conclave_shared::ErrorCode;
-use http::{HeaderName, HeaderValue, Method, Uri};
+use http::{HeaderName, HeaderValue, Method, Request, Uri};
 use parking_lot::Mutex;
 
 use crate::clock;
@@ -53,7 +52,7 @@ pub(crate) struct AuditEntry {
 }
 
 impl AuditEntry {
-    pub(crate) fn new(edge: Edge, request: &Request) -> Self {
+    pub(crate) fn new<B>(edge: Edge, request: &Request<B>) -> Self {
         Self {
             edge,
             method: request.method().clone(),
@@ -63,9 +62,15 @@ impl AuditEntry {
         }
     }
 
-    pub(crate) fn finish(mut self, response: &Response) {
-        self.status = Some(response.status().as_u16());
-        if let Some(&AccessRefused(code)) = response.extensions().get()
+    pub(crate) fn finish(self, response: &Response) {
+        let refusal = response.extensions().get().map(|&AccessRefused(code)| code);
+        self.finish_with(response.status().as_u16(), refusal);
+    }
+
+    /// `refusal` is set if the response denies access.
+    pub(crate) fn finish_with(mut self, status: u16, refusal: Option<ErrorCode>) {
+        self.status = Some(status);
+        if let Some(code) = refusal
             && let Some(caller) = self.edge.caller()
         {
             self.edge.metrics().refused(code);

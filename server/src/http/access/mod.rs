@@ -4,5 +4,5 @@
 mod audit;
 mod gate;
 
-pub(super) use audit::{AuditEntry, RefusalLog};
+pub(crate) use audit::{AuditEntry, RefusalLog};
 pub(super) use gate::SecuredClient;

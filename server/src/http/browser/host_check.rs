@@ -14,9 +14,9 @@ use crate::http::error::Failure;
 /// The names under which browsers may reach a node that listens on loopback addresses only.
 #[derive(Debug, Clone)]
 pub struct HostCheck {
-    /// The listener's port. A `Host` with another port has come through a proxy, and is not
+    /// The ports of the client listeners. A `Host` with another port has come through a proxy, and is not
     /// checked.
-    pub port: u16,
+    pub ports: Vec<u16>,
     /// Entries of `-hosts`, in lower case.
     pub names: Vec<String>,
 }
@@ -31,7 +31,7 @@ impl HostCheck {
             return Ok(());
         };
         let name = host.trim_end_matches('.').to_ascii_lowercase();
-        if port.parse() != Ok(self.port) || self.allows(&name) {
+        if !port.parse().is_ok_and(|port| self.ports.contains(&port)) || self.allows(&name) {
             return Ok(());
         }
         let detail = format!(

@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use std::time::Instant;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::options::HttpOptions;
 use super::requests::HttpConnection;
 use super::threads::Threads;
 use crate::http::edge::Edge;
@@ -27,7 +26,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// Serves HTTP on `threads` until `stop`, then lets running requests finish and returns.
 ///
-/// Returns at the latest [`HttpOptions::stop_grace`] after `stop`. Dropping the future stops
+/// Returns at the latest [`HttpOptions::stop_grace`](super::options::HttpOptions::stop_grace) after `stop`. Dropping the future stops
 /// accepting, but leaves open connections running until they close.
 pub async fn serve(
     listener: TcpListener,
@@ -35,31 +34,42 @@ pub async fn serve(
     threads: Arc<Threads>,
     stop: CancellationToken,
 ) {
-    let options = edge.options().clone();
+    let sweep = async {
+        loop {
+            tokio::time::sleep(SWEEP_EVERY).await;
+            let edge = edge.clone();
+            drop(tokio::task::spawn_blocking(move || edge.sweep()));
+        }
+    };
+    let serve = |edge, stop, socket| HttpConnection { edge, stop }.serve(socket);
+    tokio::select! {
+        () = accept_clients(listener, edge.clone(), threads, stop, serve) => {}
+        () = sweep => {}
+    }
+}
+
+/// Runs `serve` on one of `threads` for each connection, until `stop`. Then waits for them to end.
+pub(crate) async fn accept_clients<Served: Future<Output = ()> + Send + 'static>(
+    listener: TcpListener,
+    edge: Edge,
+    threads: Arc<Threads>,
+    stop: CancellationToken,
+    serve: fn(Edge, CancellationToken, TcpStream) -> Served,
+) {
     let server = HttpServer {
-        edge: edge.clone(),
-        slots: Arc::new(Semaphore::new(options.max_connections)),
+        edge,
         connections: TaskTracker::new(),
         threads,
-        options,
         stop,
     };
-    let mut sweep = tokio::time::interval(SWEEP_EVERY);
-    sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut warnings = Warnings::default();
-    loop {
-        tokio::select! {
-            biased;
-            () = server.stop.cancelled() => break,
-            _ = sweep.tick() => {
-                let edge = edge.clone();
-                drop(tokio::task::spawn_blocking(move || edge.sweep()));
-            }
-            accepted = server.accept(&listener, &mut warnings) => {
-                if let Some((stream, slot)) = accepted {
-                    server.start(stream, slot);
-                }
-            }
+    while let Some(accepted) = server
+        .stop
+        .run_until_cancelled(server.accept(&listener, &mut warnings))
+        .await
+    {
+        if let Some((stream, slot)) = accepted {
+            server.start(stream, slot, serve);
         }
     }
     drop(listener);
@@ -69,10 +79,8 @@ pub async fn serve(
 
 struct HttpServer {
     edge: Edge,
-    slots: Arc<Semaphore>,
     connections: TaskTracker,
     threads: Arc<Threads>,
-    options: HttpOptions,
     stop: CancellationToken,
 }
 
@@ -83,14 +91,15 @@ impl HttpServer {
         listener: &TcpListener,
         warnings: &mut Warnings,
     ) -> Option<(TcpStream, OwnedSemaphorePermit)> {
-        if self.slots.available_permits() == 0 && warnings.may_warn_of_limit() {
-            let limit = self.options.max_connections;
+        let slots = self.edge.connection_slots();
+        if slots.available_permits() == 0 && warnings.may_warn_of_limit() {
+            let limit = self.edge.options().max_connections;
             tracing::warn!(
                 limit,
                 "the limit of {limit} connections is reached; new connections must wait"
             );
         }
-        let slot = self.slots.clone().acquire_owned().await.ok()?;
+        let slot = slots.clone().acquire_owned().await.ok()?;
         match listener.accept().await {
             Ok((stream, _)) => Some((stream, slot)),
             Err(error) if concerns_one_connection(&error) => None,
@@ -104,22 +113,24 @@ impl HttpServer {
         }
     }
 
-    fn start(&self, stream: TcpStream, slot: OwnedSemaphorePermit) {
+    fn start<Served: Future<Output = ()> + Send + 'static>(
+        &self,
+        stream: TcpStream,
+        slot: OwnedSemaphorePermit,
+        serve: fn(Edge, CancellationToken, TcpStream) -> Served,
+    ) {
         // Without TCP_NODELAY, a small response could wait for the client's delayed
         // acknowledgement.
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot set TCP_NODELAY");
         }
         let thread = self.threads.next();
-        let connection = HttpConnection {
-            edge: self.edge.clone(),
-            stop: self.stop.clone(),
-            _thread: thread.clone(),
-            _slot: slot,
-        };
+        // The thread's clone counts this connection towards its load.
+        let (edge, stop, held) = (self.edge.clone(), self.stop.clone(), (thread.clone(), slot));
         let serve = async move {
+            let _held = held;
             match stream.into_std().and_then(TcpStream::from_std) {
-                Ok(stream) => connection.serve(stream).await,
+                Ok(stream) => serve(edge, stop, stream).await,
                 Err(error) => tracing::warn!(%error, "a connection cannot be served: {error}"),
             }
         };

@@ -15,14 +15,12 @@ use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
 use super::head_timer::HeadTimer;
 use super::listener::is_due;
 use super::stream::{ClientStream, ConnectionFlags};
-use super::threads::Thread;
 use crate::clock;
 use crate::http::access::SecuredClient;
 use crate::http::edge::Edge;
@@ -41,9 +39,6 @@ const BUFFER_BYTES: usize = 128 << 10;
 pub(super) struct HttpConnection {
     pub(super) edge: Edge,
     pub(super) stop: CancellationToken,
-    /// Counts this connection towards its thread's load.
-    pub(super) _thread: Thread,
-    pub(super) _slot: OwnedSemaphorePermit,
 }
 
 /// A connection that is ready for its first request.

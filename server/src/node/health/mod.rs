@@ -6,6 +6,7 @@ mod stalled_commits;
 mod stalled_followers;
 mod status;
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Instant;
 
@@ -14,7 +15,7 @@ use parking_lot::Mutex;
 use super::Node;
 use super::consensus::Facts;
 use crate::clock;
-use crate::raft::RaftOptions;
+use crate::raft::{NodeId, RaftOptions};
 
 /// What a node has observed of the cluster.
 pub(super) struct HealthState {
@@ -26,6 +27,8 @@ pub(super) struct HealthState {
     commits: stalled_commits::Commits,
     /// Reads the figures of the multi-master keys; set once, before requests are served.
     multi_summary: OnceLock<status::MultiSource>,
+    /// The address of the etcd API that each member last reported.
+    etcd_addresses: Mutex<BTreeMap<NodeId, Option<String>>>,
 }
 
 impl HealthState {
@@ -36,6 +39,7 @@ impl HealthState {
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
             commits: stalled_commits::Commits::default(),
             multi_summary: OnceLock::new(),
+            etcd_addresses: Mutex::default(),
         }
     }
 }

@@ -11,7 +11,7 @@ use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Ro
 use super::quorum::{SILENT, quorum};
 use crate::clock;
 use crate::node::consensus::Facts;
-use crate::node::{Node, PeerReply, PeerRequest};
+use crate::node::{Node, NodeStamp, PeerReply, PeerRequest};
 use crate::raft::{Member, NodeId};
 use crate::state::{HIGHEST_FORMAT, StateView};
 
@@ -123,6 +123,48 @@ impl Node {
             etcd: inner.options.etcd.clone(),
             now_ms: clock::wall_ms(),
         }
+    }
+
+    /// Returns the revision of this node's state.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.0.consensus.published().position().revision
+    }
+
+    #[must_use]
+    pub fn stamp(&self) -> NodeStamp {
+        NodeStamp {
+            cluster: self.0.options.cluster.0,
+            id: self.0.consensus.id(),
+            term: self.0.consensus.facts().term,
+            revision: self.revision(),
+        }
+    }
+
+    /// Returns the leader's Raft id, if a leader is known.
+    #[must_use]
+    pub fn leader_id(&self) -> Option<NodeId> {
+        self.facts().leader.as_ref().map(|leader| leader.id)
+    }
+
+    /// Returns the members with the addresses of their etcd APIs. An unreachable member has the
+    /// address that it last reported to this node.
+    pub async fn etcd_members(&self) -> Vec<(MemberAddress, Option<String>)> {
+        let members = self.cluster().await.members;
+        let mut known = self.0.health.etcd_addresses.lock();
+        let with_etcd = |member: MemberStatus| {
+            let last = known.get(&member.address.id).cloned().flatten();
+            (
+                member.address,
+                member.status.map_or(last, |status| status.etcd),
+            )
+        };
+        let members: Vec<_> = members.into_iter().map(with_etcd).collect();
+        *known = members
+            .iter()
+            .map(|(member, etcd)| (member.id, etcd.clone()))
+            .collect();
+        members
     }
 
     fn follower_progress(&self, facts: &Facts) -> Vec<FollowerProgress> {

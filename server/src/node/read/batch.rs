@@ -13,8 +13,8 @@ use crate::events::EventBatch;
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
 use crate::runtime;
 use crate::state::{
-    Allowance, Batch, BatchLimit, Change, EarlierStates, Key, Outcome, Record, Rejection, Span,
-    State, StateView,
+    Allowance, Batch, BatchLimit, BatchOutcome, Change, EarlierStates, Key, Record, Rejection,
+    Span, State, StateView,
 };
 
 /// A batch that looks at more keys runs on a view, because applying waits for a reader of the state.
@@ -48,7 +48,7 @@ impl Node {
         level: ReadLevel,
         batch: Batch,
         bytes: usize,
-    ) -> Result<Answer<Outcome>, ServiceError> {
+    ) -> Result<Answer<Result<BatchOutcome, Rejection>>, ServiceError> {
         let options = ReadOptions {
             min_revision: self.answered_index().filter(|_| level == ReadLevel::Stale),
             ..ReadOptions::level(level)
@@ -85,8 +85,7 @@ impl Node {
                 off_thread(move || state.read_batch(&batch, &earlier, all)).await?
             }
         };
-        let value = read.map_or_else(Outcome::Rejected, Outcome::Batch);
-        Ok(Answer { value, meta })
+        Ok(Answer { value: read, meta })
     }
 
     async fn earlier_states(

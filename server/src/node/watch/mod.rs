@@ -9,8 +9,10 @@
 pub mod heartbeat;
 mod resume;
 mod slots;
+pub mod spans;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use conclave_shared::NodeStatus;
@@ -26,19 +28,12 @@ use crate::mutants::{self, Mutant};
 use crate::runtime;
 use crate::state::{Key, Lock, LockName, Record, StateView};
 use heartbeat::ClusterSample;
-use slots::Slots;
 
 /// Maximum concurrent streams per node.
 const WATCHERS: u64 = 2_048;
 /// Changes per batch. Small, because the batch of a stalled client stays in memory.
 const TAKE: usize = 64;
 const TAKE_BYTES: usize = 16 << 10;
-/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one
-/// system call per watcher.
-const GATHER_EACH: Duration = Duration::from_micros(20);
-const GATHER_MOST: Duration = Duration::from_millis(20);
-/// Delays below the timer resolution are skipped.
-const GATHER_LEAST: Duration = Duration::from_millis(1);
 /// Maximum keys or locks in one `StatePart`.
 const STATE: usize = 64;
 /// Time limit for sending the full state after a `Reset`, because the view being sent keeps old
@@ -158,6 +153,8 @@ pub(super) struct WatchState {
     /// The cluster status for heartbeats. The lock is held while a new one is collected.
     heartbeat: tokio::sync::Mutex<Option<Arc<ClusterSample>>>,
     facts_changed: tokio::sync::Notify,
+    /// Number of watches in all streams of `spans`.
+    span_watches: AtomicUsize,
 }
 
 impl WatchState {
@@ -177,6 +174,14 @@ impl std::fmt::Debug for Watch {
 }
 
 impl Node {
+    fn count_watcher(&self) -> Result<WatcherGauge, ServiceError> {
+        let metrics = &self.0.options.metrics;
+        match metrics.watchers() < WATCHERS {
+            true => Ok(metrics.watcher()),
+            false => Err(ServiceError::TooManyStreams { most: WATCHERS }),
+        }
+    }
+
     /// Streams the changes applied on this node, from now on or after revision `since`.
     ///
     /// # Errors
@@ -188,11 +193,7 @@ impl Node {
         if self.is_removed() && request.heartbeat.is_none() {
             return Err(ServiceError::Removed);
         }
-        let metrics = &self.0.options.metrics;
-        if metrics.watchers() >= WATCHERS {
-            return Err(ServiceError::TooManyStreams { most: WATCHERS });
-        }
-        let counted = metrics.watcher();
+        let counted = self.count_watcher()?;
         let events = self.0.consensus.published().events().clone();
         let facts = self.facts();
         let leader = facts.leader.as_ref().map(|leader| leader.name.clone());
@@ -351,7 +352,7 @@ impl Watch {
                 continue;
             }
             self.gathers_until = None;
-            let slots = self.slots();
+            let slots = self.node.slots();
             let before = slots.map(|slots| slots.began(clock::now()));
             let (filter, sent_upto) = (&self.request.filter, self.sent_upto);
             let taken = self
@@ -431,18 +432,6 @@ impl Watch {
         None
     }
 
-    /// Returns the time slots for batching changes; `None` when there are too few watchers to
-    /// batch.
-    fn slots(&self) -> Option<Slots> {
-        let watchers = self.node.0.options.metrics.watchers();
-        let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);
-        let length = length.min(GATHER_MOST);
-        (length >= GATHER_LEAST).then_some(Slots {
-            origin: self.node.0.started,
-            length,
-        })
-    }
-
     /// Waits until an event may be ready.
     async fn wait(&mut self) {
         let mut until = self.id_given + PROGRESS;
@@ -456,7 +445,7 @@ impl Watch {
         if self.is_foreign.is_none() {
             limit = limit.min(LOOK / 10);
         }
-        let (slots, gathers_until) = (self.slots(), self.gathers_until);
+        let (slots, gathers_until) = (self.node.slots(), self.gathers_until);
         let facts_changed = self.node.0.watches.facts_changed.notified();
         let sampling = &mut self.sampling;
         let sample = async {

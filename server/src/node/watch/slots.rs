@@ -2,6 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+use crate::node::Node;
+
+/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one
+/// system call per watcher.
+const GATHER_EACH: Duration = Duration::from_micros(20);
+const GATHER_MOST: Duration = Duration::from_millis(20);
+/// Delays below the timer resolution are skipped.
+const GATHER_LEAST: Duration = Duration::from_millis(1);
+
 /// Divides time into slots of equal length. The changes made in one slot are sent during the next,
 /// so that all watchers get the same batch.
 #[derive(Debug, Clone, Copy)]
@@ -9,6 +18,20 @@ pub(super) struct Slots {
     pub(in crate::node) origin: Instant,
     /// Must not be zero.
     pub(in crate::node) length: Duration,
+}
+
+impl Node {
+    /// Returns the time slots for batching changes; `None` when there are too few watchers to
+    /// batch.
+    pub(super) fn slots(&self) -> Option<Slots> {
+        let watchers = self.0.options.metrics.watchers();
+        let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);
+        let length = length.min(GATHER_MOST);
+        (length >= GATHER_LEAST).then_some(Slots {
+            origin: self.0.started,
+            length,
+        })
+    }
 }
 
 impl Slots {

@@ -1,0 +1,103 @@
+//! Identifies the caller on a secured node: by the token in a header, else by the client certificate.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use conclave_shared::ErrorCode;
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+use parking_lot::Mutex;
+use tonic::{Code, Status};
+
+use super::error;
+use crate::gateway::{Caller, GatewayError};
+use crate::security::{NodeSecurity, TokenCache, VerifiedToken};
+
+/// One client connection of a secured node. Its calls may have different tokens.
+#[derive(Debug)]
+pub(super) struct EtcdClient {
+    security: Arc<NodeSecurity>,
+    address: IpAddr,
+    is_tls: bool,
+    certificate: Option<Arc<VerifiedToken>>,
+    last_token: Mutex<TokenCache>,
+}
+
+impl EtcdClient {
+    pub(super) fn new(
+        security: Arc<NodeSecurity>,
+        address: IpAddr,
+        is_tls: bool,
+        certificate: Option<VerifiedToken>,
+    ) -> Self {
+        Self {
+            security,
+            address: address.to_canonical(),
+            is_tls,
+            certificate: certificate.map(Arc::new),
+            last_token: Mutex::default(),
+        }
+    }
+
+    /// Returns the caller, and an error if it has no token with a valid signature.
+    pub(super) fn identify(&self, headers: &HeaderMap) -> (Caller, Result<(), Status>) {
+        let token = self.token(headers);
+        let caller = Caller {
+            address: self.address,
+            is_tls: self.is_tls,
+            token: token.as_ref().ok().cloned(),
+            audited: Mutex::default(),
+            is_just_checked: AtomicBool::new(false),
+        };
+        (caller, token.map(drop))
+    }
+
+    fn token(&self, headers: &HeaderMap) -> Result<Arc<VerifiedToken>, Status> {
+        self.check_private()?;
+        let Some(value) = headers.get("token").or_else(|| headers.get(AUTHORIZATION)) else {
+            return Ok(self.certificate.clone().ok_or(GatewayError::NoToken)?);
+        };
+        let text = value.to_str().unwrap_or_default();
+        let bare = text
+            .split_once(' ')
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        self.verify(bare.map_or(text, |(_, token)| token))
+    }
+
+    /// Checks a token's signature.
+    pub(super) fn verify(&self, text: &str) -> Result<Arc<VerifiedToken>, Status> {
+        let verified = self
+            .last_token
+            .lock()
+            .verify(&self.security.token_key, text.trim());
+        verified.map_err(|_reason| error::bad_token())
+    }
+
+    /// Refuses a connection that others could read.
+    pub(super) fn check_private(&self) -> Result<(), Status> {
+        match self.is_tls || self.address.is_loopback() {
+            true => Ok(()),
+            false => Err(error::own(
+                Code::PermissionDenied,
+                "this node is secured: use https://. A token that was sent without TLS must be revoked",
+            )),
+        }
+    }
+}
+
+/// Returns the code under which the audit log and the metrics count a refusal of access.
+pub(super) fn refusal_code(status: &Status) -> Option<ErrorCode> {
+    let text = status.message();
+    match status.code() {
+        Code::Unauthenticated => Some(ErrorCode::Unauthenticated),
+        Code::InvalidArgument
+            if text.ends_with("user name is empty") || text.ends_with("user ID or password") =>
+        {
+            Some(ErrorCode::Unauthenticated)
+        }
+        Code::PermissionDenied if text == error::denied().message() => Some(ErrorCode::Forbidden),
+        Code::PermissionDenied if text.contains("without TLS") => Some(ErrorCode::TlsRequired),
+        _ => None,
+    }
+}

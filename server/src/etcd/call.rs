@@ -1,0 +1,233 @@
+//! One call of the etcd API, whichever encoding it uses: its messages, its memory and its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_shared::limits;
+use futures::stream::{self, BoxStream, Stream, StreamExt as _};
+use prost::Message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tonic::{Code, Status};
+
+use super::access::EtcdClient;
+use super::error;
+use super::messages::cluster::ResponseHeader;
+use super::messages::json_form;
+use crate::gateway::Need;
+use crate::http::{BudgetShare, Edge, SMALL_BYTES};
+use crate::node::{Answer, NodeStamp, WriteRequest};
+use crate::state::{Op, Outcome};
+
+/// Responses up to this size are encoded on the connection's thread, and need no share of the budget.
+const SMALL_REPLY_BYTES: usize = 64 << 10;
+/// A response is held this many times: as encoded, and in the connection's buffer.
+const REPLY_COPIES: usize = 2;
+/// Largest response; gRPC clients take 2 GiB at most.
+const REPLY_BYTES: usize = 1 << 30;
+/// Longest wait for the memory of a request. It is short, because a waiting request keeps a part of
+/// its connection's flow-control window from the others.
+const REQUEST_WAIT: Duration = Duration::from_secs(3);
+/// How often an open stream checks that its token is still valid.
+const RECHECK: Duration = Duration::from_secs(1);
+
+/// Largest message of a stream. Such messages need no share of the budget.
+pub(super) const STREAMED_BYTES: usize = SMALL_BYTES;
+
+pub(super) type RequestStream = BoxStream<'static, Result<Bytes, Status>>;
+pub(super) type ReplyStream = BoxStream<'static, Result<EncodedReply, Status>>;
+
+/// How the messages of a call are encoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageEncoding {
+    Protobuf,
+    Json,
+    /// JSON, each response in `{"result":…}` and on a line of its own.
+    JsonLines,
+}
+
+/// An encoded response, and the memory that is reserved for it.
+#[derive(Debug)]
+pub(super) struct EncodedReply {
+    pub(super) bytes: Bytes,
+    pub(super) share: BudgetShare,
+}
+
+/// One call; cheap to clone.
+#[derive(Debug, Clone)]
+pub(super) struct EtcdCall {
+    /// Carries the caller.
+    pub(super) edge: Edge,
+    /// `None` on an open node.
+    pub(super) client: Option<Arc<EtcdClient>>,
+    pub(super) encoding: MessageEncoding,
+    /// The client wants a stream to end when this node has no leader.
+    pub(super) needs_leader: bool,
+}
+
+impl MessageEncoding {
+    pub(super) fn decode<T: Message + DeserializeOwned + Default>(
+        self,
+        bytes: &[u8],
+    ) -> Result<T, Status> {
+        // Decoding from a slice copies the values, so a stored one keeps no receive buffer alive.
+        let decoded = match self {
+            Self::Protobuf => T::decode(bytes).map_err(|error| error.to_string()),
+            Self::Json | Self::JsonLines => {
+                json_form::read(bytes).map_err(|error| error.to_string())
+            }
+        };
+        let invalid = |why| {
+            error::own(
+                Code::InvalidArgument,
+                format_args!("the request is invalid: {why:.300}"),
+            )
+        };
+        match decoded.map_err(invalid)? {
+            request
+                if self != Self::Protobuf && request.encoded_len() > limits::ETCD_REQUEST_BYTES =>
+            {
+                Err(error::too_large())
+            }
+            request => Ok(request),
+        }
+    }
+
+    fn encode<T: Message + Serialize>(self, message: &T) -> Result<Bytes, Status> {
+        let (start, end) = match self {
+            Self::Protobuf => return Ok(message.encode_to_vec().into()),
+            Self::Json => ("", ""),
+            Self::JsonLines => ("{\"result\":", "}\n"),
+        };
+        let mut text = Vec::from(start);
+        json_form::write(message, &mut text).map_err(error::internal)?;
+        text.extend(end.as_bytes());
+        Ok(text.into())
+    }
+}
+
+impl EtcdCall {
+    /// Reserves the memory for a request of `bytes`.
+    pub(super) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, Status> {
+        if bytes <= SMALL_BYTES {
+            return Ok(BudgetShare::default());
+        }
+        match tokio::time::timeout(REQUEST_WAIT, self.edge.budget().reserve(bytes)).await {
+            Ok(Ok(share)) => Ok(share),
+            Ok(Err(_)) | Err(_) => Err(error::overloaded()),
+        }
+    }
+
+    /// Returns the size of the largest response that this node can send.
+    pub(super) fn reply_limit(&self) -> usize {
+        let budget = self.edge.budget().bytes();
+        budget.map_or(REPLY_BYTES, |bytes| REPLY_BYTES.min(bytes / REPLY_COPIES))
+    }
+
+    /// Encodes a small response.
+    pub(super) fn reply<T: Message + Serialize>(
+        &self,
+        message: &T,
+    ) -> Result<EncodedReply, Status> {
+        let (bytes, share) = (self.encoding.encode(message)?, BudgetShare::default());
+        Ok(EncodedReply { bytes, share })
+    }
+
+    /// Reserves the memory for a response of about `bytes`.
+    pub(super) async fn reserve_reply(&self, bytes: usize) -> Result<BudgetShare, Status> {
+        if bytes <= SMALL_REPLY_BYTES {
+            return Ok(BudgetShare::default());
+        }
+        let share = self
+            .edge
+            .budget()
+            .reserve_exactly(REPLY_COPIES * bytes)
+            .await;
+        share.map_err(|_waited| error::overloaded())
+    }
+
+    /// Builds and encodes a response of about `bytes`, a large one off the connection's thread.
+    pub(super) async fn large_reply<T: Message + Serialize>(
+        &self,
+        (bytes, share): (usize, BudgetShare),
+        build: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<EncodedReply, Status> {
+        let encoding = self.encoding;
+        let encode = move || {
+            encoding
+                .encode(&build())
+                .map(|bytes| EncodedReply { bytes, share })
+        };
+        match bytes <= SMALL_REPLY_BYTES {
+            true => encode(),
+            false => tokio::task::spawn_blocking(encode)
+                .await
+                .map_err(error::internal)?,
+        }
+    }
+
+    /// Applies a write. A rejection becomes its error.
+    pub(super) async fn write(&self, op: Op) -> Result<Answer<Outcome>, Status> {
+        match self.edge.write(WriteRequest::own(op), None).await? {
+            Answer {
+                value: Outcome::Rejected(rejection),
+                ..
+            } => Err(rejection.into()),
+            answer => Ok(answer),
+        }
+    }
+
+    /// Returns what a response's header says about this node.
+    pub(super) fn stamp(&self) -> Result<NodeStamp, Status> {
+        Ok(self.edge.stamp()?)
+    }
+
+    /// Ends a stream with an error when the node stops or is cut off, or the token ends.
+    pub(super) fn guarded(
+        &self,
+        replies: impl Stream<Item = Result<EncodedReply, Status>> + Send + 'static,
+    ) -> Result<ReplyStream, Status> {
+        let (edge, needs_leader) = (self.edge.clone(), self.needs_leader);
+        let node = edge.node(Need::AnyData)?;
+        let end = async move {
+            let token_ended = async {
+                loop {
+                    tokio::time::sleep(RECHECK).await;
+                    if let Err(error) = edge.authorize(Need::Status) {
+                        return Status::from(error);
+                    }
+                }
+            };
+            tokio::select! {
+                () = edge.draining() => error::known(Code::Unavailable, "server stopped"),
+                () = node.cut_off(needs_leader) => error::no_leader(),
+                status = token_ended, if edge.token().is_some() => status,
+            }
+        };
+        let open = Some((replies.boxed(), Box::pin(end)));
+        let guarded = stream::unfold(open, |open| async {
+            let (mut replies, mut end) = open?;
+            let reply = tokio::select! {
+                biased;
+                status = &mut end => Err(status),
+                reply = replies.next() => reply?,
+            };
+            let open = reply.is_ok().then_some((replies, end));
+            Some((reply, open))
+        });
+        Ok(guarded.boxed())
+    }
+}
+
+/// Returns a header. A new cluster has revision 0, which Kubernetes takes for an error. No change
+/// has revision 1.
+pub(super) fn header(stamp: NodeStamp, revision: u64) -> Option<ResponseHeader> {
+    let (cluster, _) = stamp.cluster.split_first_chunk()?;
+    Some(ResponseHeader {
+        cluster_id: u64::from_be_bytes(*cluster),
+        member_id: stamp.id,
+        revision: revision.max(1),
+        raft_term: stamp.term,
+    })
+}

@@ -1,0 +1,174 @@
+//! Errors as etcd's clients expect them. Clients match the texts that begin with `etcdserver: `.
+
+use http::StatusCode;
+use tonic::{Code, Status};
+
+use crate::gateway::GatewayError;
+use crate::node::ServiceError;
+use crate::state::{InvalidBatch, LeaseRefusal, Rejection};
+
+/// Returns an error that etcd has too.
+pub(super) fn known(code: Code, text: &str) -> Status {
+    Status::new(code, format!("etcdserver: {text}"))
+}
+
+/// Returns an error of a request that etcd would refuse too.
+pub(super) fn invalid(text: &str) -> Status {
+    known(Code::InvalidArgument, text)
+}
+
+/// Returns an error that only Conclave has.
+pub(super) fn own(code: Code, text: impl std::fmt::Display) -> Status {
+    Status::new(code, format!("conclave: {text}"))
+}
+
+pub(super) fn too_large() -> Status {
+    invalid("request is too large")
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "used with `map_err`")]
+pub(super) fn broken_body(error: hyper::Error) -> Status {
+    own(
+        Code::Cancelled,
+        format_args!("the request broke off: {error}"),
+    )
+}
+
+pub(super) fn late_body(_elapsed: tokio::time::error::Elapsed) -> Status {
+    own(Code::DeadlineExceeded, "the request did not arrive in time")
+}
+
+pub(super) fn no_leader() -> Status {
+    known(Code::Unavailable, "no leader")
+}
+
+/// The write may have been applied. Clients do not repeat it.
+pub(super) fn outcome_unknown() -> Status {
+    known(Code::Unavailable, "request timed out")
+}
+
+pub(super) fn overloaded() -> Status {
+    known(Code::ResourceExhausted, "too many requests")
+}
+
+pub(super) fn bad_token() -> Status {
+    known(Code::Unauthenticated, "invalid auth token")
+}
+
+pub(super) fn denied() -> Status {
+    known(Code::PermissionDenied, "permission denied")
+}
+
+pub(super) fn unsupported(what: impl std::fmt::Display) -> Status {
+    own(Code::Unimplemented, format_args!("{what} is not supported"))
+}
+
+pub(super) fn internal(cause: impl std::fmt::Display) -> Status {
+    tracing::error!(error = %cause, "a request of the etcd API failed: {cause}");
+    own(
+        Code::Internal,
+        "internal error; see this node's log for the cause",
+    )
+}
+
+/// Returns the status that a JSON response with this code has.
+pub(super) const fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::Ok => StatusCode::OK,
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::DeadlineExceeded | Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+impl From<GatewayError> for Status {
+    fn from(error: GatewayError) -> Self {
+        match error {
+            GatewayError::NoToken => invalid("user name is empty"),
+            GatewayError::Expired { .. } | GatewayError::Revoked(_) => bad_token(),
+            GatewayError::Forbidden(detail) => {
+                tracing::debug!("refused a request of the etcd API: {detail}");
+                denied()
+            }
+            GatewayError::Service(error) => error.into(),
+            GatewayError::Multi(error) => internal(error),
+        }
+    }
+}
+
+impl From<ServiceError> for Status {
+    fn from(error: ServiceError) -> Self {
+        match error {
+            ServiceError::NoLeader { .. }
+            | ServiceError::NotCaughtUp { .. }
+            | ServiceError::Starting(_)
+            | ServiceError::Draining
+            | ServiceError::Removed => no_leader(),
+            ServiceError::OutcomeUnknown { .. } => outcome_unknown(),
+            ServiceError::Overloaded => overloaded(),
+            ServiceError::DiskFull | ServiceError::MemoryFull { .. } => {
+                known(Code::ResourceExhausted, "mvcc: database space exceeded")
+            }
+            ServiceError::Lease(refusal) => refusal.into(),
+            ServiceError::MembersTooOld(_) => own(Code::Unavailable, error),
+            ServiceError::TooManyStreams { .. } => own(Code::ResourceExhausted, error),
+            ServiceError::ReadOnly => own(Code::PermissionDenied, error),
+            ServiceError::InvalidArgument(_) => own(Code::InvalidArgument, error),
+            error => internal(error),
+        }
+    }
+}
+
+impl From<LeaseRefusal> for Status {
+    fn from(refusal: LeaseRefusal) -> Self {
+        match refusal {
+            LeaseRefusal::Gone(_) => known(Code::NotFound, "requested lease not found"),
+            LeaseRefusal::Exists(_) => known(Code::FailedPrecondition, "lease already exists"),
+            LeaseRefusal::NotOwner(_) => denied(),
+            LeaseRefusal::TooManyLeases | LeaseRefusal::TooManyKeys(_) => {
+                own(Code::InvalidArgument, refusal)
+            }
+        }
+    }
+}
+
+impl From<Rejection> for Status {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::KeyNotFound => invalid("key not found"),
+            Rejection::Lease(refusal) => refusal.into(),
+            Rejection::BatchTooLarge(limit) => own(Code::InvalidArgument, limit),
+            Rejection::Compacted => known(
+                Code::OutOfRange,
+                "mvcc: required revision has been compacted",
+            ),
+            Rejection::FutureRevision => known(
+                Code::OutOfRange,
+                "mvcc: required revision is a future revision",
+            ),
+            // Only the kind is logged: a rejection can contain a client's data.
+            other => internal(format_args!(
+                "unexpected rejection {:?}",
+                std::mem::discriminant(&other)
+            )),
+        }
+    }
+}
+
+impl From<InvalidBatch> for Status {
+    fn from(error: InvalidBatch) -> Self {
+        match error {
+            InvalidBatch::TooManySteps => invalid("too many operations in txn request"),
+            InvalidBatch::KeyChangedTwice => invalid("duplicate key given in txn request"),
+            InvalidBatch::WritesAndReadsHistory => own(Code::InvalidArgument, error),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Calls as JSON over HTTP, and the probes `/version` and `/health`.
+
+use bytes::{Bytes, BytesMut};
+use conclave_shared::limits;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http_body::{Body as _, Frame};
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use hyper::body::Incoming;
+use serde::de::IgnoredAny;
+use serde_json::json;
+use tonic::body::Body;
+use tonic::{Code, Status};
+
+use super::call::{EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
+use super::methods::{MethodHandler, MethodRow};
+use super::{cluster, error};
+use crate::http::check_browser;
+
+/// Largest body: a request in base64, with room for the names of its fields.
+const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + (256 << 10);
+
+pub(super) async fn answer(
+    mut call: EtcdCall,
+    row: Option<&MethodRow>,
+    request: Request<Incoming>,
+) -> Result<Response<Body>, Status> {
+    check_browser(&call.edge, &request)
+        .map_err(|failure| error::own(Code::PermissionDenied, failure.detail()))?;
+    let (parts, body) = request.into_parts();
+    let row = match (row, &parts.method, parts.uri.path()) {
+        (Some(row), &Method::POST, _) => row,
+        (None, &Method::GET | &Method::HEAD, "/version") => {
+            let versions =
+                json!({"etcdserver": cluster::VERSION, "etcdcluster": cluster::CLUSTER_VERSION});
+            return Ok(whole(StatusCode::OK, versions.to_string().into()));
+        }
+        (None, &Method::GET | &Method::HEAD, "/health") => return Ok(health(&call)),
+        (_, method, path) => {
+            return Err(error::unsupported(format_args!(
+                "{:.20} {path:.100}",
+                method.as_str()
+            )));
+        }
+    };
+    let announced = body.size_hint().exact();
+    let chunks = body.into_data_stream().map_err(error::broken_body).boxed();
+    match row.handler {
+        MethodHandler::Unary(handler) => {
+            let bytes = announced.map_or(BODY_BYTES, |bytes| bytes as usize);
+            let share = call.reserve(bytes.min(BODY_BYTES)).await?;
+            let limit = call.edge.options().body_idle_timeout;
+            let text = tokio::time::timeout(limit, collected(chunks))
+                .await
+                .map_err(error::late_body)??;
+            let reply = handler(call, text).await?;
+            drop(share);
+            Ok(whole(StatusCode::OK, reply.share.hold(reply.bytes)))
+        }
+        MethodHandler::Stream(handler) => {
+            call.encoding = MessageEncoding::JsonLines;
+            // One frame per message, because some clients parse each HTTP chunk by itself.
+            let frames = handler(&call, objects(chunks))?.map(|reply| {
+                Ok::<_, Status>(Frame::data(match reply {
+                    Ok(reply) => reply.share.hold(reply.bytes),
+                    Err(status) => last_line(&status),
+                }))
+            });
+            Ok(response(StatusCode::OK, Body::new(StreamBody::new(frames))))
+        }
+    }
+}
+
+fn health(call: &EtcdCall) -> Response<Body> {
+    let (status, body) = match call.edge.etcd_obstacle() {
+        None => (StatusCode::OK, json!({"health": "true"})),
+        Some(reason) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            json!({"health": "false", "reason": reason}),
+        ),
+    };
+    whole(status, body.to_string().into())
+}
+
+/// Reads a whole body. One that is too long is read on for a while, so that its sender gets the error.
+async fn collected(mut chunks: RequestStream) -> Result<Bytes, Status> {
+    let (mut body, mut length) = (BytesMut::new(), 0);
+    while length <= limits::BODY_BYTES
+        && let Some(chunk) = chunks.try_next().await?
+    {
+        length += chunk.len();
+        if length <= BODY_BYTES {
+            body.extend_from_slice(&chunk);
+        }
+    }
+    match length <= BODY_BYTES {
+        true => Ok(body.freeze()),
+        false => Err(error::too_large()),
+    }
+}
+
+/// Splits a body into its JSON values.
+pub(super) fn objects(chunks: RequestStream) -> RequestStream {
+    let next = |(mut chunks, mut buffer): (RequestStream, BytesMut)| async move {
+        let invalid = |why: &dyn std::fmt::Display| {
+            error::own(
+                Code::InvalidArgument,
+                format_args!("the request is invalid: {why}"),
+            )
+        };
+        loop {
+            let mut values =
+                serde_json::Deserializer::from_slice(&buffer).into_iter::<IgnoredAny>();
+            match values.next() {
+                Some(Ok(_)) if values.byte_offset() <= STREAMED_BYTES => {
+                    let object = buffer.split_to(values.byte_offset()).freeze();
+                    return Ok(Some((object, (chunks, buffer))));
+                }
+                Some(Err(error)) if !error.is_eof() => return Err(invalid(&error)),
+                Some(_) if buffer.len() > STREAMED_BYTES => return Err(error::too_large()),
+                Some(_) => {}
+                None => buffer.clear(),
+            }
+            match chunks.try_next().await? {
+                Some(chunk) => buffer.extend_from_slice(&chunk),
+                None if buffer.is_empty() => return Ok(None),
+                None => return Err(invalid(&"the body ends within a JSON value")),
+            }
+        }
+    };
+    stream::try_unfold((chunks, BytesMut::new()), next).boxed()
+}
+
+/// Returns the response of a call that failed.
+pub(super) fn failure(status: &Status) -> Response<Body> {
+    let (text, code) = (status.message(), status.code());
+    let body = json!({"error": text, "code": code as i32, "message": text});
+    whole(error::http_status(code), body.to_string().into())
+}
+
+/// Returns the message that ends a stream after its response has begun.
+fn last_line(status: &Status) -> Bytes {
+    let http = error::http_status(status.code());
+    let error = json!({
+        "grpc_code": status.code() as i32,
+        "http_code": http.as_u16(),
+        "message": status.message(),
+        "http_status": http.canonical_reason(),
+    });
+    format!("{}\n", json!({"error": error})).into()
+}
+
+fn whole(status: StatusCode, body: Bytes) -> Response<Body> {
+    response(status, Body::new(Full::new(body)))
+}
+
+fn response(status: StatusCode, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}

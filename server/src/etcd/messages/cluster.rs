@@ -1,0 +1,78 @@
+//! The header of all responses, and messages of the services `Cluster`, `Maintenance` and `Auth`.
+
+use serde::Serializer;
+
+requests! {
+    EmptyRequest {}
+    AlarmRequest {
+        action: i32 = (int32, tag = 1),
+    }
+    AuthenticateRequest {
+        name: String = (string, tag = 1),
+        password: String = (string, tag = 2),
+    }
+}
+
+responses! {
+    ResponseHeader {
+        cluster_id: u64 = (uint64, tag = 1),
+        member_id: u64 = (uint64, tag = 2),
+        revision: u64 = (uint64, tag = 3),
+        raft_term: u64 = (uint64, tag = 4),
+    }
+    EmptyResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+    }
+    MemberListResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        members: Vec<EtcdMember> = (message, repeated, tag = 2),
+    }
+    EtcdMember {
+        #[serde(rename = "ID")]
+        id: u64 = (uint64, tag = 1),
+        name: String = (string, tag = 2),
+        #[serde(rename = "peerURLs")]
+        peer_urls: Vec<String> = (string, repeated, tag = 3),
+        #[serde(rename = "clientURLs")]
+        client_urls: Vec<String> = (string, repeated, tag = 4),
+        #[serde(rename = "isLearner")]
+        is_learner: bool = (bool, tag = 5),
+    }
+    StatusResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        version: String = (string, tag = 2),
+        #[serde(rename = "dbSize")]
+        db_size: u64 = (uint64, tag = 3),
+        leader: u64 = (uint64, tag = 4),
+        #[serde(rename = "raftIndex")]
+        raft_index: u64 = (uint64, tag = 5),
+        #[serde(rename = "raftTerm")]
+        raft_term: u64 = (uint64, tag = 6),
+        #[serde(rename = "raftAppliedIndex")]
+        raft_applied_index: u64 = (uint64, tag = 7),
+        errors: Vec<String> = (string, repeated, tag = 8),
+        #[serde(rename = "dbSizeInUse")]
+        db_size_in_use: u64 = (uint64, tag = 9),
+        #[serde(rename = "isLearner")]
+        is_learner: bool = (bool, tag = 10),
+    }
+    AlarmResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        alarms: Vec<AlarmMember> = (message, repeated, tag = 2),
+    }
+    AlarmMember {
+        #[serde(rename = "memberID")]
+        member_id: u64 = (uint64, tag = 1),
+        // The protocol has an enum, whose value 1 is `NOSPACE`.
+        #[serde(rename = "alarm", serialize_with = "no_space")]
+        has_no_space: bool = (bool, tag = 2),
+    }
+    AuthenticateResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        token: String = (string, tag = 2),
+    }
+}
+
+fn no_space<S: Serializer>(_has_no_space: &bool, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str("NOSPACE")
+}

@@ -1,0 +1,23 @@
+//! The etcd v3 API, as gRPC and as JSON, on a port of its own.
+//!
+//! A request passes `connection` (TLS, HTTP/1 or HTTP/2), `access` (its token), and `grpc` or `json`,
+//! which turn its body into messages. The table in `methods` has its handler. Handlers translate, and
+//! have no rule of their own about consistency, time or permissions (invariant 8).
+
+mod access;
+mod call;
+mod cluster;
+mod connection;
+mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
+mod grpc;
+mod json;
+mod keys;
+mod leases;
+mod messages;
+mod methods;
+mod steps;
+mod watch;
+
+pub use connection::serve;

@@ -1,0 +1,224 @@
+//! The service `Watch`: translates the requests and the messages of one stream.
+
+use std::future::pending;
+
+use bytes::Bytes;
+use futures::{FutureExt as _, StreamExt as _, stream};
+use tonic::Status;
+
+use super::call::{EncodedReply, EtcdCall, ReplyStream, RequestStream, header};
+use super::keys::{RECORD_BYTES, key_value};
+use super::messages::keys::KeyValue;
+use super::messages::watch::{
+    KeyEvent, NO_DELETE, NO_PUT, WatchCreateRequest, WatchResponse, WatchStreamRequest,
+};
+use super::{error, steps};
+use crate::gateway::{GatewayError, Need};
+use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
+use crate::state::{Change, KeyChange, Span};
+
+/// The id of a message that belongs to no single watch.
+const NO_WATCH: i64 = -1;
+
+struct EtcdWatch {
+    call: EtcdCall,
+    /// `None` once the client has ended its side. The watches continue.
+    requests: Option<RequestStream>,
+    watches: SpanStream,
+}
+
+pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStream, Status> {
+    let watch = EtcdWatch {
+        call: call.clone(),
+        requests: Some(requests),
+        watches: call.edge.node(Need::AnyData)?.span_stream()?,
+    };
+    call.guarded(stream::unfold(watch, |mut watch| async {
+        Some((watch.next().await, watch))
+    }))
+}
+
+async fn next_request(requests: &mut Option<RequestStream>) -> Result<Bytes, Status> {
+    if let Some(open) = requests
+        && let Some(request) = open.next().await
+    {
+        return request;
+    }
+    *requests = None;
+    pending().await
+}
+
+impl EtcdWatch {
+    async fn next(&mut self) -> Result<EncodedReply, Status> {
+        loop {
+            let request = match next_request(&mut self.requests).now_or_never() {
+                Some(request) => request,
+                None => match self.watches.next().await {
+                    Some(event) => return self.send(event).await,
+                    None => tokio::select! {
+                        request = next_request(&mut self.requests) => request,
+                        () = self.watches.changed() => continue,
+                    },
+                },
+            };
+            if let Some(response) = self.handle(&request?).await? {
+                return self.call.reply(&response);
+            }
+        }
+    }
+
+    fn response(&self, watch_id: i64, revision: Option<u64>) -> Result<WatchResponse, Status> {
+        let stamp = self.call.stamp()?;
+        Ok(WatchResponse {
+            header: header(stamp, revision.unwrap_or(stamp.revision)),
+            watch_id,
+            ..WatchResponse::default()
+        })
+    }
+
+    async fn handle(&mut self, bytes: &[u8]) -> Result<Option<WatchResponse>, Status> {
+        let request: WatchStreamRequest = self.call.encoding.decode(bytes)?;
+        if let Some(create) = request.create_request {
+            let response = match self.create(&create).await? {
+                Ok((id, revision)) => self.response(id, Some(revision))?,
+                Err(cancel_reason) => WatchResponse {
+                    canceled: true,
+                    cancel_reason,
+                    ..self.response(NO_WATCH, None)?
+                },
+            };
+            return Ok(Some(WatchResponse {
+                created: true,
+                ..response
+            }));
+        }
+        if let Some(cancel) = request.cancel_request
+            && self.watches.cancel(cancel.watch_id)
+        {
+            return Ok(Some(WatchResponse {
+                canceled: true,
+                ..self.response(cancel.watch_id, None)?
+            }));
+        }
+        if request.progress_request.is_some() {
+            self.watches.request_progress();
+        }
+        Ok(None)
+    }
+
+    /// Returns the new watch's id and the present revision, or the reason for refusing the watch.
+    async fn create(
+        &mut self,
+        request: &WatchCreateRequest,
+    ) -> Result<Result<(i64, u64), String>, Status> {
+        let span = steps::span(&request.key, &request.range_end);
+        if matches!(&span, Span::Range { start, end: Some(end) } if end <= start) {
+            return Ok(Err("mvcc: watcher range is empty".to_owned()));
+        }
+        match self.call.edge.authorize(Need::Read(span.common_prefix())) {
+            Err(GatewayError::Forbidden(_)) => {
+                let denied = error::denied();
+                return Ok(Err(format!(
+                    "rpc error: code = PermissionDenied desc = {}",
+                    denied.message()
+                )));
+            }
+            authorized => authorized?,
+        }
+        let selects = SpanWatch {
+            span,
+            has_puts: !request.filters.contains(&NO_PUT),
+            has_deletes: !request.filters.contains(&NO_DELETE),
+            has_previous: request.prev_kv,
+            has_progress: request.progress_notify,
+        };
+        let id = (request.watch_id != 0).then_some(request.watch_id);
+        let added = self
+            .watches
+            .add(id, steps::positive(request.start_revision), selects)
+            .await?;
+        Ok(added.map_err(|refusal| match refusal {
+            WatchRefusal::IdInUse => {
+                "mvcc: duplicate watch ID provided on the WatchStream".to_owned()
+            }
+            WatchRefusal::TooMany => format!("conclave: {refusal}"),
+        }))
+    }
+
+    async fn send(&mut self, event: SpanEvent) -> Result<EncodedReply, Status> {
+        let (id, revision, changes, has_previous) = match event {
+            SpanEvent::Changes {
+                id,
+                revision,
+                changes,
+                has_previous,
+            } => (id, revision, changes, has_previous),
+            SpanEvent::Compacted { id, oldest } => return self.compacted(id, oldest),
+            SpanEvent::Progress { id, revision } => {
+                return self
+                    .call
+                    .reply(&self.response(id.unwrap_or(NO_WATCH), Some(revision))?);
+            }
+        };
+        let of_change = |change: KeyChange<'_>| {
+            let records = change
+                .record
+                .into_iter()
+                .chain(change.previous.filter(|_| has_previous));
+            change.key.len()
+                + records
+                    .map(|it| RECORD_BYTES + change.key.len() + it.value.len())
+                    .sum::<usize>()
+        };
+        let bytes = changes
+            .iter()
+            .filter_map(|(_, change)| change.of_key())
+            .map(of_change)
+            .sum();
+        if bytes > self.call.reply_limit() {
+            // A revision is never split. This answer makes the client read the keys again.
+            self.watches.cancel(id);
+            return self.compacted(id, revision + 1);
+        }
+        let response = self.response(id, Some(revision))?;
+        let build = move || {
+            let events = changes
+                .iter()
+                .filter_map(|(at, change)| key_event(*at, change, has_previous));
+            WatchResponse {
+                events: events.collect(),
+                ..response
+            }
+        };
+        let share = self.call.reserve_reply(bytes).await?;
+        self.call.large_reply((bytes, share), build).await
+    }
+
+    fn compacted(&self, id: i64, oldest: u64) -> Result<EncodedReply, Status> {
+        self.call.reply(&WatchResponse {
+            canceled: true,
+            compact_revision: oldest,
+            ..self.response(id, None)?
+        })
+    }
+}
+
+fn key_event(revision: u64, change: &Change, has_previous: bool) -> Option<KeyEvent> {
+    let KeyChange {
+        key,
+        record,
+        previous,
+    } = change.of_key()?;
+    let deleted = || KeyValue {
+        key: Bytes::copy_from_slice(key.as_bytes()),
+        mod_revision: revision,
+        ..KeyValue::default()
+    };
+    Some(KeyEvent {
+        is_delete: record.is_none(),
+        kv: Some(record.map_or_else(deleted, |record| key_value(key, record))),
+        prev_kv: previous
+            .filter(|_| has_previous)
+            .map(|record| key_value(key, record)),
+    })
+}

@@ -1,0 +1,4 @@
+//! Fuzzes the reading of what etcd clients send.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| conclave_server::fuzzing::etcd(bytes));
