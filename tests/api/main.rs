@@ -7,6 +7,7 @@ mod cluster;
 mod compatibility;
 mod configuration;
 mod dashboard;
+mod etcd;
 mod http_input;
 mod key_history;
 mod listing;

@@ -150,11 +150,11 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `InvalidArgument`, which says how to allow such keys.
+    /// `InvalidArgument`, which says how to allow such keys; else as [`Self::view`].
     pub async fn allow_leading_slash(&self) -> Result<(), ServiceError> {
-        match self.has_lease_format().await {
-            Ok(true) => Ok(()),
-            Ok(false) | Err(_) => Err(ServiceError::InvalidArgument(format!(
+        match self.has_lease_format().await? {
+            true => Ok(()),
+            false => Err(ServiceError::InvalidArgument(format!(
                 "the key starts with `/`, which needs data format {LEASE_FORMAT}. Leave the slash \
                  out, or switch with POST /api/cluster/format {{\"format\":{LEASE_FORMAT}}}: after \
                  that, no member can go back to version 0.2.0"

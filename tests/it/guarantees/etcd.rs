@@ -7,8 +7,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_tests::campaign::{Campaign, FaultKind, System as _, find_stale_read};
-use conclave_tests::etcd::{self, EtcdCluster};
+use conclave_tests::campaign::{Campaign, FaultKind, System, find_stale_read};
+use conclave_tests::etcd::{
+    self, EtcdCluster, JsonClient, RandomCalls, RankedClient, ServedCluster,
+};
 use conclave_tests::history::{self, SearchLimits};
 use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{CAMPAIGN_SECONDS, number, rounds, seed};
@@ -18,7 +20,7 @@ use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 /// Required response rate. Allows for etcd's elections, which block clients for 1 to 2 s each.
 const ANSWERS_A_SECOND: u64 = 400;
 /// Required response rate while every change is also sent to all watchers.
-const WATCHED_ANSWERS_A_SECOND: u64 = 150;
+pub(super) const WATCHED_ANSWERS_A_SECOND: u64 = 150;
 /// Required number of watch reconnections per minute.
 const RESUMES_A_MINUTE: u64 = 200;
 /// Extra time after the faults for the watchers to reach the required number of reconnections.
@@ -36,6 +38,28 @@ async fn etcd_is_judged_as_its_documents_say() {
     consistent_reads_and_writes_are_linearizable(&binary, seconds, seed).await;
     serializable_reads_are_found_not_linearizable(&binary, seed).await;
     watches_that_resume_anywhere_lose_nothing(&binary, seconds.div_ceil(2), seed).await;
+    random_calls_get_the_same_answers_from_conclave(&binary, seed).await;
+}
+
+async fn random_calls_get_the_same_answers_from_conclave(binary: &Path, seed: u64) {
+    const CALLS: usize = 10_000;
+    let (etcd, served) = (
+        EtcdCluster::start(binary).await,
+        ServedCluster::single().await,
+    );
+    let leader = &etcd.all_addresses()[etcd.leader().await];
+    let mut theirs = RankedClient::new(JsonClient::new(leader)).await;
+    let mut ours = RankedClient::new(served.client(0)).await;
+    let mut calls = RandomCalls::new(seed);
+    for number in 0..CALLS {
+        let (name, body) = calls.next(theirs.present());
+        let (answer, expected) = (ours.call(name, &body).await, theirs.call(name, &body).await);
+        assert_eq!(answer, expected, "call {number}: {name} {body}");
+    }
+    measured(&format!(
+        "etcd: {CALLS} random calls with {} revisions got Conclave's answers",
+        ours.present()
+    ));
 }
 
 fn campaign(seconds: u64, answers_a_second: u64, seed: u64) -> Campaign {
@@ -81,14 +105,25 @@ fn plans(seed: u64) -> Vec<WatcherPlan> {
 
 async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, seed: u64) {
     let mut etcd = EtcdCluster::start(binary).await;
+    let campaign = campaign(seconds, WATCHED_ANSWERS_A_SECOND, seed);
+    let summary = judge_with_watchers(&mut etcd, campaign, seconds, seed).await;
+    measured(&format!("etcd: {summary}"));
+}
+
+/// Runs a campaign beside watchers, applies both checkers, and returns a summary.
+pub(super) async fn judge_with_watchers(
+    etcd: &mut impl System,
+    campaign: Campaign,
+    seconds: u64,
+    seed: u64,
+) -> String {
     let addresses = etcd.all_addresses();
     let plans = plans(seed);
     let start = |plan: &WatcherPlan| {
         Watcher::start_speaking(EtcdCluster::DIALECT, &addresses, plan.clone())
     };
     let watchers: Vec<_> = plans.iter().map(start).collect();
-    let campaign = campaign(seconds, WATCHED_ANSWERS_A_SECOND, seed);
-    let record = campaign.run(&mut etcd).await;
+    let record = campaign.run(etcd).await;
     let wanted = RESUMES_A_MINUTE * seconds / 60;
     Watcher::wait_resumes(&watchers, wanted, RESUMED_WITHIN).await;
     let resumes: u64 = watchers.iter().map(Watcher::resumes).sum();
@@ -114,13 +149,14 @@ async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, 
         delivered += verdict.delivered;
         wrong.extend(verdict.violations);
     }
-    measured(&format!(
-        "etcd: {resumes} resumes of watchers, {delivered} events of {} changes delivered, {} \
-         violations; {record}",
-        canon.changes(),
-        wrong.len()
-    ));
     let told: Vec<_> = wrong.iter().map(ToString::to_string).collect();
     assert!(told.is_empty(), "{}", told.join("\n"));
+    let checked = history::check(&record.history, SearchLimits::default());
+    checked.assert_linearizable();
     record.assert_covered();
+    format!(
+        "{resumes} resumes of watchers, {delivered} events of {} changes delivered, 0 violations; \
+         {record}; {checked}",
+        canon.changes()
+    )
 }

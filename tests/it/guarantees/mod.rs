@@ -4,6 +4,7 @@ mod chaos;
 mod client_crate;
 mod clock_jumps;
 mod etcd;
+mod etcd_api;
 mod failures;
 mod gaps;
 mod increments;

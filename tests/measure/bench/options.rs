@@ -41,6 +41,9 @@ pub(crate) struct Options {
     /// Also start three members of this etcd, run each row against both in turn, and print ratios.
     #[arg(long, value_name = "PATH")]
     pub(crate) etcd: Option<PathBuf>,
+    /// Drive Conclave through its etcd API, with the gRPC client that drives etcd.
+    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
+    pub(crate) etcd_api: bool,
     /// Compare with another server build, and print each row's median ratio with its 95 % interval.
     /// Exits with 1 if a whole interval is below 0.98. Takes about 13 minutes on two cores.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["urls", "etcd", "streams"])]

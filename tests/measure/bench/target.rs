@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use conclave_tests::cluster::usage;
-use conclave_tests::etcd::Members;
+use conclave_tests::etcd::{Members, ServedCluster};
 use conclave_tests::{Client, Cluster, Request, TestNode};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -76,16 +76,25 @@ impl Target {
         } else {
             nodes
         };
-        let cluster = nodes.start().await;
-        let mut target = Self {
-            name: "Conclave",
-            protocol: if options.plain {
+        let (protocol, addresses, cluster) = if options.etcd_api {
+            let ServedCluster { cluster, addresses } = ServedCluster::start(nodes).await;
+            etcd::check(&addresses, options.value_bytes).await?;
+            (Protocol::Grpc, addresses, cluster)
+        } else {
+            let cluster = nodes.start().await;
+            let protocol = if options.plain {
                 Protocol::PlainHttp
             } else {
                 Protocol::Http
-            },
-            addresses: cluster.addresses(),
-            own: OwnedProcesses::Conclave(cluster),
+            };
+            (protocol, cluster.addresses(), cluster)
+        };
+        let own = OwnedProcesses::Conclave(cluster);
+        let mut target = Self {
+            name: "Conclave",
+            protocol,
+            addresses,
+            own,
         };
         target.leader_first().await?;
         Ok(target)

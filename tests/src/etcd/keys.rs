@@ -7,8 +7,8 @@ use super::json::{encode, number, text};
 use crate::history::{Call, CallEnd, CallResult};
 use crate::http::{Request, Response, SendFailure};
 
-/// The error of a member without a leader. The proposal was not forwarded, so it cannot be applied.
-const DROPPED: &str = "raft proposal dropped";
+/// The errors of a member without a leader. The proposal was not forwarded, so it cannot be applied.
+const DROPPED: [&str; 2] = ["raft proposal dropped", "etcdserver: no leader"];
 
 /// Builds the request for a call. A conditional write compares the key's last-modified revision (0
 /// if absent), and reads the key on a mismatch.
@@ -54,7 +54,7 @@ pub(crate) fn classify(call: &Call, answer: &Result<Response, SendFailure>, at: 
     };
     let body = body_of(response);
     if response.status != 200 {
-        return match body["error"] == DROPPED {
+        return match DROPPED.iter().any(|text| body["error"] == *text) {
             true => CallEnd::Failed,
             false => CallEnd::Open,
         };

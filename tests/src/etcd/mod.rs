@@ -3,11 +3,14 @@
 //!
 //! [`Members`] manages the etcd processes, and [`EtcdCluster`] implements [`System`] for campaigns.
 //! Clients and watchers use each member's JSON gateway (`/v3/…`), where keys and values are base64
-//! and 64-bit numbers are strings. Compaction and leases are not used.
+//! and 64-bit numbers are strings. [`ServedCluster`] puts Conclave behind the same clients.
 
-mod json;
+pub mod json;
 mod keys;
 mod members;
+mod oracle;
+mod random_calls;
+mod served;
 mod watch;
 
 use std::path::{Path, PathBuf};
@@ -26,6 +29,9 @@ use json::number;
 pub(crate) use keys::{classify, request};
 use members::MEMBERS;
 pub use members::Members;
+pub use oracle::EtcdOracle;
+pub use random_calls::{RandomCalls, RankedClient};
+pub use served::{JsonClient, JsonStream, ServedCluster};
 pub use watch::canon;
 pub(crate) use watch::{WatchStream, watch_request};
 
