@@ -4,7 +4,7 @@ use bytes::BytesMut;
 
 use crate::{Error, Result};
 
-/// Longest line. An event has two values of 1 MiB, and JSON needs up to six bytes for one.
+/// Longest line. An event has two values of 1.5 MiB, and JSON needs up to six bytes for one.
 const LINE_BYTES: usize = 32 << 20;
 
 #[derive(Debug, Default, PartialEq, Eq)]

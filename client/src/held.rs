@@ -1,23 +1,14 @@
-//! A held lock: its renewals, its deadline and its release.
-//!
-//! The deadline is the TTL after the last successful renewal was *sent*. The cluster counts the TTL
-//! from a later moment, so nobody else gets the lock before that deadline, unless the lock is broken.
+//! A held lock: its session, its fenced writes and its release.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::Instant;
 
+use crate::renewals::Renewals;
 use crate::request::escape;
 use crate::{Conclave, Request, Result, WriteRequest};
-
-/// Returns the time after which a renewal goes to the next node too.
-pub(crate) fn patience(ttl: Duration) -> Duration {
-    (ttl / 6).min(Duration::from_secs(1))
-}
 
 /// A session that holds a lock or waits for it. Dropping it ends the session in the background.
 #[derive(Debug)]
@@ -55,11 +46,8 @@ impl Session {
     }
 }
 
-/// A release is named, because withdrawing it would only keep the lock longer.
-async fn send_release(mut request: Request) -> Result<()> {
-    let id = format!("{:032x}", rand::random::<u128>());
-    request.patience = request.patience.min(request.timeout / 3);
-    request.send_once(Some(id)).await.map(drop)
+async fn send_release(request: Request) -> Result<()> {
+    WriteRequest::release(request).respond().await.map(drop)
 }
 
 impl Drop for Session {
@@ -77,8 +65,7 @@ pub struct Held {
     session: Session,
     token: u64,
     fenced: Conclave,
-    deadline: watch::Receiver<Instant>,
-    _renewals: AbortOnDropHandle<()>,
+    renewals: Renewals,
 }
 
 impl Held {
@@ -90,13 +77,11 @@ impl Held {
         sent_at: Instant,
     ) -> Self {
         let (cluster, name) = (&session.cluster, &session.name);
-        let (sender, deadline) = watch::channel(sent_at + ttl);
         Self {
             fenced: cluster.guarded(&format!("{};token={token}", escape(name))),
             session,
             token,
-            deadline,
-            _renewals: AbortOnDropHandle::new(tokio::spawn(renew(renewal, ttl, sender))),
+            renewals: Renewals::start(renewal, ttl, sent_at),
         }
     }
 
@@ -126,21 +111,13 @@ impl Held {
     /// Returns the time for which nobody else can get the lock, unless it is broken. Zero after a loss.
     #[must_use]
     pub fn time_left(&self) -> Duration {
-        self.deadline
-            .borrow()
-            .saturating_duration_since(Instant::now())
+        self.renewals.time_left()
     }
 
     /// Completes when at most `margin` is left, because renewals fail. With a third of the TTL, a
     /// holder has that time to stop. A margin of two thirds or more is reached before every renewal.
     pub async fn expiring(&self, margin: Duration) {
-        let mut deadline = self.deadline.clone();
-        while self.time_left() > margin {
-            tokio::select! {
-                () = tokio::time::sleep(self.time_left().saturating_sub(margin)) => {}
-                Ok(()) = deadline.changed() => {}
-            }
-        }
+        self.renewals.expiring(margin).await;
     }
 
     /// Completes when the lock is lost. A broken lock is noticed at the next renewal.
@@ -154,34 +131,7 @@ impl Held {
     ///
     /// The lock was lost before (`lock_lost`), or no node responds. The lock then ends with its TTL.
     pub async fn release(mut self) -> Result<()> {
-        let timeout = self.fenced.shared.timeout;
-        let within = timeout.min(self.time_left().max(Duration::from_secs(1)));
+        let within = self.renewals.time_for_release(self.fenced.shared.timeout);
         self.session.end(Some(self.token), within).await
-    }
-}
-
-/// Renews at a third of the TTL, until the lock is lost.
-async fn renew(request: Request, ttl: Duration, deadline: watch::Sender<Instant>) {
-    let mut due = *deadline.borrow() - ttl * 2 / 3;
-    loop {
-        sleep_until(due).await;
-        let end = *deadline.borrow();
-        let left = end.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return;
-        }
-        match request.clone().timeout(left).send().await {
-            // A loss is final, even if this process was only frozen before it read the response.
-            Ok(_) if Instant::now() >= end => return,
-            Ok(response) => {
-                deadline.send_replace(response.sent_at + ttl);
-                due = response.sent_at + ttl / 3;
-            }
-            Err(error) if error.code() == Some("lock_lost") => {
-                deadline.send_replace(Instant::now());
-                return;
-            }
-            Err(_) => due = Instant::now() + patience(ttl),
-        }
     }
 }

@@ -4,6 +4,7 @@
 //! - A read shows the client's own writes, on any node.
 //! - A watch continues on another node at its revision, and announces a gap.
 //! - A lock is renewed in the background, and its holder's writes are fenced.
+//! - A lease is renewed in the background, and keeps its keys for as long as the program lives.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -21,6 +22,10 @@
 //! let held = cluster.lock("nightly").acquire().await?;
 //! held.put("report", "done").send().await?;
 //! held.release().await?;
+//!
+//! let lease = cluster.hold_lease(Duration::from_secs(15)).await?;
+//! lease.put("services/web/a", "10.0.0.5:8080").send().await?;
+//! lease.lost().await;
 //! # Ok(())
 //! # }
 //! ```
@@ -34,10 +39,13 @@ mod error;
 mod events;
 mod failover;
 mod held;
+mod held_lease;
+mod lease;
 mod listing;
 mod lock;
 mod members;
 mod read;
+mod renewals;
 mod request;
 mod response;
 mod tls;
@@ -49,6 +57,8 @@ pub use conclave_shared::ReadLevel;
 pub use error::{Error, ErrorKind, Result};
 pub use futures::StreamExt;
 pub use held::Held;
+pub use held_lease::HeldLease;
+pub use lease::{Grant, Lease, LeaseListing};
 pub use listing::{Listing, Page};
 pub use lock::{Acquire, Queued};
 pub use read::{Get, Record};

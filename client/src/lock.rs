@@ -9,7 +9,8 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::cluster::LONGEST;
-use crate::held::{Held, Session, patience};
+use crate::held::{Held, Session};
+use crate::renewals::patience;
 use crate::{Conclave, ErrorKind, Request, Result};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);

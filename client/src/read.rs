@@ -9,6 +9,7 @@ use conclave_shared::Envelope;
 use futures::future::BoxFuture;
 
 use crate::error::parse;
+use crate::lease::parse_id;
 use crate::{Conclave, Error, ReadLevel, Request, Result};
 
 /// A key with its value.
@@ -29,6 +30,8 @@ pub struct Record {
     pub version: u64,
     /// Time until the key expires.
     pub ttl: Option<Duration>,
+    /// The lease that the key ends with. Such a key has no `ttl`.
+    pub lease: Option<u64>,
     /// The record as the node has sent it.
     pub json: String,
 }
@@ -54,6 +57,7 @@ impl Record {
             mod_revision: envelope.mod_revision,
             version: envelope.version,
             ttl: envelope.ttl_ms.map(Duration::from_millis),
+            lease: envelope.lease.as_deref().map(parse_id).transpose()?,
             json: json.trim_end().to_owned(),
         })
     }

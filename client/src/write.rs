@@ -21,7 +21,7 @@ pub struct Written {
     pub revision: u64,
     /// False for a transaction that has done its `else`.
     pub succeeded: bool,
-    /// For a prefix: the number of deleted keys.
+    /// For a prefix or a revoked lease: the number of deleted keys.
     pub count: Option<u64>,
     /// The response as the node has sent it.
     pub json: String,
@@ -83,7 +83,7 @@ impl Conclave {
 }
 
 impl WriteRequest {
-    fn of(request: Request) -> Self {
+    pub(crate) fn of(request: Request) -> Self {
         let request = match request.cluster.guard.clone() {
             Some(guard) => request.header("conclave-lock", &guard),
             None => request,
@@ -91,9 +91,23 @@ impl WriteRequest {
         Self { request, id: None }
     }
 
+    /// Returns the release of a lock or lease. It is named, because withdrawing it would only keep
+    /// them longer.
+    pub(crate) fn release(mut request: Request) -> Self {
+        request.patience = request.patience.min(request.timeout / 3);
+        let id = Some(random_id());
+        Self { request, id }
+    }
+
     /// Lets the key expire after this time, from 1 s to 365 days.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.request = self.request.query("ttl", format!("{}ms", ttl.as_millis()));
+        self
+    }
+
+    /// Lets the key end with this lease, instead of a TTL. An ended lease is the error `lease_gone`.
+    pub fn lease(mut self, id: u64) -> Self {
+        self.request = self.request.query("lease", id);
         self
     }
 
@@ -133,12 +147,12 @@ impl WriteRequest {
     ///
     /// Nothing was changed, unless the kind is [`ErrorKind::OutcomeUnknown`].
     pub async fn send(self) -> Result<Written> {
-        let response = self.request.clone().send_once(self.id).await?;
+        let shared = self.request.cluster.shared.clone();
+        let response = self.respond().await?;
         let body: WrittenBody = response
             .json()
             .map_err(|error| Error::new(ErrorKind::OutcomeUnknown, error.message))?;
-        let written = &self.request.cluster.shared.written;
-        written.fetch_max(body.revision, Ordering::Relaxed);
+        shared.written.fetch_max(body.revision, Ordering::Relaxed);
         Ok(Written {
             revision: body.revision,
             succeeded: body.succeeded.unwrap_or(true),
@@ -148,13 +162,21 @@ impl WriteRequest {
                 .to_owned(),
         })
     }
+
+    pub(crate) async fn respond(self) -> Result<Response> {
+        self.request.send_once(self.id).await
+    }
+}
+
+fn random_id() -> String {
+    format!("{:032x}", rand::random::<u128>())
 }
 
 impl Request {
     /// Sends a write under the id `named`, or under a random one.
     pub(crate) async fn send_once(self, named: Option<String>) -> Result<Response> {
         let (deadline, is_named) = (Instant::now() + self.timeout, named.is_some());
-        let id = named.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+        let id = named.unwrap_or_else(random_id);
         let mut request = self.header("idempotency-key", &id);
         request.is_repeatable = true;
         let left = || deadline.saturating_duration_since(Instant::now());

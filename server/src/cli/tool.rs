@@ -31,7 +31,8 @@ pub(super) enum Status {
     Denied = 77,
     /// The machine's clock is clearly wrong.
     Clock = 78,
-    LockLost = 79,
+    /// The lock or lease of a running command was lost.
+    Lost = 79,
     /// The reader of standard output has ended, as `head` does. That is no failure.
     ReaderGone = 0,
 }

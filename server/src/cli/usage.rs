@@ -23,6 +23,8 @@ Client commands:
   watch PREFIX [-- CMD]     print changes, or run a command after them
   lock NAME [-- CMD]        run a command while a lock is held
   locks, unlock NAME        list the locks; break one
+  hold KEY VALUE [-- CMD]   keep a key while a command runs
+  leases                    list, show or revoke leases
   export, import FILE       copy keys, also from etcd and Consul
   status, members, ready    show the cluster's health; change its members; probe a node
 They call the nodes in --addr or CONCLAVE_ADDR, by default localhost:11000.
@@ -42,6 +44,7 @@ Maintenance commands:
   doctor                    check this machine and the configuration
   backup, restore           save the state in a file; create a cluster from it
   recover                   create a cluster from the data directory of a dead member
+  format [NUMBER]           print the cluster's data format, or switch to a newer one
   secret, token             create the cluster's secret; create or revoke an access token
   completion SHELL          print a completion script
 

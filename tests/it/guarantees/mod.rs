@@ -2,6 +2,7 @@
 
 mod chaos;
 mod client_crate;
+mod client_leases;
 mod clock_jumps;
 mod etcd;
 mod failures;

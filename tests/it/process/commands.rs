@@ -13,6 +13,11 @@ async fn lock_watch_and_demo_leave_no_process_behind() {
 }
 
 #[tokio::test]
+async fn leases_and_leading_slashes_work_from_a_shell() {
+    run("commands/leases.sh").await;
+}
+
+#[tokio::test]
 async fn commands_work_while_a_node_restarts_all_the_time() {
     run("commands/restarts.sh").await;
 }

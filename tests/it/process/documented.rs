@@ -127,7 +127,14 @@ async fn commands_of_the_http_api() {
 
 #[tokio::test]
 async fn commands_for_keys_and_locks() {
-    for page in ["cli", "reads", "transactions", "locks", "multi-master"] {
+    for page in [
+        "cli",
+        "reads",
+        "transactions",
+        "locks",
+        "leases",
+        "multi-master",
+    ] {
         run(&format!("docs/{page}.md")).await;
     }
 }

@@ -33,7 +33,7 @@ _conclave_with_keys() {
     local word=${COMP_WORDS[COMP_CWORD]} name
     case "$COMP_CWORD ${COMP_WORDS[1]} $word" in
         *" -"*) ;;
-        "2 "get" "* | "2 "put" "* | "2 "del" "* | "2 "ls" "* | "2 "history" "* | "2 "undo" "* | "2 "watch" "* | "2 "export" "*)
+        "2 "get" "* | "2 "put" "* | "2 "del" "* | "2 "ls" "* | "2 "history" "* | "2 "undo" "* | "2 "watch" "* | "2 "export" "* | "2 "hold" "*)
             word=${word//\\/} COMPREPLY=()
             while IFS= read -r name; do
                 [[ $name == "$word" && $name == */ ]] || name=${word%"${word##*/}"}$name
@@ -51,7 +51,7 @@ complete -F _conclave_with_keys -o bashdefault -o default conclave
 /// Replaces the end of clap's script, which either runs or registers its function.
 const ZSH: &str = r#"
 _conclave_with_keys() {
-    if (( CURRENT == 3 )) && [[ $words[2] == (get|put|del|ls|history|undo|watch|export) && $PREFIX != -* ]]; then
+    if (( CURRENT == 3 )) && [[ $words[2] == (get|put|del|ls|history|undo|watch|export|hold) && $PREFIX != -* ]]; then
         local -a names=(${(f)"$($words[1] ls --timeout 300ms --level stale -- ${(Q)PREFIX} 2>/dev/null | head -n 1000)"})
         compset -P '*/'
         compadd -S '' -- ${(M)names:#*/}
@@ -75,7 +75,7 @@ function __conclave_keys
         printf '%s%s\n' $folder $name
     end
 end
-complete -c conclave -f -n '__fish_seen_subcommand_from get put del ls history undo watch export; and test (count (commandline -opc)) = 2' -a '(__conclave_keys)'
+complete -c conclave -f -n '__fish_seen_subcommand_from get put del ls history undo watch export hold; and test (count (commandline -opc)) = 2' -a '(__conclave_keys)'
 ";
 
 /// Returns the completion script for bash, zsh or fish.

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
+use conclave_client::Conclave;
 use conclave_shared::api::txn::Operation;
 use conclave_shared::limits;
 use xxhash_rust::xxh3::xxh3_64;
@@ -17,17 +18,18 @@ use super::connection::{ClusterFlags, GuardFlags};
 use super::import_formats::{self, ExportFormat, ImportedKey};
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
-use super::{CommandResult, say};
+use super::{CommandResult, data_format, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace
-existing keys. Prints the number of keys.
+existing keys. Prints the number of keys. Keys that start with / need data format 4: see
+conclave format.
 
 Examples:
   conclave export app/ | conclave import - --under copy/
-  etcdctl get \"\" --prefix -w json | conclave import - --strip-prefix /
+  etcdctl get \"\" --prefix -w json | conclave import -
   consul kv export | conclave import -
 
 Exit codes: 0 done, 64 invalid command line, 65 invalid input (nothing was written), 66 no such file,
@@ -78,6 +80,8 @@ struct ImportPlan<'a> {
     /// Hashes of all keys. The keys themselves could fill the memory.
     seen: HashSet<u64>,
     losses: BTreeMap<&'static str, u64>,
+    /// The first key that starts with `/`.
+    with_slash: Option<String>,
 }
 
 impl ImportPlan<'_> {
@@ -91,15 +95,16 @@ impl ImportPlan<'_> {
             "{under}{}",
             original.strip_prefix(strip_prefix).unwrap_or(original)
         );
-        let problem = if key.starts_with('/') {
-            "starts with `/`, which a key cannot; remove it with --strip-prefix /"
-        } else if key.is_empty() {
+        let problem = if key.is_empty() {
             "would be empty; add a name with --under"
         } else if key.len() > limits::KEY_BYTES {
             "is longer than 1,024 bytes; shorten it with --strip-prefix"
         } else if !self.seen.insert(xxh3_64(key.as_bytes())) {
             "would replace an earlier entry of this input"
         } else {
+            if key.starts_with('/') {
+                self.with_slash.get_or_insert_with(|| key.clone());
+            }
             return Ok(key);
         };
         Err(format!("the key `{original}` {problem}"))
@@ -113,7 +118,7 @@ impl ImportPlan<'_> {
         };
         if entry.value.len() > limits::VALUE_BYTES {
             return Err(format!(
-                "the value of `{}` has {} bytes; the limit is 1 MiB",
+                "the value of `{}` has {} bytes; the limit is 1 MiB, and only the etcd API stores larger values",
                 entry.key,
                 entry.value.len()
             ));
@@ -179,8 +184,23 @@ fn no_space(error: &io::Error) -> ToolError {
     )
 }
 
+/// Fails unless the cluster can store `key`, which starts with `/`. The switch is left to the user,
+/// because it is final.
+async fn check_data_format(cluster: &Conclave, key: &str) -> Result<(), ToolError> {
+    let format = data_format::current(cluster).await?;
+    if format >= data_format::WITH_LEADING_SLASHES {
+        return Ok(());
+    }
+    let text = format!(
+        "nothing was imported: the key `{key}` starts with `/`, which needs data format 4, and the \
+         cluster has format {format}; switch with `conclave format 4`, which cannot be undone, or \
+         remove the slash with --strip-prefix /"
+    );
+    Err(ToolError::new(Status::Data, text))
+}
+
 /// Returns the file of transactions, and the number of keys.
-fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
+async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), ToolError> {
     let input = open_input(&flags.file)?;
     let file = tempfile::tempfile().or_else(|_no_folder| platform::memory_file());
     let mut plan = ImportPlan {
@@ -190,10 +210,14 @@ fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
         operations: (Vec::new(), 0),
         seen: HashSet::new(),
         losses: BTreeMap::new(),
+        with_slash: None,
     };
     if let Err(reason) = import_formats::read(input, flags.from, &mut |entry| plan.add(entry)) {
         let invalid = ToolError::new(Status::Data, format!("nothing was imported: {reason}"));
         return Err(plan.failure.as_ref().map_or(invalid, no_space));
+    }
+    if let Some(key) = &plan.with_slash {
+        check_data_format(cluster, key).await?;
     }
     for (loss, count) in &plan.losses {
         say(&format!("warning: {count} of the keys lose {loss}"));
@@ -204,7 +228,7 @@ fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
 
 pub(super) async fn run(flags: ImportFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
-    let (file, keys) = check(&flags)?;
+    let (file, keys) = check(&flags, &cluster).await?;
     if !flags.dry_run {
         let (bar, mut done) = (progress(keys), 0);
         for line in BufReader::new(file).lines() {

@@ -43,7 +43,8 @@ struct ExportEntry {
     value_base64: Option<String>,
     content_type: Option<String>,
     ttl_ms: Option<u64>,
-    lease: Option<serde_json::Number>,
+    /// A number from etcd, a string from Conclave.
+    lease: Option<serde_json::Value>,
     flags: Option<u64>,
 }
 
@@ -72,7 +73,7 @@ impl ExportEntry {
             (_, text, _) => base64(&what, &text.unwrap_or_default())?,
         };
         let loses = match (self.lease.filter(|it| it.as_u64() != Some(0)), self.flags) {
-            (Some(_), _) => Some("their etcd lease, and do not expire"),
+            (Some(_), _) => Some("their lease, and do not expire"),
             (_, Some(1..)) => Some("their Consul flags"),
             _ => None,
         };

@@ -92,11 +92,14 @@ pub(in crate::cli) struct PutFlags {
     /// Let the key expire after this time, such as 30s or 7d.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     ttl: Option<Duration>,
+    /// Let the key end with this lease. The command of conclave hold has the id in CONCLAVE_LEASE.
+    #[arg(long, value_name = "ID", conflicts_with = "ttl")]
+    lease: Option<u64>,
     /// The content type [default: text/plain, or application/octet-stream].
     #[arg(long = "type", value_name = "MIME")]
     content_type: Option<String>,
     /// Write a multi-master key.
-    #[arg(long, conflicts_with_all = ["create", "if_revision", "ttl", "id"])]
+    #[arg(long, conflicts_with_all = ["create", "if_revision", "ttl", "lease", "id"])]
     multi: bool,
     #[command(flatten)]
     write: WriteFlags,
@@ -117,6 +120,9 @@ pub(super) async fn put(flags: PutFlags) -> CommandResult {
     }
     if let Some(ttl) = flags.ttl {
         put = put.ttl(ttl);
+    }
+    if let Some(lease) = flags.lease {
+        put = put.lease(lease);
     }
     if let Some(content_type) = &flags.content_type {
         put = put.content_type(content_type);

@@ -65,7 +65,9 @@ impl ListedName {
             details: [
                 record.mod_revision.to_string(),
                 record.size.to_string(),
-                seconds(record.ttl),
+                record
+                    .lease
+                    .map_or(seconds(record.ttl), |_| "lease".to_owned()),
             ],
             name: record.key,
             json: record.json,

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
+use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
@@ -9,13 +10,13 @@ use conclave_client::{Conclave, Held, Queued};
 use conclave_shared::LockInfo;
 use rustix::process::Signal;
 
-use super::child::{self, ChildProcess, Signals, code_of};
+use super::child::{self, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
-use super::terminal::{print_line, seconds};
+use super::supervise::{Supervisor, finish};
+use super::terminal::seconds;
 use super::{CommandResult, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::config::values::duration;
-use crate::{clock, platform};
 
 pub(super) const HELP: &str = "\
 COMMAND gets CONCLAVE_LOCK, CONCLAVE_LOCK_TOKEN, CONCLAVE_LOCK_GUARD, CONCLAVE_ADDR and the
@@ -27,10 +28,6 @@ Examples:
 
 Exit codes: that of COMMAND, or 64 invalid command line, 69 no node or no leader, 75 the lock was
 not free in time, 77 refused, 79 the lock was lost, 126 and 127 COMMAND cannot be run.";
-
-const DEFAULT_KILL_AFTER: Duration = Duration::from_secs(5);
-/// Time before the lock's end at which the command is killed.
-const KILL_MARGIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct LockFlags {
@@ -56,43 +53,23 @@ pub(in crate::cli) struct LockFlags {
 }
 
 pub(super) async fn run(flags: LockFlags) -> CommandResult {
-    let kill_after = flags
-        .kill_after
-        .unwrap_or(DEFAULT_KILL_AFTER.min(flags.ttl / 3));
-    if kill_after > flags.ttl / 3 {
-        let text = "--ttl must be at least three times --kill-after";
-        return Err(ToolError::new(Status::Usage, text));
-    }
-    let (cluster, mut signals) = (flags.connection.open()?, Signals::listen()?);
-    let held = match acquire(&cluster, &flags, &mut signals).await? {
+    let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after)?;
+    let cluster = flags.connection.open()?;
+    let held = match acquire(&cluster, &flags, &mut supervisor.signals).await? {
         Ok(held) => held,
         Err(signal) => return Ok(code_of(signal)),
     };
-    let outcome = match flags.command.is_empty() {
-        true => hold(&held, &mut signals, kill_after).await,
-        false => supervise(&flags, &held, &mut signals, kill_after).await,
+    let exit = match flags.command.is_empty() {
+        true => supervisor.wait(&held, held.token()).await,
+        false => async { supervisor.run(&held, command(&flags, &held)?).await }.await,
     };
-    let (left, began) = (held.time_left(), clock::now());
-    let is_lost = match held.release().await {
-        Ok(()) => false,
-        // A lock that has expired while its release was under way was held long enough.
-        Err(error) if error.code() == Some("lock_lost") => clock::since(began) < left,
-        Err(error) => {
-            say(&format!(
-                "the lock was not released, and ends with its TTL: {error}"
-            ));
-            false
-        }
-    };
-    outcome?
-        .filter(|_| !is_lost && !left.is_zero())
-        .ok_or_else(|| {
-            let text = format!(
-                "the lock `{}` was lost: it was broken, or could not be renewed in time",
-                flags.name
-            );
-            ToolError::new(Status::LockLost, text)
-        })
+    finish(held, exit).await?.ok_or_else(|| {
+        let text = format!(
+            "the lock `{}` was lost: it was broken, or could not be renewed in time",
+            flags.name
+        );
+        ToolError::new(Status::Lost, text)
+    })
 }
 
 /// Returns the lock, or the signal that has ended the wait.
@@ -167,60 +144,12 @@ async fn holder(cluster: &Conclave, name: &str) -> String {
     }
 }
 
-/// Holds the lock without a command. Returns `None` if the lock is lost.
-async fn hold(
-    held: &Held,
-    signals: &mut Signals,
-    margin: Duration,
-) -> Result<Option<u8>, ToolError> {
-    print_line(&held.token().to_string())?;
-    let input = tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink()));
-    Ok(tokio::select! {
-        () = held.expiring(margin) => None,
-        _ = input => Some(0),
-        _ = signals.next() => Some(0),
-    })
-}
-
-/// Runs the command until it and its process group have ended. Returns `None` if it was stopped
-/// because the lock was about to end.
-async fn supervise(
-    flags: &LockFlags,
-    held: &Held,
-    signals: &mut Signals,
-    kill_after: Duration,
-) -> Result<Option<u8>, ToolError> {
-    if held.time_left() <= kill_after {
-        return Ok(None);
-    }
+fn command(flags: &LockFlags, held: &Held) -> Result<Command, ToolError> {
     let mut command = child::command(&flags.command)?;
     flags.connection.pass_to(&mut command, held.fenced());
     command
         .env("CONCLAVE_LOCK", &flags.name)
         .env("CONCLAVE_LOCK_GUARD", held.guard());
     command.env("CONCLAVE_LOCK_TOKEN", held.token().to_string());
-    platform::adopt_orphans();
-    let mut child = ChildProcess::start(&mut command)?;
-    loop {
-        tokio::select! {
-            code = child.exit_of_group() => return Ok(Some(code)),
-            () = held.expiring(kill_after) => break,
-            signal = signals.next() => child.pass_on(signal),
-        }
-    }
-    child.signal(Signal::TERM);
-    let margin = KILL_MARGIN.min(kill_after / 2);
-    // A lock that is gone already leaves no time, but TERM would mean nothing without some.
-    let grace = match held.time_left() {
-        Duration::ZERO => margin,
-        left => left.saturating_sub(margin),
-    };
-    if tokio::time::timeout(grace, child.exit_of_group())
-        .await
-        .is_err()
-    {
-        child.signal(Signal::KILL);
-        child.exit_of_group().await;
-    }
-    Ok(None)
+    Ok(command)
 }

@@ -5,17 +5,21 @@
 mod child;
 mod completion;
 mod connection;
+mod data_format;
 mod demo;
 mod export;
 mod history;
+mod hold;
 mod import;
 mod import_formats;
 mod keys;
+mod leases;
 mod list;
 mod lock;
 mod locks;
 mod members;
 mod multi;
+mod supervise;
 mod terminal;
 mod watch;
 
@@ -80,6 +84,12 @@ pub(super) enum ClientCommand {
     /// Breaks a lock, whoever holds it.
     #[command(after_help = EXIT_CODES)]
     Unlock(locks::UnlockFlags),
+    /// Keeps a key while a command runs.
+    #[command(after_help = hold::HELP)]
+    Hold(hold::HoldFlags),
+    /// Lists the leases, shows one, or revokes one.
+    #[command(after_help = EXIT_CODES)]
+    Leases(leases::LeasesFlags),
     /// Prints keys with their values, as one JSON object per line.
     #[command(after_help = EXIT_CODES)]
     Export(export::ExportFlags),
@@ -92,6 +102,9 @@ pub(super) enum ClientCommand {
     /// Lists or changes the members.
     #[command(after_help = EXIT_CODES)]
     Members(members::MembersFlags),
+    /// Prints the cluster's data format, or switches to a newer one.
+    #[command(after_help = data_format::HELP)]
+    Format(data_format::DataFormatFlags),
     /// Exits with 0 if a node is ready, else with 1.
     Ready(members::ReadyFlags),
     /// Starts three nodes with sample keys in a temporary folder, until Ctrl-C.
@@ -115,10 +128,13 @@ impl ClientCommand {
             Self::Lock(flags) => lock::run(flags).await,
             Self::Locks(flags) => locks::list(flags).await,
             Self::Unlock(flags) => locks::unlock(flags).await,
+            Self::Hold(flags) => hold::run(flags).await,
+            Self::Leases(flags) => leases::run(flags).await,
             Self::Export(flags) => export::run(flags).await,
             Self::Import(flags) => import::run(flags).await,
             Self::Status(flags) => members::status(flags).await,
             Self::Members(flags) => members::members(flags).await,
+            Self::Format(flags) => data_format::run(flags).await,
             Self::Ready(flags) => members::ready(flags).await,
             Self::Demo => demo::run().await,
             Self::Completion(flags) => completion::run(&flags),

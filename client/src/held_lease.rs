@@ -1,0 +1,105 @@
+//! A lease that is renewed in the background, and revoked when its handle is dropped.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+use crate::renewals::{Renewals, patience};
+use crate::{Conclave, Result, WriteRequest};
+
+/// A lease that this client renews. Dropping it revokes the lease in the background; before a
+/// program ends, call [`revoke`](Self::revoke).
+#[derive(Debug)]
+pub struct HeldLease {
+    cluster: Conclave,
+    id: u64,
+    renewals: Renewals,
+    is_revoked: bool,
+}
+
+impl Conclave {
+    /// Grants a lease, and renews it at a third of `ttl`, which is 500 ms to 365 days.
+    ///
+    /// A cluster's first lease switches it to data format 4, which cannot be undone.
+    ///
+    /// # Errors
+    ///
+    /// The request fails. A lease that was granted nevertheless has no keys, and ends with its TTL.
+    pub async fn hold_lease(&self, ttl: Duration) -> Result<HeldLease> {
+        // The TTL may begin with the first attempt, even if a later one gets the response.
+        let mut since = Instant::now();
+        let id = self.grant_lease(ttl).send().await?;
+        // The cluster has got whole milliseconds.
+        let ttl = Duration::new(ttl.as_secs(), ttl.subsec_millis() * 1_000_000);
+        let mut renewal = self.lease_renewal(id);
+        renewal.patience = patience(ttl);
+        // After a slow grant, much of the TTL that this client can rely on is over.
+        if since.elapsed() > ttl / 3 {
+            since = renewal.send().await?.sent_at;
+        }
+        Ok(HeldLease {
+            cluster: self.clone(),
+            id,
+            renewals: Renewals::start(renewal, ttl, since),
+            is_revoked: false,
+        })
+    }
+}
+
+impl HeldLease {
+    /// Returns the lease's id.
+    #[must_use]
+    pub const fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Stores a key that ends with this lease. After the lease's end, the error is `lease_gone`.
+    pub fn put(&self, key: &str, value: impl Into<Bytes>) -> WriteRequest {
+        self.cluster.put(key, value).lease(self.id)
+    }
+
+    /// Returns the time for which the lease lasts at least, unless it is revoked. Zero after a loss.
+    #[must_use]
+    pub fn time_left(&self) -> Duration {
+        self.renewals.time_left()
+    }
+
+    /// Completes when at most `margin` is left, because renewals fail. With a third of the TTL, a
+    /// holder has that time to stop. A margin of two thirds or more is reached before every renewal.
+    pub async fn expiring(&self, margin: Duration) {
+        self.renewals.expiring(margin).await;
+    }
+
+    /// Completes when the lease is lost, which is no later than it can expire. A revocation by
+    /// another client is noticed at the next renewal. A lost lease is not renewed again.
+    pub async fn lost(&self) {
+        self.expiring(Duration::ZERO).await;
+    }
+
+    /// Ends the lease, and deletes its keys.
+    ///
+    /// # Errors
+    ///
+    /// The lease has ended before (`lease_gone`), or no node responds. It then ends with its TTL.
+    pub async fn revoke(mut self) -> Result<()> {
+        self.is_revoked = true;
+        self.revocation().send().await.map(drop)
+    }
+
+    /// It has no guard, because the keys must also go when a lock is lost.
+    fn revocation(&self) -> WriteRequest {
+        let within = self.renewals.time_for_release(self.cluster.shared.timeout);
+        let request = self.cluster.lease_request("DELETE", self.id);
+        WriteRequest::release(request.timeout(within))
+    }
+}
+
+impl Drop for HeldLease {
+    fn drop(&mut self) {
+        if let (false, Ok(runtime)) = (self.is_revoked, Handle::try_current()) {
+            runtime.spawn(self.revocation().send());
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! `conclave format`: shows or raises the cluster's data format.
+
+use clap::Args;
+use conclave_client::Conclave;
+use conclave_shared::api::cluster::DataFormat;
+use conclave_shared::{ClusterStatus, NodeStatus};
+
+use super::CommandResult;
+use super::connection::ClusterFlags;
+use super::terminal::print_line;
+use crate::cli::tool::ToolError;
+
+pub(super) const HELP: &str = "\
+Data format 4 adds leases and keys that start with /. The switch keeps all data. It needs admin, and
+every member must be reachable and run version 0.3.0 or later. It cannot be undone: version 0.2.0
+can no longer run on the cluster's data, or join it.
+
+Examples:
+  conclave format
+  conclave format 4
+
+Exit codes: 0 done, 64 invalid command line, 69 no node, no leader, or a member is too old or
+unreachable, 75 the outcome is unknown (run it again), 77 refused.";
+
+/// The format of a node that reports none.
+const UNREPORTED: u8 = 3;
+/// The first format in which a key may start with `/`.
+pub(super) const WITH_LEADING_SLASHES: u8 = 4;
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct DataFormatFlags {
+    /// Switch the cluster to this data format, for good [default: only print the format].
+    #[arg(value_name = "NUMBER")]
+    format: Option<u8>,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+pub(super) async fn run(flags: DataFormatFlags) -> CommandResult {
+    let cluster = flags.connection.open()?;
+    let format = match flags.format {
+        None => current(&cluster).await?,
+        Some(format) => {
+            let request = cluster.request("POST", "/api/cluster/format");
+            let request = request.header("content-type", "application/json");
+            let request = request.body(serde_json::json!(DataFormat { format }).to_string());
+            request.send().await?.json::<DataFormat>()?.format
+        }
+    };
+    print_line(&format.to_string()).map(|()| 0)
+}
+
+/// Returns the highest format that a member reports, because one node may be behind.
+pub(super) async fn current(cluster: &Conclave) -> Result<u8, ToolError> {
+    let view: ClusterStatus = cluster
+        .request("GET", "/api/cluster")
+        .send()
+        .await?
+        .json()?;
+    let statuses = view.members.iter().filter_map(|it| it.status.as_ref());
+    let formats = statuses.filter_map(|status: &NodeStatus| status.format);
+    Ok(formats.max().unwrap_or(UNREPORTED))
+}

@@ -1,0 +1,105 @@
+//! `conclave hold`: keeps a key for as long as a command runs.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt as _;
+use std::time::Duration;
+
+use clap::Args;
+use conclave_client::{Conclave, HeldLease};
+
+use super::CommandResult;
+use super::child::{self, code_of};
+use super::connection::{ClusterFlags, GuardFlags, positive};
+use super::supervise::{SupervisedExit, Supervisor, finish};
+use crate::cli::tool::{Status, ToolError};
+use crate::config::values::duration;
+
+pub(super) const HELP: &str = "\
+The key is stored under a lease, which is renewed while COMMAND runs and revoked at its end. COMMAND
+gets CONCLAVE_LEASE, CONCLAVE_ADDR and the credentials. It is stopped if the lease is lost.
+
+A cluster's first lease switches it to data format 4, which cannot be undone: see conclave format.
+
+Examples:
+  conclave hold services/web/a 10.0.0.5:8080 -- ./web-server
+  conclave hold workers/7 busy --create --ttl 30s -- ./work.sh
+
+Exit codes: that of COMMAND, or 1 the key exists (--create), 64 invalid command line, 69 no node or
+no leader, 75 the outcome is unknown, 77 refused, 79 the lease was lost, 126 and 127 COMMAND cannot
+be run.";
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct HoldFlags {
+    /// The key.
+    key: String,
+    /// The value.
+    #[arg(allow_negative_numbers = true)]
+    value: OsString,
+    /// The key expires this long after its holder has died; 500ms to 365d.
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration)]
+    ttl: Duration,
+    /// If renewals fail, send TERM this long before the lease ends [default: 5s, at most a third of the TTL].
+    #[arg(long, value_name = "TIME", value_parser = positive)]
+    kill_after: Option<Duration>,
+    /// Start only if the key does not exist.
+    #[arg(long)]
+    create: bool,
+    /// The content type [default: text/plain, or application/octet-stream].
+    #[arg(long = "type", value_name = "MIME")]
+    content_type: Option<String>,
+    /// The command, without a shell [default: print the lease's id, and hold until a signal or the end of standard input].
+    #[arg(last = true)]
+    command: Vec<OsString>,
+    #[command(flatten)]
+    guard: GuardFlags,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+pub(super) async fn run(flags: HoldFlags) -> CommandResult {
+    let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after)?;
+    let cluster = flags.guard.apply(flags.connection.open()?);
+    let lease = tokio::select! {
+        lease = cluster.hold_lease(flags.ttl) => lease?,
+        signal = supervisor.signals.next() => return Ok(code_of(signal)),
+    };
+    let exit = keep(&flags, &cluster, &lease, &mut supervisor).await;
+    finish(lease, exit).await?.ok_or_else(|| {
+        let text = format!(
+            "the lease of `{}` was lost: it was revoked, or could not be renewed in time",
+            flags.key
+        );
+        ToolError::new(Status::Lost, text)
+    })
+}
+
+/// Stores the key, and runs the command.
+async fn keep(
+    flags: &HoldFlags,
+    cluster: &Conclave,
+    lease: &HeldLease,
+    supervisor: &mut Supervisor,
+) -> SupervisedExit {
+    let mut put = lease.put(&flags.key, flags.value.as_bytes().to_vec());
+    if flags.create {
+        put = put.create();
+    }
+    if let Some(content_type) = &flags.content_type {
+        put = put.content_type(content_type);
+    }
+    // An interrupted put leaves nothing: the revocation deletes its key, or makes it fail.
+    let written = tokio::select! {
+        written = put.send() => written,
+        signal = supervisor.signals.next() => return Ok(Some(code_of(signal))),
+    };
+    match written {
+        Err(error) if error.code() == Some("lease_gone") => return Ok(None),
+        Err(error) => return Err(error.into()),
+        Ok(_) if flags.command.is_empty() => return supervisor.wait(lease, lease.id()).await,
+        Ok(_) => {}
+    }
+    let mut command = child::command(&flags.command)?;
+    flags.connection.pass_to(&mut command, cluster);
+    command.env("CONCLAVE_LEASE", lease.id().to_string());
+    supervisor.run(lease, command).await
+}
