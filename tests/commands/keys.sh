@@ -53,7 +53,7 @@ prints 2 conclave get --multi m/c
 prints 'a/\nc' conclave ls --multi m/
 conclave del --multi m/c; exits 1 'no key' conclave get --multi m/c
 
-exits 65 "entry 1: the key \`/app/binary\` starts with" conclave import "$exports/etcd.json"
+exits 65 "nothing was imported: the key \`/app/binary\` starts with" conclave import "$exports/etcd.json"
 grep -q -- --strip-prefix out
 exits 65 "entry 2: the key \`/x\` would replace" conclave import - --strip-prefix / <<<'{"key":"x","value":""} {"key":"/x","value":""}'
 exits 1 'no key' conclave get x

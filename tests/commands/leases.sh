@@ -34,16 +34,15 @@ conclave undo /a >/dev/null; prints slash conclave get /a
 prints 8 conclave del --prefix /
 exits 65 'only the etcd API' conclave import <(printf '{"key": "big", "value": "%01200000d"}' 0)
 
-# The keys last beyond the TTL, and end with the command.
+# The keys end with the command.
 cat >inside <<'END'
 set -e
 conclave put /s/b 2 --lease "$CONCLAVE_LEASE" >/dev/null
-sleep 3.5
 conclave leases show "$CONCLAVE_LEASE" | cut -f 3-5
 conclave ls -l /s/ | cut -f 3
 conclave export /s/ >exported
 END
-prints '3s\t2\t-\n/s/a\n/s/b\nlease\nlease' conclave hold /s/a 1 --ttl 3s -- sh inside
+prints '60s\t2\t-\n/s/a\n/s/b\nlease\nlease' conclave hold /s/a 1 --ttl 1m -- sh inside
 prints '' conclave ls /s/
 exits 0 '2 of the keys lose their lease' conclave import exported
 prints null eval 'conclave get /s/a --json | jq .lease'

@@ -67,7 +67,7 @@ async fn a_lease_is_granted_listed_renewed_and_revoked_with_its_keys() {
 
 #[tokio::test]
 async fn a_held_lease_outlives_its_node_and_is_lost_within_its_ttl() {
-    let ttl = Duration::from_secs(4);
+    let ttl = Duration::from_secs(3);
     let mut cluster = Cluster::start().await;
     // The client begins at a follower, so that the TTL need not cover an election.
     let leader = cluster.leader().await;

@@ -92,7 +92,7 @@ pub(in crate::cli) struct PutFlags {
     /// Let the key expire after this time, such as 30s or 7d.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     ttl: Option<Duration>,
-    /// Let the key end with this lease. The command of conclave hold has the id in CONCLAVE_LEASE.
+    /// Let the key end with this lease, such as that of a surrounding conclave hold.
     #[arg(long, value_name = "ID", conflicts_with = "ttl")]
     lease: Option<u64>,
     /// The content type [default: text/plain, or application/octet-stream].

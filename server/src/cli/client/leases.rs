@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use conclave_client::{Conclave, Lease};
 
 use super::CommandResult;
-use super::connection::ClusterFlags;
+use super::connection::{ClusterFlags, GuardFlags};
 use super::terminal::{Table, print, print_line, seconds};
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
@@ -31,11 +31,13 @@ pub(in crate::cli) struct LeasesFlags {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    guard: GuardFlags,
+    #[command(flatten)]
     connection: ClusterFlags,
 }
 
 pub(super) async fn run(flags: LeasesFlags) -> CommandResult {
-    let cluster = flags.connection.open()?;
+    let cluster = flags.guard.apply(flags.connection.open()?);
     match flags.action.zip(flags.lease) {
         None => list(&cluster, flags.json).await?,
         Some((LeaseVerb::Show, id)) => show(&cluster, id, flags.json).await?,

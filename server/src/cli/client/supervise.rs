@@ -18,7 +18,7 @@ const DEFAULT_KILL_AFTER: Duration = Duration::from_secs(5);
 const KILL_MARGIN: Duration = Duration::from_secs(1);
 
 /// A lock or lease that is renewed in the background.
-pub(super) trait Renewed {
+pub(super) trait Supervised {
     /// The error code of a release that comes too late.
     const LOST: &str;
     /// The start of the message about a release that has failed.
@@ -29,7 +29,7 @@ pub(super) trait Renewed {
     async fn release(self) -> conclave_client::Result<()>;
 }
 
-impl Renewed for Held {
+impl Supervised for Held {
     const LOST: &str = "lock_lost";
     const NOT_RELEASED: &str = "the lock was not released";
 
@@ -46,7 +46,7 @@ impl Renewed for Held {
     }
 }
 
-impl Renewed for HeldLease {
+impl Supervised for HeldLease {
     const LOST: &str = "lease_gone";
     const NOT_RELEASED: &str = "the lease was not revoked";
 
@@ -86,7 +86,7 @@ impl Supervisor {
     }
 
     /// Prints `number`, and waits for a signal or the end of standard input.
-    pub(super) async fn wait(&mut self, held: &impl Renewed, number: u64) -> SupervisedExit {
+    pub(super) async fn wait(&mut self, held: &impl Supervised, number: u64) -> SupervisedExit {
         print_line(&number.to_string())?;
         let input = tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink()));
         Ok(tokio::select! {
@@ -99,7 +99,7 @@ impl Supervisor {
     /// Runs the command until it and its process group have ended, or `held` is about to end.
     pub(super) async fn run(
         &mut self,
-        held: &impl Renewed,
+        held: &impl Supervised,
         mut command: Command,
     ) -> SupervisedExit {
         if held.time_left() <= self.kill_after {
@@ -133,7 +133,7 @@ impl Supervisor {
 }
 
 /// Releases `held`. Returns `exit`, unless `held` turns out to have been lost.
-pub(super) async fn finish<H: Renewed>(held: H, exit: SupervisedExit) -> SupervisedExit {
+pub(super) async fn finish<H: Supervised>(held: H, exit: SupervisedExit) -> SupervisedExit {
     let (left, began) = (held.time_left(), clock::now());
     let is_lost = match held.release().await {
         Ok(()) => false,
