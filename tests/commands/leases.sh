@@ -32,7 +32,6 @@ conclave del /a >/dev/null; prints plain conclave get a
 prints 'delete\nput' eval 'conclave history /a | cut -f 3'
 conclave undo /a >/dev/null; prints slash conclave get /a
 prints 8 conclave del --prefix /
-exits 65 'only the etcd API' conclave import <(printf '{"key": "big", "value": "%01200000d"}' 0)
 
 # The keys end with the command.
 cat >inside <<'END'
@@ -79,3 +78,15 @@ hold killed --ttl 2s
 kill -9 $holder; eventually is_gone "$(<pid)"
 eventually is_absent killed
 prints 'expire\nput' eval 'conclave history killed | cut -f 3'
+
+# Only the etcd API stores more than 1 MiB.
+stop n0; node 0 -etcd-addr localhost:2379; conclave ready --wait 30s
+printf %01500000d 0 >large
+printf '{"key": "%s", "value": "%s"}' "$(printf /large | base64)" "$(base64 -w 0 large)" >put.json
+answers 200 revision localhost:2379/v3/kv/put -d @put.json
+conclave get /large | cmp - large
+before=$(($(conclave ls -l /large | cut -f 1) - 1))
+conclave watch /large --since $before --first --json | jq -j .record.value | cmp - large
+conclave export /large >exported; jq -j .value exported | cmp - large
+exits 65 'only the etcd API' conclave import exported
+exits 65 '1 MiB' conclave put /large --file large
