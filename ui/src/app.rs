@@ -51,6 +51,7 @@ fn App() -> impl IntoView {
                     <Route path=path!("nodes") view=|| page(Screen::Nodes) />
                     <Route path=path!("keys") view=|| page(Screen::Keys) />
                     <Route path=path!("locks") view=|| page(Screen::Locks) />
+                    <Route path=path!("leases") view=|| page(Screen::Leases) />
                     <Route path=path!("events") view=|| page(Screen::Events) />
                     <Route path=path!("lab") view=|| page(Screen::Lab) />
                     <Route path=path!("metrics") view=|| page(Screen::Metrics) />

@@ -5,6 +5,7 @@ pub(crate) mod claims;
 mod health;
 pub(crate) mod http;
 pub(crate) mod keys;
+pub(crate) mod leases;
 pub(crate) mod live;
 mod login;
 pub(crate) mod members;

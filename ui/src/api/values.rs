@@ -104,6 +104,7 @@ fn record(answer: HttpReply) -> Result<Arc<KeyRecord>, ApiError> {
         create_revision: number("conclave-create-revision").unwrap_or(0),
         version: number("conclave-version").unwrap_or(0),
         ttl_ms: number("conclave-ttl-ms"),
+        lease: answer.header("conclave-lease"),
         read_at_ms: monotonic_ms() as u64,
         copy_age: is_copy
             .then(|| number("conclave-last-contact").map_or(CopyAge::Unknown, CopyAge::Ms)),
@@ -152,7 +153,8 @@ pub(crate) async fn oldest(key: &str) -> Option<u64> {
 
 /// Returns the lock's holder and fencing token; `None` if the lock is free or the request fails.
 pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
-    if name.len() > limits::LOCK_NAME_BYTES {
+    // The node refuses names that a key can have, but no lock.
+    if name.len() > limits::LOCK_NAME_BYTES || name.starts_with('/') {
         return None;
     }
     // The name goes in the query because browsers normalise `.` and `..` path segments.

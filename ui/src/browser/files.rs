@@ -1,7 +1,7 @@
 //! The clipboard, and files that the user chooses or saves.
 
 use js_sys::futures::JsFuture;
-use leptos::prelude::document;
+use leptos::prelude::{document, window};
 use wasm_bindgen::JsCast;
 use web_sys::{
     Blob, Event, HtmlAnchorElement, HtmlElement, HtmlInputElement, HtmlTextAreaElement, Url,
@@ -55,6 +55,12 @@ pub(crate) async fn chosen_file(event: Event, most: u32) -> Option<ChosenFile> {
         content_type: file.type_(),
         bytes: js_sys::Uint8Array::new(&buffer).to_vec(),
     })
+}
+
+/// Decodes standard Base64. The result is empty if the text is invalid.
+pub(crate) fn from_base64(text: &str) -> Vec<u8> {
+    let decoded = window().atob(text).unwrap_or_default();
+    decoded.chars().map(|byte| byte as u8).collect()
 }
 
 /// Lets the user save bytes as a file.

@@ -11,6 +11,7 @@ pub enum Screen {
     Nodes,
     Keys,
     Locks,
+    Leases,
     Events,
     Lab,
     Metrics,
@@ -18,11 +19,12 @@ pub enum Screen {
 
 impl Screen {
     /// All screens in the order of the navigation.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Overview,
         Self::Nodes,
         Self::Keys,
         Self::Locks,
+        Self::Leases,
         Self::Events,
         Self::Lab,
         Self::Metrics,
@@ -36,6 +38,7 @@ impl Screen {
             Self::Nodes => "nodes",
             Self::Keys => "keys",
             Self::Locks => "locks",
+            Self::Leases => "leases",
             Self::Events => "events",
             Self::Lab => "lab",
             Self::Metrics => "metrics",
@@ -50,6 +53,7 @@ impl Screen {
             Self::Nodes => "Nodes",
             Self::Keys => "Keys",
             Self::Locks => "Locks",
+            Self::Leases => "Leases",
             Self::Events => "Events",
             Self::Lab => "Read levels",
             Self::Metrics => "Metrics",

@@ -7,6 +7,7 @@ pub mod events;
 pub mod failure;
 pub mod keys;
 pub mod lab;
+pub mod leases;
 pub mod live;
 pub mod locks;
 pub mod metrics;

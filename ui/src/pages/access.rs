@@ -52,6 +52,9 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
         Screen::Nodes if !token.claims.allows(Permission::Admin) => {
             "Changing members or the leader needs admin."
         }
+        Screen::Leases if !token.claims.allows(Permission::Admin) => {
+            "Seeing the keys of another token's lease, or revoking it, needs admin."
+        }
         _ if token.may_list(names, "") => return None,
         Screen::Keys | Screen::Locks => {
             return Some((format!("{} Show: ", token.summary()), prefixes));
@@ -66,7 +69,7 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
             }
         }
         Screen::Lab => "Other keys cannot be read.",
-        Screen::Nodes | Screen::Metrics => return None,
+        Screen::Nodes | Screen::Leases | Screen::Metrics => return None,
     };
     Some((format!("{} {text}", token.summary()), Vec::new()))
 }

@@ -4,6 +4,7 @@ mod access;
 mod events;
 mod keys;
 mod lab;
+mod leases;
 mod locks;
 mod metrics;
 mod nodes;
@@ -28,6 +29,7 @@ pub(crate) fn page(screen: Screen) -> AnyView {
         Screen::Nodes => nodes::NodesPage().into_any(),
         Screen::Keys => keys::KeysPage().into_any(),
         Screen::Locks => locks::LocksPage().into_any(),
+        Screen::Leases => leases::LeasesPage().into_any(),
         Screen::Events => events::EventsPage().into_any(),
         Screen::Lab => lab::LabPage().into_any(),
         Screen::Metrics => metrics::MetricsPage().into_any(),

@@ -18,7 +18,7 @@ pub(crate) use field::{Check, Field};
 pub(crate) use rows::Rows;
 pub(crate) use search::KeySearch;
 pub(crate) use security::CertificateHint;
-pub(crate) use text::{Age, Fact, Icon, Line, Mark, ProblemBox, Span, Title};
+pub(crate) use text::{Age, Fact, Icon, Line, Mark, ProblemBox, Span, TimeLeft, Title};
 pub(crate) use toast::{ToastList, Toasts, toast};
 pub(crate) use view_state::{ViewState, href, link_to, member_href};
 

@@ -26,6 +26,7 @@ pub(super) const fn letter(screen: Screen) -> &'static str {
         Screen::Nodes => "n",
         Screen::Keys => "k",
         Screen::Locks => "l",
+        Screen::Leases => "t",
         Screen::Events => "e",
         Screen::Lab => "c",
         Screen::Metrics => "m",

@@ -104,7 +104,7 @@ impl EventRow {
     #[must_use]
     pub fn by(&self) -> String {
         match &self.events[0] {
-            LiveEvent::Key(KeyEvent::Expire, _) => "its TTL".to_owned(),
+            LiveEvent::Key(KeyEvent::Expire, _) => "its TTL or lease".to_owned(),
             LiveEvent::Key(_, change) => author(change.client.as_deref(), &change.origin),
             LiveEvent::Lock(change) if matches!(&*change.change, "broken" | "expired") => {
                 format!("Held by {}", change.owner)

@@ -50,9 +50,6 @@ pub fn name_problem(name: &str) -> Option<String> {
     if name.is_empty() {
         return Some("Enter a name of 1 to 1,024 bytes. Use / for folders.".to_owned());
     }
-    if name.starts_with('/') {
-        return Some("A name cannot start with /.".to_owned());
-    }
     let bytes = name.len();
     (bytes > KEY_BYTES).then(|| {
         format!(
@@ -134,10 +131,10 @@ mod tests {
 
     #[test]
     fn a_name_that_no_key_can_have_is_refused_before_it_is_sent() {
-        for good in ["a", "a/../b", "🗝", &"x".repeat(1_024)] {
+        for good in ["a", "/a", "a/../b", "🗝", &"x".repeat(1_024)] {
             assert_eq!(name_problem(good), None);
         }
-        for bad in ["", "/a", &"ü".repeat(513)] {
+        for bad in ["", &"ü".repeat(513)] {
             assert!(name_problem(bad).is_some(), "{bad}");
         }
     }

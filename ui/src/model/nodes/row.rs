@@ -53,6 +53,8 @@ pub struct NodeRow {
     pub id: u64,
     pub http: String,
     pub raft: String,
+    /// Address of the etcd API; `None` if the member has none, or has not reported yet.
+    pub etcd: Option<String>,
     pub voter: bool,
     /// True for the node that serves this page.
     pub serving: bool,
@@ -150,6 +152,7 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
         id: member.id,
         http: member.http.clone(),
         raft: member.raft.clone(),
+        etcd: own.as_ref().and_then(|(own, _)| own.etcd.clone()),
         voter: member.voter,
         serving: *name == status.node,
         leader_contact: leader_contact(sources, member),

@@ -1,5 +1,6 @@
 //! The value pane's logic: format detection, diff, merge and editing state.
 
+pub mod binary;
 pub mod diff;
 pub mod editing;
 pub mod hex;

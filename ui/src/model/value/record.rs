@@ -1,6 +1,6 @@
 //! A fetched value and its detected format.
 
-use super::json;
+use super::{binary, json};
 
 /// A value's format, guessed from its bytes and content type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +47,8 @@ pub struct KeyRecord {
     pub version: u64,
     /// Remaining TTL at the time of the read, milliseconds.
     pub ttl_ms: Option<u64>,
+    /// Id of the lease that the key ends with.
+    pub lease: Option<String>,
     /// Time of the read on the page's monotonic clock, milliseconds.
     pub read_at_ms: u64,
     /// The staleness bound, if the value is a local copy that no leader confirmed.
@@ -57,12 +59,13 @@ pub struct KeyRecord {
 }
 
 /// The metadata of a record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecordStamps {
     pub revision: u64,
     pub create_revision: u64,
     pub version: u64,
     pub ttl_ms: Option<u64>,
+    pub lease: Option<String>,
     pub read_at_ms: u64,
     pub copy_age: Option<CopyAge>,
 }
@@ -80,8 +83,7 @@ impl KeyRecord {
     /// Creates a record and detects its format.
     #[must_use]
     pub fn new(bytes: Vec<u8>, content_type: String, stamps: RecordStamps) -> Self {
-        let raw = str::from_utf8(&bytes).ok();
-        let raw = raw.filter(|text| !text.contains('\0'));
+        let raw = text_of(&bytes, &content_type);
         let guess = match raw {
             None => ValueKind::Binary(look(&bytes)),
             Some("") => ValueKind::Empty,
@@ -102,6 +104,7 @@ impl KeyRecord {
             create_revision: stamps.create_revision,
             version: stamps.version,
             ttl_ms: stamps.ttl_ms,
+            lease: stamps.lease,
             read_at_ms: stamps.read_at_ms,
             copy_age: stamps.copy_age,
             text,
@@ -133,6 +136,18 @@ impl KeyRecord {
         let since = now_ms.saturating_sub(self.read_at_ms);
         self.ttl_ms.map(|ttl| ttl.saturating_sub(since))
     }
+}
+
+/// Returns a value's text; `None` if it is binary. The etcd API stores text and protobuf under one
+/// content type, and protobuf is often valid UTF-8, so there the control characters decide.
+#[must_use]
+pub fn text_of<'a>(bytes: &'a [u8], content_type: &str) -> Option<&'a str> {
+    let text = str::from_utf8(bytes).ok()?;
+    let is_text = match content_type {
+        "application/octet-stream" => binary::is_plain(text),
+        _ => !text.contains('\0'),
+    };
+    is_text.then_some(text)
 }
 
 /// Detects the line endings of a text.
@@ -174,7 +189,8 @@ pub fn beginning(text: &str, bytes: usize) -> &str {
 
 /// Guesses a binary format from its magic number.
 fn look(bytes: &[u8]) -> &'static str {
-    const SIGNS: [(&[u8], &str); 9] = [
+    const SIGNS: [(&[u8], &str); 10] = [
+        (binary::KUBERNETES, "Kubernetes protobuf"),
         (b"\x89PNG\r\n", "PNG image"),
         (b"\xff\xd8\xff", "JPEG image"),
         (b"GIF8", "GIF image"),
@@ -219,6 +235,15 @@ mod tests {
             ValueKind::Binary("PNG image")
         );
         assert_eq!(record(b"\xff", "text/plain").text(), None);
+    }
+
+    #[test]
+    fn a_value_of_the_etcd_api_is_text_unless_it_has_control_characters() {
+        let guess = |bytes: &[u8]| record(bytes, "application/octet-stream").guess();
+        assert_eq!(guess(b"{\"a\": 1}"), ValueKind::Json);
+        assert_eq!(guess(b"a\tb\r\n"), ValueKind::Text);
+        assert_eq!(guess(b"\x0a\x02v1"), ValueKind::Binary("binary"));
+        assert_eq!(guess(b"k8s\0"), ValueKind::Binary("Kubernetes protobuf"));
     }
 
     #[test]

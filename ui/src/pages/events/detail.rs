@@ -18,6 +18,7 @@ use crate::{
         keys::erase::counted,
         news::LiveEvent,
         text::{count, size},
+        value::binary,
     },
     parts::{Button, Diff, Line, Toasts, WhyOff},
 };
@@ -95,16 +96,17 @@ fn ValueChange(change: KeyChange) -> impl IntoView {
     }
 }
 
-/// Reads a key's value at a revision; empty without a revision. Binary and oversized values yield a
-/// placeholder.
+/// Reads a key's value at a revision; empty without a revision. A Kubernetes object yields its
+/// fields. Other binary values and oversized ones yield a placeholder.
 async fn text_at(key: &str, revision: Option<u64>) -> Result<String, ApiError> {
     let Some(revision) = revision else {
         return Ok(String::new());
     };
     let record = values::earlier(key, revision).await?;
     let bytes = size(record.bytes.len() as u64);
-    Ok(match record.text() {
-        Some(text) if text.len() <= LONGEST => text.to_owned(),
+    let text = record.text().map(str::to_owned);
+    Ok(match text.or_else(|| binary::fields(&record.bytes)) {
+        Some(text) if text.len() <= LONGEST => text,
         Some(_) => format!("({bytes}, too long to compare here)"),
         None => format!("(binary, {bytes})"),
     })
@@ -116,11 +118,11 @@ fn Restore(steps: Vec<UndoStep>) -> impl IntoView {
     let (label, hint) = match steps.len() as u64 {
         1 => (
             "Restore the value before this".to_owned(),
-            "A restored value has no TTL.",
+            "A restored value has no TTL or lease.",
         ),
         keys => (
             format!("Restore the values of {} before this", counted(keys)),
-            "The keys are restored one by one, without TTLs. Keys that were written since are skipped.",
+            "The keys are restored one by one, without TTLs or leases. Keys that were written since are skipped.",
         ),
     };
     let (steps, progress) = (StoredValue::new(steps), RwSignal::new(None::<String>));

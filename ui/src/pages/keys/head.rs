@@ -155,11 +155,11 @@ fn SearchField(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
 /// The keys that contain the search text, but do not start with it.
 #[component]
 fn Matches(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
-    // A text that ends in `/` opens a folder.
+    // A text that ends in `/` opens a folder. If there is none, `pods/` still finds `/registry/pods/a`.
     let text = Memo::new(move |_| {
         prefix
             .get()
-            .filter(|it| !it.ends_with('/'))
+            .filter(|it| !it.ends_with('/') || keys.look(Tree::is_empty))
             .unwrap_or_default()
     });
     let search = KeySearch::start(text, MATCHES);

@@ -2,7 +2,6 @@
 
 use leptos::prelude::*;
 
-use super::TimeLeft;
 use crate::{
     api::Claims,
     model::{
@@ -12,7 +11,7 @@ use crate::{
         },
         text::{age, grouped},
     },
-    parts::{Button, Line, Rows},
+    parts::{Button, Line, Rows, TimeLeft},
 };
 
 /// Shows this tab's claims, except lost ones, which appear in the bar above every screen.

@@ -4,13 +4,13 @@ use conclave_shared::LockInfo;
 use leptos::prelude::*;
 use web_sys::{Element, MouseEvent};
 
-use super::{LocksScreen, TimeLeft};
+use super::LocksScreen;
 use crate::{
     model::{
         failure::ApiError,
         text::{age, grouped},
     },
-    parts::{Icon, Line, Rows, Span, ViewState},
+    parts::{Icon, Line, Rows, Span, TimeLeft, ViewState},
 };
 
 /// Shows the table or its empty state.

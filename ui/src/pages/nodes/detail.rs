@@ -100,7 +100,11 @@ pub(super) fn leader_hint(nodes: Nodes) -> String {
 #[component]
 fn StatusFacts(own: OwnStatus) -> impl IntoView {
     type StatusFact = (&'static str, &'static str, fn(&NodeStatus) -> String);
-    let facts: [StatusFact; 14] = [
+    let facts: [StatusFact; 17] = [
+        ("etcd API", "mono", |it| {
+            it.etcd.clone().unwrap_or_else(|| "off".to_owned())
+        }),
+        ("Data format", "", data_format),
         ("Leader", "", |it| {
             it.leader.clone().unwrap_or_else(|| "No leader".to_owned())
         }),
@@ -126,6 +130,7 @@ fn StatusFacts(own: OwnStatus) -> impl IntoView {
             format!("{}, {}", grouped(it.keys), size(it.bytes))
         }),
         ("Locks", "number", |it| grouped(it.locks)),
+        ("Leases", "number", |it| grouped(it.leases)),
         ("Watchers", "number", |it| grouped(it.watchers)),
         ("Client writes", "", |it| {
             if it.read_only {
@@ -143,6 +148,15 @@ fn StatusFacts(own: OwnStatus) -> impl IntoView {
         view! { <Fact label class value=move || own.get().map_or_else(|| "–".to_owned(), |it| text(&it)) /> }
     };
     facts.into_iter().map(fact).collect_view()
+}
+
+fn data_format(status: &NodeStatus) -> String {
+    // Version 0.2.0 reports no format, and has format 3.
+    let format = status.format.unwrap_or(3);
+    match status.highest_format {
+        Some(highest) if highest > format => format!("{format} (this node supports {highest})"),
+        _ => format.to_string(),
+    }
 }
 
 /// The member's log against the newest entries of the cluster. Each entry is one SVG unit wide.

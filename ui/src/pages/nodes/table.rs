@@ -116,7 +116,7 @@ fn NodeLines(row: Memo<NodeRow>, source: Memo<String>) -> impl IntoView {
                 <td data-label="Term" class="number"><Span text=of(|row| &row.term) /></td>
                 {figures("Last log, commit", "number", None, |row| &row.last_log, |row| &row.commit)}
                 {figures("Applied, behind", "number", Some("node-applied"), |row| &row.applied, |row| &row.behind)}
-                {figures("HTTP, Raft", "mono", None, |row| &row.http, |row| &row.raft)}
+                <Addresses row />
                 {figures("Version, uptime", "", None, |row| &row.version, |row| &row.uptime)}
                 <td>
                     <a class="nodes-link" data-testid="node-dashboard" aria-label=dashboard href=move || member_href(&row.read().http, &route.address.read())>
@@ -128,5 +128,20 @@ fn NodeLines(row: Memo<NodeRow>, source: Memo<String>) -> impl IntoView {
                 <td colspan="10"><Icon name="info" /><Span testid="node-note" text=move || row.read().notes.join(" ") /></td>
             </tr>
         </tbody>
+    }
+}
+
+#[component]
+fn Addresses(row: Memo<NodeRow>) -> impl IntoView {
+    let etcd = move || match &row.read().etcd {
+        None => String::new(),
+        Some(address) => format!("etcd {address}"),
+    };
+    view! {
+        <td data-label="HTTP, Raft" class="mono">
+            <Span text=move || row.read().http.clone() />
+            <Span class="nodes-second" text=move || row.read().raft.clone() />
+            <Span class="nodes-second" testid="node-etcd" text=etcd />
+        </td>
     }
 }

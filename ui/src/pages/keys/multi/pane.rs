@@ -10,7 +10,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, Login, multi},
-    browser::{TaskScope, spawn},
+    browser::{TaskScope, from_base64, spawn},
     model::{connection::StreamStatus, text::size, value::record},
     parts::{Age, Button, Dialog, Line, ProblemBox, toast},
 };
@@ -115,12 +115,7 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
     } = value;
     let bytes = match (&text, value_base64) {
         (Some(text), _) => text.clone().into_bytes(),
-        (None, base64) => {
-            let decoded = window()
-                .atob(&base64.unwrap_or_default())
-                .unwrap_or_default();
-            decoded.chars().map(|byte| byte as u8).collect()
-        }
+        (None, base64) => from_base64(&base64.unwrap_or_default()),
     };
     let facts = format!("{}, {content_type}, written ", size(bytes.len() as u64));
     let content = (bytes, content_type.clone());

@@ -10,6 +10,7 @@ use crate::{
     model::{
         text::size,
         value::{
+            binary,
             editing::{Draft, EditState},
             hex,
             json::{self, JsonError},
@@ -32,16 +33,27 @@ pub(super) const FILE_BYTES: u32 = 4 << 20;
 enum ValueMode {
     Json,
     Text,
+    /// The fields of a Kubernetes object.
+    Fields,
+    Strings,
     Hex,
 }
 
 impl ValueMode {
-    const ALL: [Self; 3] = [Self::Json, Self::Text, Self::Hex];
+    const ALL: [Self; 5] = [
+        Self::Json,
+        Self::Text,
+        Self::Fields,
+        Self::Strings,
+        Self::Hex,
+    ];
 
     const fn as_str(self) -> &'static str {
         match self {
             Self::Json => "json",
             Self::Text => "text",
+            Self::Fields => "fields",
+            Self::Strings => "strings",
             Self::Hex => "hex",
         }
     }
@@ -50,6 +62,8 @@ impl ValueMode {
         match self {
             Self::Json => "view-json",
             Self::Text => "view-text",
+            Self::Fields => "view-fields",
+            Self::Strings => "view-strings",
             Self::Hex => "view-hex",
         }
     }
@@ -58,7 +72,23 @@ impl ValueMode {
         match self {
             Self::Json => "JSON",
             Self::Text => "Text",
+            Self::Fields => "Fields",
+            Self::Strings => "Strings",
             Self::Hex => "Hex",
+        }
+    }
+
+    const fn is_editable(self) -> bool {
+        matches!(self, Self::Json | Self::Text)
+    }
+
+    fn suits(self, state: &EditState) -> bool {
+        let is_text = state.text().is_some();
+        match self {
+            Self::Json | Self::Text => is_text,
+            Self::Fields => !is_text && shown_bytes(state).starts_with(binary::KUBERNETES),
+            Self::Strings => !is_text,
+            Self::Hex => true,
         }
     }
 
@@ -66,9 +96,10 @@ impl ValueMode {
     fn of(state: &EditState, chosen: Option<&str>) -> Self {
         let chosen = Self::ALL
             .into_iter()
-            .find(|look| chosen == Some(look.as_str()));
+            .find(|look| chosen == Some(look.as_str()) && look.suits(state));
         if state.text().is_none() {
-            return Self::Hex;
+            let is_object = Self::Fields.suits(state);
+            return chosen.unwrap_or(if is_object { Self::Fields } else { Self::Hex });
         }
         let is_json = state
             .opened()
@@ -123,11 +154,11 @@ pub(super) fn Editor(pane: PaneState) -> impl IntoView {
                 <FormatButton work is_json is_formatted />
             </div>
             <Line testid="value-file" text=file />
-            <Show when=move || mode.get() != ValueMode::Hex fallback=move || view! { <HexDump work is_part /> }>
+            <Show when=move || mode.get().is_editable() fallback=move || view! { <ByteView work mode is_part /> }>
                 <TextArea work text is_json is_part fault />
             </Show>
             <p class="value-part" hidden=move || !is_part.get()>
-                "Showing the first 64 KiB. To edit: "
+                {move || if mode.get().is_editable() { "Showing the first 64 KiB. To edit: " } else { "Showing only the beginning. " }}
                 <Button testid="load-all" label=move || format!("Load all ({})", size(length() as u64)) on_click=move || is_all.set(true) />
             </p>
             <Line class="value-fault" id="value-fault" testid="value-fault" role="status" text=move || fault.read().as_ref().map(position).unwrap_or_default() />
@@ -142,30 +173,52 @@ pub(super) fn Editor(pane: PaneState) -> impl IntoView {
 fn ModeSwitch(work: KeyEditor, mode: Memo<ValueMode>) -> impl IntoView {
     let route = ViewState::from_context();
     let choice = move |this: ValueMode| {
-        let off = move || {
-            (this != ValueMode::Hex && work.state.read().text().is_none())
-                .then(|| "The value is not text.".to_owned())
-        };
+        let off =
+            move || (!this.suits(&work.state.read())).then(|| "The value is not text.".to_owned());
+        let hidden = move || !this.is_editable() && off().is_some();
         view! {
-            <Button label=this.word() testid=this.testid() pressed=move || mode.get() == this off on_click=move || route.set("view", this.as_str()) />
+            <Button label=this.word() testid=this.testid() pressed=move || mode.get() == this off hidden on_click=move || route.set("view", this.as_str()) />
         }
     };
     view! { <div class="segments" role="group" aria-label="View">{ValueMode::ALL.map(choice)}</div> }
 }
 
+/// The read-only views of a value's bytes.
 #[component]
-fn HexDump(work: KeyEditor, is_part: Memo<bool>) -> impl IntoView {
+fn ByteView(work: KeyEditor, mode: Memo<ValueMode>, is_part: Memo<bool>) -> impl IntoView {
     let dump = move || {
         let state = work.state.read();
         let bytes = shown_bytes(&state);
-        hex::dump(if is_part.get() {
-            &bytes[..PART.min(bytes.len())]
-        } else {
-            bytes
-        })
+        let most = if is_part.get() { PART } else { usize::MAX };
+        let part = &bytes[..most.min(bytes.len())];
+        let text = match mode.get() {
+            // Only a whole message can be decoded.
+            ValueMode::Fields => binary::fields(bytes).map(|all| beginning(&all, most).to_owned()),
+            ValueMode::Strings => Some(binary::strings(part)),
+            _ => Some(hex::dump(part)),
+        };
+        match text {
+            None => "The value is not valid protobuf.".to_owned(),
+            Some(text) if text.is_empty() && !bytes.is_empty() => "Nothing readable.".to_owned(),
+            Some(text) => text,
+        }
+    };
+    let hint = move || match mode.get() {
+        ValueMode::Fields => "Protobuf stores the numbers of fields, not their names.",
+        _ => "",
     };
     view! {
-        <pre class="value-hex mono" data-testid="value-hex" tabindex="0" role="group" aria-label="Hex dump of the value">{dump}</pre>
+        <pre
+            class="value-hex mono"
+            data-testid="value-hex"
+            data-view=move || mode.get().as_str()
+            tabindex="0"
+            role="group"
+            aria-label=move || format!("{} view of the value", mode.get().word())
+        >
+            {dump}
+        </pre>
+        <Line class="hint" text=hint />
     }
 }
 

@@ -136,19 +136,6 @@ pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
                 .unwrap_or_default()
         })
     };
-    let left = move || {
-        now.track();
-        match work
-            .state
-            .read()
-            .opened()
-            .and_then(|record| record.ttl_left_ms(clock()))
-        {
-            None => "never".to_owned(),
-            Some(0) => "about now".to_owned(),
-            Some(left) => format!("in {}", age(left)),
-        }
-    };
     let (creation, created_at) = (
         version_at(work, |it| it.create_revision),
         of(|it| grouped(it.create_revision)),
@@ -181,9 +168,36 @@ pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
             <Fact class="mono" label="Revision" testid="value-revision" value=of(|it| grouped(it.revision)) />
             <Fact class="mono" label="Created" testid="value-created" value=created />
             <Fact class="mono" label="Version" testid="value-version" value=of(|it| grouped(it.version)) />
-            <Fact class="mono" label="Expires" testid="value-ttl" value=left />
+            <Expiry work />
             {lock}
         </dl>
+    }
+}
+
+/// The remaining TTL, or a link to the lease.
+#[component]
+fn Expiry(work: KeyEditor) -> impl IntoView {
+    let now = Live::from_context().now;
+    let lease = Memo::new(move |_| work.state.read().opened()?.lease.clone());
+    let left = move || {
+        now.track();
+        let state = work.state.read();
+        match state.opened().and_then(|it| it.ttl_left_ms(clock())) {
+            None if lease.read().is_some() => "with lease ".to_owned(),
+            None => "never".to_owned(),
+            Some(0) => "about now".to_owned(),
+            Some(left) => format!("in {}", age(left)),
+        }
+    };
+    let link = |id: String| {
+        let href = link_to(Screen::Leases, "lease", &id);
+        view! { <a data-testid="value-lease" href=href>{id}</a> }
+    };
+    view! {
+        <div>
+            <dt>"Expires"</dt>
+            <dd class="mono" data-testid="value-ttl">{left} {move || lease.get().map(link)}</dd>
+        </div>
     }
 }
 

@@ -8,8 +8,11 @@ use leptos::prelude::*;
 use super::{editors::KeyEditor, write};
 use crate::{
     api::values,
-    browser::spawn,
-    model::text::{grouped, size},
+    browser::{from_base64, spawn},
+    model::{
+        text::{grouped, size},
+        value::{binary, record::text_of},
+    },
     parts::{Age, Button, Diff, Line, ViewState, aria},
 };
 
@@ -83,6 +86,12 @@ fn Versions(work: KeyEditor) -> impl IntoView {
         },
         Some(_) => String::new(),
     };
+    let expires = move || {
+        let state = work.state.read();
+        state
+            .opened()
+            .is_some_and(|it| it.ttl_ms.is_some() || it.lease.is_some())
+    };
     let older =
         move || list.load(untrack(loaded).and_then(|it| Some(it.versions.last()?.revision)));
     view! {
@@ -105,6 +114,7 @@ fn Versions(work: KeyEditor) -> impl IntoView {
         </div>
         <Button label="Load older versions" testid="history-more" hidden=move || !has_more() on_click=older />
         <Line class="quiet" testid="history-end" text=end />
+        <Line class="hint" text=move || if expires() { "A restored version has no TTL or lease." } else { "" } />
         <Line class="quiet" testid="history-failed" text=move || list.history.get().and_then(Result::err).unwrap_or_default() />
         {move || difference(&*loaded()?, list.older.get(), list.newer.get())}
     }
@@ -257,12 +267,18 @@ impl VersionList {
     }
 }
 
-/// Returns a version's text: empty for a deletion, `None` for a binary value.
-fn text(version: &KeyVersion) -> Option<&str> {
-    match &version.record {
-        None => Some(""),
-        Some(record) => record.value.as_deref(),
-    }
+/// Returns a version's text: empty for a deletion, the fields of a Kubernetes object, and `None`
+/// for any other binary value.
+fn text(version: &KeyVersion) -> Option<String> {
+    let Some(record) = &version.record else {
+        return Some(String::new());
+    };
+    let bytes = match &record.value {
+        Some(text) => text.clone().into_bytes(),
+        None => from_base64(record.value_base64.as_deref()?),
+    };
+    let text = text_of(&bytes, &record.content_type).map(str::to_owned);
+    text.or_else(|| binary::fields(&bytes))
 }
 
 /// Returns the size of a version's value in bytes.

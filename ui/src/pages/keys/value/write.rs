@@ -68,21 +68,17 @@ pub(super) fn save_over(work: KeyEditor, over: u64) {
         return;
     };
     let (bytes, content_type) = content(&draft, opened.as_deref());
-    let mut write = ApiWrite::put(&work.key())
+    let write = ApiWrite::put(&work.key())
         .cas(over)
         .content_type(&content_type)
         .body_bytes(&bytes);
-    // Resend the remaining TTL: a write without one would remove the key's expiry.
-    let ttl_ms = base.and_then(|base| base.ttl_left_ms(clock()));
-    let ttl_ms = ttl_ms.filter(|_| over != 0);
-    if let Some(ttl_ms) = ttl_ms {
-        write = write.query("ttl", &ttl(ttl_ms));
-    }
+    let base = base.filter(|_| over != 0);
+    let write = keep_expiry(write, base.as_deref());
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not saved").await {
             SaveOutcome::Done(answer) => {
-                let record = saved(&answer, bytes, content_type, ttl_ms);
+                let record = saved(&answer, bytes, content_type, base.as_deref());
                 toast(format!("Saved as revision {}.", grouped(record.revision)));
                 work.update(|state| state.saved(Arc::new(record), Some(&draft)));
                 // Fetch the remaining metadata and any later change.
@@ -118,7 +114,7 @@ fn saved(
     answer: &HttpReply,
     bytes: Vec<u8>,
     content_type: String,
-    ttl_ms: Option<u64>,
+    base: Option<&KeyRecord>,
 ) -> KeyRecord {
     let revision = answer
         .revision()
@@ -131,15 +127,24 @@ fn saved(
             .number("conclave-create-revision")
             .unwrap_or(revision),
         version: answer.number("conclave-version").unwrap_or(1),
-        ttl_ms,
+        ttl_ms: base.and_then(|base| base.ttl_left_ms(clock())),
+        lease: base.and_then(|base| base.lease.clone()),
         read_at_ms: clock(),
         copy_age: None,
     };
     KeyRecord::new(bytes, content_type, stamps)
 }
 
-fn ttl(left_ms: u64) -> String {
-    format!("{}ms", left_ms.max(*limits::KEY_TTL_MS.start()))
+/// Resends the lease or the remaining TTL of `base`: a put without them removes the key's expiry.
+fn keep_expiry(write: ApiWrite, base: Option<&KeyRecord>) -> ApiWrite {
+    match base.map(|base| (&base.lease, base.ttl_left_ms(clock()))) {
+        Some((Some(lease), _)) => write.query("lease", lease),
+        Some((None, Some(left_ms))) => {
+            let left_ms = left_ms.max(*limits::KEY_TTL_MS.start());
+            write.query("ttl", &format!("{left_ms}ms"))
+        }
+        _ => write,
+    }
 }
 
 /// Compares the draft with the current value.
@@ -186,22 +191,25 @@ pub(super) fn undo(work: KeyEditor) {
     let Some(Deletion { record, .. }) = deleted else {
         return;
     };
-    let mut write = ApiWrite::put(&work.key())
-        .cas(0)
-        .content_type(&record.content_type)
-        .body_bytes(&record.bytes);
-    if let Some(left_ms) = record.ttl_left_ms(clock()) {
-        write = write.query("ttl", &ttl(left_ms));
-    }
+    // The etcd API stores larger values than a put accepts. Those come back from the history.
+    let (write, done) = if record.bytes.len() > limits::VALUE_BYTES {
+        let write = ApiWrite::restore(&work.key(), record.revision);
+        (write, "Key restored, without a TTL or lease.")
+    } else {
+        let write = ApiWrite::put(&work.key())
+            .content_type(&record.content_type)
+            .body_bytes(&record.bytes);
+        (keep_expiry(write, Some(&record)), "Key restored.")
+    };
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
-        match run(work, write, "Undo failed").await {
+        match run(work, write.cas(0), "Undo failed").await {
             SaveOutcome::Done(_) => {
                 work.update(|state| {
                     state.saving = SaveState::Idle;
                     state.deleted = None;
                 });
-                toast("Key restored.");
+                toast(done);
                 work.read();
             }
             SaveOutcome::Conflict => {
@@ -310,6 +318,7 @@ fn refusal(undone: &str, why: &ApiError) -> String {
         (Some(ErrorCode::DiskFull), _) => {
             format!("{undone}: the cluster's disks are full. Reads still work.")
         }
+        (Some(ErrorCode::LeaseGone), _) => format!("{undone}: the key's lease has ended."),
         (Some(ErrorCode::TooLarge), Some(limit)) => match count {
             Some(bytes) => {
                 // Only the first `FILE_BYTES` of a larger file were read and sent.

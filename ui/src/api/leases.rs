@@ -1,0 +1,36 @@
+//! Requests for leases. Reads use the serving node's local state, so they need no leader.
+
+use conclave_shared::{
+    ErrorCode,
+    api::lease::{LeaseInfo, LeaseList},
+};
+use gloo_net::http::Method;
+
+use super::{http::FetchRequest, write::ApiWrite};
+use crate::model::{address::escape, failure::ApiError};
+
+/// Leases of one page.
+const PAGE: usize = 100;
+const READ_MS: u32 = 3_000;
+
+/// Reads the page that begins with the id `start`, or else the first one.
+pub(crate) async fn page(start: Option<&str>) -> Result<LeaseList, ApiError> {
+    let start = start.map_or_else(String::new, |id| format!("&start={}", escape(id)));
+    let target = format!("/api/leases?level=stale&limit={PAGE}{start}");
+    FetchRequest::get(target).timeout(READ_MS).json().await
+}
+
+/// Reads one lease with all its keys; `None` if there is no such lease.
+pub(crate) async fn lease(id: &str) -> Result<Option<LeaseInfo>, ApiError> {
+    let target = format!("/api/leases/{}?level=stale", escape(id));
+    match FetchRequest::get(target).json().await {
+        Err(why) if why.code() == Some(ErrorCode::LeaseGone) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+/// Ends a lease, which deletes its keys.
+pub(crate) async fn revoke(id: &str) -> Result<(), ApiError> {
+    let write = ApiWrite::of(Method::DELETE, format!("/api/leases/{}", escape(id)));
+    write.send(|_| ()).await.map(drop)
+}

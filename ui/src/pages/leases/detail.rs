@@ -1,0 +1,189 @@
+//! One lease: its TTL, all its keys, and its revocation.
+
+use conclave_shared::api::lease::LeaseInfo;
+use leptos::prelude::*;
+
+use super::{LeasesScreen, POLL_MS, clock, key_links, pause_while_hidden};
+use crate::{
+    api::leases,
+    browser::{spawn, spawn_apart},
+    model::{
+        keys::erase::counted,
+        leases::hexadecimal,
+        text::{age, grouped},
+    },
+    parts::{Button, Dialog, Fact, Icon, Line, ProblemBox, Toasts, ViewState, WhyOff},
+};
+
+/// Keys that are listed before the user asks for all.
+const FIRST_KEYS: usize = 200;
+/// Each read returns all keys, so a lease with more of them is read less often.
+const MANY_KEYS: u64 = 1_000;
+const SLOW_POLL_MS: u32 = 5_000;
+
+/// The state of the open lease.
+#[derive(Clone, Copy)]
+struct OpenLease {
+    id: StoredValue<String>,
+    /// `None` until the lease is loaded, and after its end.
+    lease: RwSignal<Option<LeaseInfo>>,
+    /// When the lease was requested, on the tab's clock.
+    read_ms: RwSignal<u64>,
+    /// Why the lease is not shown, or not up to date.
+    note: RwSignal<String>,
+    /// Why the last revocation failed.
+    problem: RwSignal<String>,
+    is_asking: RwSignal<bool>,
+    is_busy: RwSignal<bool>,
+}
+
+#[component]
+pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
+    let route = ViewState::from_context();
+    let open = OpenLease {
+        id: StoredValue::new(id.clone()),
+        lease: RwSignal::new(None),
+        read_ms: RwSignal::new(0),
+        note: RwSignal::new("Loading lease…".to_owned()),
+        problem: RwSignal::default(),
+        is_asking: RwSignal::new(false),
+        is_busy: RwSignal::new(false),
+    };
+    spawn(open.poll());
+    let of = move |text: fn(&LeaseInfo) -> String| {
+        Signal::derive(move || open.lease.read().as_ref().map(text).unwrap_or_default())
+    };
+    let left = move || {
+        Some(
+            page.time_left(open.lease.read().as_ref()?, open.read_ms.get())
+                .0,
+        )
+    };
+    // The node sends the keys to exactly those who may revoke the lease.
+    let denied = Signal::derive(move || {
+        let is_foreign = open.lease.read().as_ref()?.keys.is_none();
+        is_foreign
+            .then(|| "Only the lease's owner or admin can see its keys and revoke it.".to_owned())
+    });
+    view! {
+        <section class="lk-queue" data-testid="lease-detail" aria-label=format!("The lease {id}")>
+            <div class="lk-queue-head">
+                <h2 class="mono">{id.clone()}</h2>
+                <a class="button icon-button" aria-label="Close lease details" data-noscroll href=move || route.link("lease", None)>
+                    <Icon name="close" />
+                </a>
+            </div>
+            <dl class="properties">
+                <Fact label="Hexadecimal" class="mono" testid="lease-hex" value=hexadecimal(&id) />
+                <Fact label="TTL left" class="mono" testid="lease-left" value=move || left().unwrap_or_default() />
+                <Fact label="Granted TTL" class="mono" value=of(|it| age(it.granted_ttl_ms)) />
+                <Fact label="Owner" value=of(|it| it.owner.clone().unwrap_or_default()) />
+                <Fact label="Keys" class="mono" testid="lease-count" value=of(|it| grouped(it.key_count)) />
+            </dl>
+            <Line class="quiet" role="status" testid="lease-note" text=open.note />
+            <Button
+                class="danger-button"
+                testid="lease-revoke"
+                label="Revoke…"
+                hidden=move || open.lease.read().is_none()
+                writes=true
+                off=move || denied.get().or_else(|| open.is_busy.get().then(|| "Revoking…".to_owned()))
+                on_click=move || open.is_asking.set(true)
+            />
+            <WhyOff denied />
+            <ProblemBox text=open.problem />
+            <AllKeys open />
+            <Show when=move || open.is_asking.get() && open.lease.read().is_some()>
+                <RevokeDialog open keys=of(|it| counted(it.key_count)) />
+            </Show>
+        </section>
+    }
+}
+
+#[component]
+fn AllKeys(open: OpenLease) -> impl IntoView {
+    let is_all = RwSignal::new(false);
+    // A memo, so that the links are not built again at each read.
+    let keys = Memo::new(move |_| open.lease.get().and_then(|it| it.keys).unwrap_or_default());
+    let is_cut = move || !is_all.get() && keys.read().len() > FIRST_KEYS;
+    let links = move || {
+        let keys = keys.read();
+        key_links(if is_cut() { &keys[..FIRST_KEYS] } else { &keys })
+    };
+    view! {
+        {links}
+        <Button label="Show all keys" testid="lease-all" hidden=move || !is_cut() on_click=move || is_all.set(true) />
+    }
+}
+
+#[component]
+fn RevokeDialog(open: OpenLease, keys: Signal<String>) -> impl IntoView {
+    let (close, toasts) = (move || open.is_asking.set(false), Toasts::from_context());
+    view! {
+        <Dialog label="Revoke a lease" on_close=close>
+            <h2>"Revoke this lease?"</h2>
+            <dl class="value-asked">
+                <Fact label="Lease" class="mono" value=open.id.get_value() />
+                <Fact label="Deletes" class="mono" testid="revoke-count" value=keys />
+            </dl>
+            <p class="quiet">"All keys under the lease are deleted at once, and its client can no longer renew it. This cannot be undone."</p>
+            <div class="dialog-actions">
+                <Button label="Cancel" testid="cancel" on_click=close />
+                <Button class="danger-button" label="Revoke lease" testid="confirm" writes=true on_click=move || open.revoke(toasts) />
+            </div>
+        </Dialog>
+    }
+}
+
+impl OpenLease {
+    /// Also reads a lease that is gone: the node may be behind, or a client may choose the id again.
+    async fn poll(self) {
+        let mut interval_ms = POLL_MS;
+        loop {
+            let requested_ms = clock();
+            match leases::lease(&self.id.get_value()).await {
+                Ok(Some(lease)) => {
+                    let is_large = lease.key_count > MANY_KEYS;
+                    interval_ms = if is_large { SLOW_POLL_MS } else { POLL_MS };
+                    self.lease.set(Some(lease));
+                    self.read_ms.set(requested_ms);
+                    self.note.set(String::new());
+                }
+                Ok(None) => {
+                    interval_ms = SLOW_POLL_MS;
+                    self.end();
+                }
+                Err(why) => self.note.set(why.sentence()),
+            }
+            pause_while_hidden(interval_ms).await;
+        }
+    }
+
+    fn end(self) {
+        let note = "This lease has expired, was revoked or never existed.";
+        self.lease.try_set(None);
+        self.note.try_set(note.to_owned());
+    }
+
+    /// The write goes on if the user leaves, and then reports by a toast.
+    fn revoke(self, toasts: Toasts) {
+        let id = self.id.get_value();
+        self.is_asking.set(false);
+        self.is_busy.set(true);
+        self.problem.set(String::new());
+        spawn_apart(async move {
+            match leases::revoke(&id).await {
+                Ok(()) => {
+                    toasts.show(format!("Revoked lease {id}."), None);
+                    self.end();
+                }
+                Err(why) => {
+                    if let Some(unshown) = self.problem.try_set(why.sentence()) {
+                        toasts.show(format!("Revoking lease {id}: {unshown}"), None);
+                    }
+                }
+            }
+            self.is_busy.try_set(false);
+        });
+    }
+}

@@ -1,0 +1,132 @@
+//! One page of leases, or how to get the first one.
+
+use conclave_shared::api::lease::{LeaseInfo, LeaseList};
+use leptos::prelude::*;
+use web_sys::{Element, MouseEvent};
+
+use super::{LeasesScreen, key_links};
+use crate::{
+    api::{Live, Login},
+    browser::node_url,
+    model::{
+        leases::hexadecimal,
+        text::{age, count, grouped},
+    },
+    parts::{Button, Command, Icon, Line, Rows, Span, TimeLeft, ViewState},
+};
+
+#[component]
+pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
+    let route = ViewState::from_context();
+    let of = move |number: fn(&LeaseList) -> u64| page.list.read().as_ref().map(number);
+    let shown = move || of(|list| list.leases.len() as u64).unwrap_or(0);
+    let next = move || page.list.read().as_ref()?.next_start.clone();
+    let leases = move || page.list.get().unwrap_or_default().leases;
+    let has_owners = Memo::new(move |_| leases().iter().any(|lease| lease.owner.is_some()));
+    let note = move || match (of(|list| list.count), page.failure.get()) {
+        (None, why) if why.is_empty() => "Loading leases…".to_owned(),
+        (None, why) => why,
+        (Some(_), why) if !why.is_empty() => {
+            let passed = page.now.get().saturating_sub(page.read_ms.get());
+            format!("Updated {} ago. {why}", age(passed))
+        }
+        (Some(0), _) => String::new(),
+        (Some(all), _) if all == shown() => count(all, "lease", "leases"),
+        (Some(all), _) => format!("{} of {}", grouped(shown()), count(all, "lease", "leases")),
+    };
+    view! {
+        <section aria-label="All leases">
+            <div class="scroll" tabindex="0" role="region" aria-label="Table of leases" hidden=move || shown() == 0>
+                <table class="table ls-table" data-owners=has_owners>
+                    <thead>
+                        <tr>
+                            <th scope="col">"Lease" <span class="ls-second">"hexadecimal"</span></th>
+                            <th scope="col">"TTL left" <span class="ls-second">"granted"</span></th>
+                            <th scope="col" class="ls-owner">"Owner"</th>
+                            <th scope="col" class="number">"Keys"</th>
+                            <th scope="col" class="ls-first">"First keys"</th>
+                        </tr>
+                    </thead>
+                    <tbody>
+                        <Rows each=leases key=|lease| lease.id.clone() let:lease>
+                            <LeaseLine page lease />
+                        </Rows>
+                    </tbody>
+                </table>
+            </div>
+            <Show when=move || of(|list| list.count) == Some(0)>
+                <NoLeases />
+            </Show>
+            <div class="toolbar">
+                <Line class="hint" testid="leases-note" text=note />
+                <Button label="First page" testid="leases-first" hidden=move || page.start.read().is_none() on_click=move || route.open("start", None) />
+                <Button label="Next page" testid="leases-next" hidden=move || next().is_none() on_click=move || route.open("start", next().as_deref()) />
+            </div>
+        </section>
+    }
+}
+
+#[component]
+fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
+    let (route, id) = (ViewState::from_context(), move || lease.read().id.clone());
+    let open = move |event: MouseEvent| {
+        let link = event_target::<Element>(&event).closest("a");
+        if link.is_ok_and(|link| link.is_none()) {
+            route.open("lease", Some(&id()));
+        }
+    };
+    // A memo, so that a link keeps the focus while the TTL changes.
+    let keys = Memo::new(move |_| lease.get().keys.unwrap_or_default());
+    view! {
+        <tr
+            data-testid="lease-row"
+            data-lease=id
+            data-selected=move || (page.selected.get() == Some(id())).then_some("true")
+            on:click=open
+        >
+            <th scope="row" class="mono">
+                <a data-row="" data-noscroll href=move || route.link("lease", Some(&id()))>{id}</a>
+                <Span class="ls-second" text=move || hexadecimal(&id()) />
+            </th>
+            <td>
+                <TimeLeft left=move || page.time_left(&lease.read(), page.read_ms.get()) />
+                <Span class="ls-second" text=move || format!("of {}", age(lease.read().granted_ttl_ms)) />
+            </td>
+            <td class="ls-owner" data-label="Owner"><Span text=move || lease.get().owner.unwrap_or_default() /></td>
+            <td class="number" data-label="Keys"><Span text=move || grouped(lease.read().key_count) /></td>
+            <td class="ls-first">{move || key_links(&keys.read())}</td>
+        </tr>
+    }
+}
+
+/// The empty state, with the commands that grant a lease and put a key under it.
+#[component]
+fn NoLeases() -> impl IntoView {
+    let live = Live::from_context();
+    let command = |arguments: &'static str, path: &'static str| {
+        move || {
+            format!(
+                "{} {arguments} '{}'",
+                Login::of_tab().curl(),
+                node_url(path)
+            )
+        }
+    };
+    let warning = move || match live.status.get().and_then(|status| status.format) {
+        Some(..4) => {
+            "The first lease switches this cluster to data format 4. Version 0.2.0 cannot read it, \
+             and the switch cannot be undone."
+        }
+        _ => "",
+    };
+    view! {
+        <div class="empty ls-empty" data-testid="leases-empty">
+            <Icon name="leases" />
+            <h2>"No leases"</h2>
+            <p>"The keys under a lease are deleted together when it ends. Grant a lease, then write a key with its id:"</p>
+            <Command testid="lease-grant" text=command(r#"-d '{"ttl_ms":60000}'"#, "/api/leases") />
+            <Command text=command("-X PUT -d up", "/api/keys/services/a?lease=ID") />
+            <Line class="hint" testid="leases-format" text=warning />
+        </div>
+    }
+}
