@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { artefacts, axe, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
 
-const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'events', 'lab', 'metrics'];
-const LETTERS = { o: 'overview', n: 'nodes', k: 'keys', l: 'locks', e: 'events', c: 'lab', m: 'metrics' };
+const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
+const LETTERS = { o: 'overview', n: 'nodes', k: 'keys', l: 'locks', t: 'leases', e: 'events', c: 'lab', m: 'metrics' };
 const TELEPHONE = { width: 360, height: 740 };
 
 let node;

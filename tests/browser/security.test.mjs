@@ -221,11 +221,11 @@ test('job 8: with a narrow token, no enabled control leads to 403', async (t) =>
   assert.deepEqual(complaints, []);
 });
 
-for (const [permission, refused] of [['status', ['keys', 'locks', 'lab']], ['lock:', ['keys', 'lab']]]) {
+for (const [permission, refused] of [['status', ['keys', 'locks', 'leases', 'lab']], ['lock:', ['keys', 'leases', 'lab']]]) {
   test(`with only ${permission} the screens say what is not allowed`, async (t) => {
     const { page, complaints } = await visit(t, `${https(nodes[0])}/ui/`);
     await logIn(page, token('narrow', permission));
-    for (const screen of ['keys', 'locks', 'lab', 'events', 'metrics']) {
+    for (const screen of ['keys', 'locks', 'leases', 'lab', 'events', 'metrics']) {
       await go(page, screen);
       await page.locator('main h1', { hasText: screen === 'lab' ? 'Read levels' : screen }).waitFor();
       assert.equal(await page.getByTestId('not-allowed').count(), Number(refused.includes(screen)), screen);

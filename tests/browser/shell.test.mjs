@@ -6,7 +6,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { artefacts, axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
 
-const SCREENS = ['', 'nodes', 'keys', 'locks', 'events', 'lab', 'metrics'];
+const SCREENS = ['', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
 /** Tabs that must load at once. */
 const TABS = 8;
 /** Longest time that one of them takes on a quiet machine, milliseconds. */

@@ -14,6 +14,7 @@ const SCREENS = {
   nodes: 'nodes',
   keys: 'keys?key=config/prod/payments/database',
   locks: 'locks',
+  leases: 'leases',
   events: 'events',
   lab: 'lab?key=features/new-checkout',
   metrics: 'metrics',
@@ -75,6 +76,8 @@ async function fill(cluster) {
   const [held, ...queued] = [await claim('worker-1', 'node0'), await claim('worker-2', 'node1'), await claim('worker-3', 'node2')];
   assert.deepEqual([held.status, ...queued.map(({ status }) => status)], [200, 423, 423], 'a held lock with two waiters');
   await cluster.api('POST', '/api/locks/deploy', { owner: 'ada', ttl_ms: LOCK_TTL_MS });
+  const lease = await cluster.api('POST', '/api/leases', { ttl_ms: LOCK_TTL_MS });
+  await put('workers/worker-1', 'up', 0, `?lease=${lease.id}`);
   await change(cluster.nodes[0]);
 }
 

@@ -9,7 +9,7 @@ import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 
 const WRITES = 500;
-const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'events', 'lab', 'metrics'];
+const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
 /** A page shows a leader within this time of its node's knowing it, milliseconds. */
 const SHOWN_WITHIN_MS = 1_000;
 /** Longest wait for a write while leaders come and go. */

@@ -30,7 +30,9 @@ pub(super) fn NotAllowed(screen: Screen, text: String) -> impl IntoView {
 /// Returns why the token allows nothing of a screen.
 pub(super) fn refusal(screen: Screen, token: &BrowserToken) -> Option<String> {
     let (names, needed) = match screen {
-        Screen::Keys | Screen::Lab => (ListedNames::Keys, "read:PREFIX or write:PREFIX"),
+        Screen::Keys | Screen::Leases | Screen::Lab => {
+            (ListedNames::Keys, "read:PREFIX or write:PREFIX")
+        }
         Screen::Locks => (ListedNames::Locks, "lock:PREFIX or read:PREFIX"),
         _ => return None,
     };

@@ -1,12 +1,12 @@
 //! One lease: its TTL, all its keys, and its revocation.
 
-use conclave_shared::api::lease::LeaseInfo;
+use conclave_shared::api::{access::Permission, lease::LeaseInfo};
 use leptos::prelude::*;
 
 use super::{LeasesScreen, POLL_MS, clock, key_links, pause_while_hidden};
 use crate::{
-    api::leases,
-    browser::{spawn, spawn_apart},
+    api::{Login, leases},
+    browser::{after, focus, spawn, spawn_apart},
     model::{
         keys::erase::counted,
         leases::hexadecimal,
@@ -50,6 +50,10 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
         is_busy: RwSignal::new(false),
     };
     spawn(open.poll());
+    // On a narrow screen the details are above a table that may be long.
+    after(0, || {
+        focus("#lease-id");
+    });
     let of = move |text: fn(&LeaseInfo) -> String| {
         Signal::derive(move || open.lease.read().as_ref().map(text).unwrap_or_default())
     };
@@ -59,16 +63,11 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
                 .0,
         )
     };
-    // The node sends the keys to exactly those who may revoke the lease.
-    let denied = Signal::derive(move || {
-        let is_foreign = open.lease.read().as_ref()?.keys.is_none();
-        is_foreign
-            .then(|| "Only the lease's owner or admin can see its keys and revoke it.".to_owned())
-    });
+    let denied = Signal::derive(move || open.denied());
     view! {
-        <section class="lk-queue" data-testid="lease-detail" aria-label=format!("The lease {id}")>
+        <section class="lk-queue ls-detail" data-testid="lease-detail" aria-label=format!("The lease {id}")>
             <div class="lk-queue-head">
-                <h2 class="mono">{id.clone()}</h2>
+                <h2 class="mono" id="lease-id" tabindex="-1">{id.clone()}</h2>
                 <a class="button icon-button" aria-label="Close lease details" data-noscroll href=move || route.link("lease", None)>
                     <Icon name="close" />
                 </a>
@@ -136,6 +135,17 @@ fn RevokeDialog(open: OpenLease, keys: Signal<String>) -> impl IntoView {
 }
 
 impl OpenLease {
+    /// Returns why the token may not revoke the lease.
+    fn denied(self) -> Option<String> {
+        // The node sends the keys only to the owner and to `admin`.
+        if self.lease.read().as_ref()?.keys.is_none() {
+            return Some(
+                "Only the lease's owner or admin can see its keys and revoke it.".to_owned(),
+            );
+        }
+        Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX")
+    }
+
     /// Also reads a lease that is gone: the node may be behind, or a client may choose the id again.
     async fn poll(self) {
         let mut interval_ms = POLL_MS;
