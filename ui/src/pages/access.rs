@@ -30,7 +30,9 @@ pub(super) fn NotAllowed(screen: Screen, text: String) -> impl IntoView {
 /// Returns why the token allows nothing of a screen.
 pub(super) fn refusal(screen: Screen, token: &BrowserToken) -> Option<String> {
     let (names, needed) = match screen {
-        Screen::Keys | Screen::Lab => (ListedNames::Keys, "read:PREFIX or write:PREFIX"),
+        Screen::Keys | Screen::Leases | Screen::Lab => {
+            (ListedNames::Keys, "read:PREFIX or write:PREFIX")
+        }
         Screen::Locks => (ListedNames::Locks, "lock:PREFIX or read:PREFIX"),
         _ => return None,
     };
@@ -52,6 +54,9 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
         Screen::Nodes if !token.claims.allows(Permission::Admin) => {
             "Changing members or the leader needs admin."
         }
+        Screen::Leases if !token.claims.allows(Permission::Admin) => {
+            "Seeing the keys of another token's lease, or revoking it, needs admin."
+        }
         _ if token.may_list(names, "") => return None,
         Screen::Keys | Screen::Locks => {
             return Some((format!("{} Show: ", token.summary()), prefixes));
@@ -66,7 +71,7 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
             }
         }
         Screen::Lab => "Other keys cannot be read.",
-        Screen::Nodes | Screen::Metrics => return None,
+        Screen::Nodes | Screen::Leases | Screen::Metrics => return None,
     };
     Some((format!("{} {text}", token.summary()), Vec::new()))
 }
