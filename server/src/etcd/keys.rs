@@ -17,7 +17,8 @@ use super::messages::keys::{
 };
 use super::{error, steps};
 use crate::gateway::Need;
-use crate::node::{NodeStamp, ReadOptions};
+use crate::http::PageTurn;
+use crate::node::{NodeStamp, ReadOptions, ServiceError};
 use crate::state::{
     Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record, Rejection, Step, StepResult,
 };
@@ -111,9 +112,10 @@ async fn run<T: Message + Serialize>(
     let may_write = batch.may_write();
     // Taken first: after a write, no error may say that it was not applied.
     let mut stamp = call.stamp()?;
+    let mut turn = None;
     let (outcome, term) = match may_write {
         true => write(call, batch).await?,
-        false => read(call, batch, is_serializable).await?,
+        false => read(call, batch, is_serializable, &mut turn).await?,
     };
     stamp.term = stamp.term.max(term);
     let bytes = outcome.results.iter().map(returned_bytes).sum();
@@ -122,6 +124,7 @@ async fn run<T: Message + Serialize>(
         Err(_overloaded) if may_write => Default::default(),
         share => share?,
     };
+    drop(turn);
     let results = StepResults {
         stamp,
         revision: outcome.previous_revision,
@@ -141,10 +144,12 @@ async fn write(call: &EtcdCall, batch: Batch) -> Result<(BatchOutcome, u64), Sta
     }
 }
 
+/// A large read takes `turn`, which stands for its memory until the size of its answer is known.
 async fn read(
     call: &EtcdCall,
     batch: Batch,
     is_serializable: bool,
+    turn: &mut Option<PageTurn>,
 ) -> Result<(BatchOutcome, u64), Status> {
     let level = if is_serializable {
         ReadLevel::Stale
@@ -156,7 +161,12 @@ async fn read(
         .node_for_read(Need::Batch(&batch), &ReadOptions::level(level))
         .await?;
     let limit = call.reply_limit();
-    let answer = node.read_batch(level, batch, limit).await?;
+    let take_turn = async {
+        let taken = Box::pin(call.edge.budget().page_turn()).await;
+        *turn = Some(taken.map_err(|_waited| ServiceError::Overloaded)?);
+        Ok(())
+    };
+    let answer = node.read_batch(level, batch, limit, take_turn).await?;
     match answer.value {
         Ok(outcome) => Ok((outcome, answer.meta.term)),
         Err(Rejection::BatchTooLarge(BatchLimit::Returned)) => Err(error::own(

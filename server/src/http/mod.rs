@@ -37,7 +37,7 @@ mod tests;
 
 pub(crate) use access::AuditEntry;
 pub use browser::host_check::HostCheck;
-pub(crate) use budget::{BudgetShare, SMALL_BYTES};
+pub(crate) use budget::{BudgetShare, PageTurn, SMALL_BYTES};
 pub(crate) use connection::listener::accept_clients;
 pub use connection::listener::serve;
 pub use connection::options::HttpOptions;

@@ -154,6 +154,13 @@ async fn input_past_a_limit_is_refused_and_changes_nothing() {
     for (call, body, words) in refusals {
         client.refused(call, &body, (3, words)).await;
     }
+    assert_eq!(revision(&client.ok("kv/range", &below("a/")).await), before);
+}
+
+#[tokio::test]
+async fn other_refusals_have_their_own_codes() {
+    let served = ServedCluster::single().await;
+    let mut client = served.client(0);
     for call in [
         "auth/enable",
         "cluster/member/add",
@@ -180,7 +187,6 @@ async fn input_past_a_limit_is_refused_and_changes_nothing() {
     foreign
         .refused("kv/put", &pair("k", "v"), (7, "origin"))
         .await;
-    assert_eq!(revision(&client.ok("kv/range", &below("a/")).await), before);
 }
 
 #[tokio::test]

@@ -91,6 +91,7 @@ async fn run(name: &str) {
         script = script.replace(&format!("1100{node}"), &ports.http.to_string());
         script = script.replace(&format!("1200{node}"), &ports.raft.to_string());
     }
+    script = script.replace(":2379", &format!(":{}", Ports::reserve().http));
     // `timeout` kills the whole process group.
     let mut timeout = Command::new("timeout");
     timeout
@@ -141,7 +142,7 @@ async fn commands_for_keys_and_locks() {
 
 #[tokio::test]
 async fn commands_for_operators_and_other_projects() {
-    for page in ["monitoring", "compatibility", "install", "security"] {
+    for page in ["monitoring", "compatibility", "install", "security", "etcd"] {
         run(&format!("docs/{page}.md")).await;
     }
 }

@@ -48,7 +48,7 @@ impl RandomCalls {
         let lease = 1 + self.random.below(LEASES);
         match self.random.below(100) {
             0..30 => ("kv/range", self.range(false)),
-            30..52 => ("kv/put", self.put()),
+            30..52 => ("kv/put", self.put(true)),
             52..57 => ("kv/deleterange", self.delete(true)),
             57..82 => ("kv/txn", self.transaction(true, 2)),
             82..92 => ("kv/txn", self.transaction(false, 2)),
@@ -107,7 +107,9 @@ impl RandomCalls {
         range
     }
 
-    fn put(&mut self) -> Value {
+    /// With both a missing key and a missing lease, etcd reports the key in a transaction, and the
+    /// lease otherwise. Conclave always reports the key, so a put alone has only one of the faults.
+    fn put(&mut self, is_alone: bool) -> Value {
         let mut put = json!({"key": encode(self.random.pick(&KEYS).as_bytes()), "prev_kv": self.random.one_in(2)});
         match self.random.one_in(8) {
             true => put["ignore_value"] = true.into(),
@@ -115,7 +117,9 @@ impl RandomCalls {
         }
         match self.random.below(8) {
             0 => put["ignore_lease"] = true.into(),
-            1 | 2 => put["lease"] = (1 + self.random.below(LEASES)).into(),
+            1 | 2 if !(is_alone && put["ignore_value"] == true) => {
+                put["lease"] = (1 + self.random.below(LEASES)).into()
+            }
             _ => {}
         }
         put
@@ -170,7 +174,7 @@ impl RandomCalls {
         let mut all = Vec::new();
         for _ in 0..self.random.below(4) {
             all.push(match self.random.below(6) {
-                0..3 if may_write => json!({"request_put": self.put()}),
+                0..3 if may_write => json!({"request_put": self.put(false)}),
                 3 if may_write => json!({"request_delete_range": self.delete(false)}),
                 _ => json!({"request_range": self.range(may_write)}),
             });

@@ -38,7 +38,8 @@ struct HistoryBudget {
 
 impl Node {
     /// Runs a batch that does not write. Its records may take `bytes`. Even a `stale` read sees the
-    /// writes that this node has answered.
+    /// writes that this node has answered. A batch that needs more than a few look-ups first waits
+    /// for `turn`, which limits how many run at once.
     ///
     /// # Errors
     ///
@@ -48,6 +49,7 @@ impl Node {
         level: ReadLevel,
         batch: Batch,
         bytes: usize,
+        turn: impl Future<Output = Result<(), ServiceError>> + Send,
     ) -> Result<Answer<Result<BatchOutcome, Rejection>>, ServiceError> {
         let options = ReadOptions {
             min_revision: self.answered_index().filter(|_| level == ReadLevel::Stale),
@@ -77,6 +79,7 @@ impl Node {
                         .await?;
                     (*state, meta) = (current.value.state.clone(), current.meta);
                 }
+                turn.await?;
                 let earlier = Box::pin(self.earlier_states(&state, &batch, bytes)).await?;
                 let all = Allowance {
                     visits: usize::MAX,
