@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_shared::limits;
+use conclave_shared::{ReadLevel, limits};
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status};
 
 use super::access::EtcdClient;
@@ -20,7 +21,7 @@ use crate::http::{BudgetShare, Edge, SMALL_BYTES};
 use crate::node::{Answer, NodeStamp, WriteRequest};
 use crate::state::{Op, Outcome};
 
-/// Responses up to this size are encoded on the connection's thread, and need no share of the budget.
+/// Responses up to this size are encoded on the connection's thread.
 const SMALL_REPLY_BYTES: usize = 64 << 10;
 /// A response is held this many times: as encoded, and in the connection's buffer.
 const REPLY_COPIES: usize = 2;
@@ -36,6 +37,8 @@ const RECHECK: Duration = Duration::from_secs(1);
 pub(super) const STREAMED_BYTES: usize = SMALL_BYTES;
 
 pub(super) type RequestStream = BoxStream<'static, Result<Bytes, Status>>;
+/// An HTTP response, and the level of the read that it answers.
+pub(super) type Answered = (http::Response<tonic::body::Body>, Option<ReadLevel>);
 pub(super) type ReplyStream = BoxStream<'static, Result<EncodedReply, Status>>;
 
 /// How the messages of a call are encoded.
@@ -52,6 +55,8 @@ pub(super) enum MessageEncoding {
 pub(super) struct EncodedReply {
     pub(super) bytes: Bytes,
     pub(super) share: BudgetShare,
+    /// Set if the response is that of a read of keys, for the metrics.
+    pub(super) level: Option<ReadLevel>,
 }
 
 /// One call; cheap to clone.
@@ -108,6 +113,15 @@ impl MessageEncoding {
 }
 
 impl EtcdCall {
+    /// Waits until another call of one message may begin.
+    pub(super) async fn slot(&self) -> Result<OwnedSemaphorePermit, Status> {
+        let slots = self.edge.budget().call_slots();
+        match tokio::time::timeout(REQUEST_WAIT, slots.acquire_owned()).await {
+            Ok(Ok(slot)) => Ok(slot),
+            Ok(Err(_)) | Err(_) => Err(error::overloaded()),
+        }
+    }
+
     /// Reserves the memory for a request of `bytes`.
     pub(super) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, Status> {
         if bytes <= SMALL_BYTES {
@@ -131,12 +145,16 @@ impl EtcdCall {
         message: &T,
     ) -> Result<EncodedReply, Status> {
         let (bytes, share) = (self.encoding.encode(message)?, BudgetShare::default());
-        Ok(EncodedReply { bytes, share })
+        Ok(EncodedReply {
+            bytes,
+            share,
+            level: None,
+        })
     }
 
     /// Reserves the memory for a response of about `bytes`.
     pub(super) async fn reserve_reply(&self, bytes: usize) -> Result<BudgetShare, Status> {
-        if bytes <= SMALL_REPLY_BYTES {
+        if bytes <= SMALL_BYTES {
             return Ok(BudgetShare::default());
         }
         let share = self
@@ -155,9 +173,11 @@ impl EtcdCall {
     ) -> Result<EncodedReply, Status> {
         let encoding = self.encoding;
         let encode = move || {
-            encoding
-                .encode(&build())
-                .map(|bytes| EncodedReply { bytes, share })
+            encoding.encode(&build()).map(|bytes| EncodedReply {
+                bytes,
+                share,
+                level: None,
+            })
         };
         match bytes <= SMALL_REPLY_BYTES {
             true => encode(),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
@@ -20,8 +21,8 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::access::{EtcdClient, refusal_code};
-use super::call::{EtcdCall, MessageEncoding};
-use super::methods::MethodRow;
+use super::call::{Answered, EtcdCall, MessageEncoding};
+use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
 use crate::clock;
 use crate::http::{AuditEntry, ClientStream, Edge, Threads, accept_clients};
@@ -35,6 +36,8 @@ const STREAMS: u32 = 1_024;
 /// Bytes that a client may send ahead, on one call and on its whole connection.
 const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 1 << 20;
+/// Bytes of one call that may wait for the socket.
+const SEND_BYTES: usize = 32 << 10;
 /// An idle connection is probed at this interval, and closed if no answer comes within the timeout.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
@@ -76,6 +79,7 @@ async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream
         .max_pending_accept_reset_streams(STREAMS as usize)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_send_buf_size(SEND_BYTES)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .auto_date_header(false);
@@ -164,27 +168,51 @@ async fn answer(
     };
     let handled = async {
         identified?;
-        match is_grpc {
-            true => grpc::answer(call, row, request).await,
-            false => Box::pin(json::answer(call, row, request)).await,
-        }
+        dispatch(call, row, request).await
     };
     let handled = AssertUnwindSafe(handled).catch_unwind().await;
     let handled = handled.unwrap_or_else(|_panic| Err(error::internal("panic in a request")));
-    let status =
-        error::http_status(handled.as_ref().map_or_else(Status::code, |_| Code::Ok)).as_u16();
+    let code = handled.as_ref().map_or_else(Status::code, |_| Code::Ok);
+    let status = error::http_status(code).as_u16();
     if let Some(audit) = audit {
         audit.finish_with(status, handled.as_ref().err().and_then(refusal_code));
     }
+    let (response, level) = handled.unwrap_or_else(|status| match is_grpc {
+        true => (status.into_http(), None),
+        false => (json::failure(&status), None),
+    });
+    let class = row.map_or(Method::Other, |row| row.class);
     let labels = RequestLabels {
         route: Route::Etcd,
-        method: row.map_or(Method::Other, |row| row.class),
-        level: Level::None,
+        method: level.map_or(class, |_| Method::Read),
+        level: Level::from(level),
         status: metrics::Status::of(status),
     };
     edge.metrics().request(labels, clock::since(began));
-    handled.unwrap_or_else(|status| match is_grpc {
-        true => status.into_http(),
-        false => json::failure(&status),
-    })
+    response
+}
+
+/// Runs a call. A call of one message keeps its slot until its response is sent.
+async fn dispatch(
+    call: EtcdCall,
+    row: Option<&MethodRow>,
+    request: Request<Incoming>,
+) -> Result<Answered, Status> {
+    let slot = match row.map(|row| row.handler) {
+        Some(MethodHandler::Unary(_)) => Some(call.slot().await?),
+        Some(MethodHandler::Stream(_)) | None => None,
+    };
+    let (response, level) = match call.encoding {
+        MessageEncoding::Protobuf => grpc::answer(call, row, request).await?,
+        MessageEncoding::Json | MessageEncoding::JsonLines => {
+            Box::pin(json::answer(call, row, request)).await?
+        }
+    };
+    let holding = |body: Body| {
+        Body::new(body.map_err(move |error| {
+            let _held = &slot;
+            error
+        }))
+    };
+    Ok((response.map(holding), level))
 }

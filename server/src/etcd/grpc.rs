@@ -14,7 +14,7 @@ use tonic::body::Body;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBody, EncodeBuf, Encoder};
 use tonic::{Code, Status, Streaming};
 
-use super::call::{EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
+use super::call::{Answered, EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
 use super::error;
 use super::methods::{MethodHandler, MethodRow};
 use crate::http::BudgetShare;
@@ -59,7 +59,7 @@ pub(super) async fn answer(
     call: EtcdCall,
     row: Option<&MethodRow>,
     request: Request<Incoming>,
-) -> Result<Response<Body>, Status> {
+) -> Result<Answered, Status> {
     let (parts, body) = request.into_parts();
     let row = row.ok_or_else(|| error::unsupported(format_args!("{:.100}", parts.uri.path())))?;
     if parts
@@ -70,13 +70,16 @@ pub(super) async fn answer(
         return Err(error::unsupported("compression"));
     }
     let chunks = body.into_data_stream().map_err(error::broken_body).boxed();
+    let mut level = None;
     let replies = match row.handler {
         MethodHandler::Stream(handler) => handler(&call, messages(chunks, STREAMED_BYTES))?,
         MethodHandler::Unary(handler) => {
             let limit = call.edge.options().body_idle_timeout;
             let received = tokio::time::timeout(limit, only_message(&call, chunks)).await;
             let (message, _share) = received.map_err(error::late_body)??;
-            stream::once(ready(Ok(handler(call, message).await?))).boxed()
+            let reply = handler(call, message).await?;
+            level = reply.level;
+            stream::once(ready(Ok(reply))).boxed()
         }
     };
     let body = EncodeBody::new_server(RawMessages, sent(replies), None, Default::default(), None);
@@ -85,7 +88,7 @@ pub(super) async fn answer(
         http::header::CONTENT_TYPE,
         tonic::metadata::GRPC_CONTENT_TYPE,
     );
-    Ok(response)
+    Ok((response, level))
 }
 
 /// Splits a body into messages of at most `limit` bytes.

@@ -13,7 +13,7 @@ use serde_json::json;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::call::{EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
+use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
 use super::methods::{MethodHandler, MethodRow};
 use super::{cluster, error};
 use crate::http::check_browser;
@@ -25,7 +25,7 @@ pub(super) async fn answer(
     mut call: EtcdCall,
     row: Option<&MethodRow>,
     request: Request<Incoming>,
-) -> Result<Response<Body>, Status> {
+) -> Result<Answered, Status> {
     check_browser(&call.edge, &request)
         .map_err(|failure| error::own(Code::PermissionDenied, failure.detail()))?;
     let (parts, body) = request.into_parts();
@@ -34,9 +34,9 @@ pub(super) async fn answer(
         (None, &Method::GET | &Method::HEAD, "/version") => {
             let versions =
                 json!({"etcdserver": cluster::VERSION, "etcdcluster": cluster::CLUSTER_VERSION});
-            return Ok(whole(StatusCode::OK, versions.to_string().into()));
+            return Ok((whole(StatusCode::OK, versions.to_string().into()), None));
         }
-        (None, &Method::GET | &Method::HEAD, "/health") => return Ok(health(&call)),
+        (None, &Method::GET | &Method::HEAD, "/health") => return Ok((health(&call), None)),
         (_, method, path) => {
             return Err(error::unsupported(format_args!(
                 "{:.20} {path:.100}",
@@ -56,7 +56,10 @@ pub(super) async fn answer(
                 .map_err(error::late_body)??;
             let reply = handler(call, text).await?;
             drop(share);
-            Ok(whole(StatusCode::OK, reply.share.hold(reply.bytes)))
+            Ok((
+                whole(StatusCode::OK, reply.share.hold(reply.bytes)),
+                reply.level,
+            ))
         }
         MethodHandler::Stream(handler) => {
             call.encoding = MessageEncoding::JsonLines;
@@ -67,7 +70,8 @@ pub(super) async fn answer(
                     Err(status) => last_line(&status),
                 }))
             });
-            Ok(response(StatusCode::OK, Body::new(StreamBody::new(frames))))
+            let body = Body::new(StreamBody::new(frames));
+            Ok((response(StatusCode::OK, body), None))
         }
     }
 }

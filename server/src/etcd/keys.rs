@@ -112,10 +112,15 @@ async fn run<T: Message + Serialize>(
     let may_write = batch.may_write();
     // Taken first: after a write, no error may say that it was not applied.
     let mut stamp = call.stamp()?;
+    let level = if is_serializable {
+        ReadLevel::Stale
+    } else {
+        ReadLevel::Consistent
+    };
     let mut turn = None;
     let (outcome, term) = match may_write {
         true => write(call, batch).await?,
-        false => read(call, batch, is_serializable, &mut turn).await?,
+        false => read(call, batch, level, &mut turn).await?,
     };
     stamp.term = stamp.term.max(term);
     let bytes = outcome.results.iter().map(returned_bytes).sum();
@@ -131,8 +136,11 @@ async fn run<T: Message + Serialize>(
         last_revision: outcome.revision,
         rest: outcome.results.into_iter(),
     };
-    call.large_reply((bytes, share), move || respond(results))
-        .await
+    let reply = call
+        .large_reply((bytes, share), move || respond(results))
+        .await?;
+    let level = (!may_write).then_some(level);
+    Ok(EncodedReply { level, ..reply })
 }
 
 async fn write(call: &EtcdCall, batch: Batch) -> Result<(BatchOutcome, u64), Status> {
@@ -148,14 +156,9 @@ async fn write(call: &EtcdCall, batch: Batch) -> Result<(BatchOutcome, u64), Sta
 async fn read(
     call: &EtcdCall,
     batch: Batch,
-    is_serializable: bool,
+    level: ReadLevel,
     turn: &mut Option<PageTurn>,
 ) -> Result<(BatchOutcome, u64), Status> {
-    let level = if is_serializable {
-        ReadLevel::Stale
-    } else {
-        ReadLevel::Consistent
-    };
     let node = call
         .edge
         .node_for_read(Need::Batch(&batch), &ReadOptions::level(level))

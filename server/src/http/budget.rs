@@ -20,6 +20,9 @@ pub(crate) const SMALL_BYTES: usize = 16 << 10;
 const SMALL_PAGE_BYTES: usize = 64 << 10;
 /// A body is held this many times: as received, as parsed, in the log, and on its way to members.
 const COPIES: usize = 4;
+/// Calls of the etcd API in progress, streams aside. One connection can carry many, so the limit on
+/// connections does not bound their small bodies.
+const CALLS: usize = 4_096;
 /// Longest wait for a reservation.
 const WAIT: Duration = Duration::from_secs(20);
 /// One page may be rendered at a time for each of this many bytes of the budget.
@@ -33,6 +36,7 @@ pub(crate) struct RequestBudget {
     /// Limits the pages that are being rendered, whose size is not known yet.
     pages: Option<Arc<Semaphore>>,
     bytes: Option<usize>,
+    call_slots: Arc<Semaphore>,
 }
 
 /// A part of the budget, returned on drop.
@@ -76,7 +80,13 @@ impl RequestBudget {
             kib: bytes.map(|bytes| Arc::new(Semaphore::new(kib(bytes)))),
             pages: bytes.map(|bytes| Arc::new(Semaphore::new(bytes / BYTES_PER_PAGE))),
             bytes,
+            call_slots: Arc::new(Semaphore::new(CALLS)),
         }
+    }
+
+    /// Returns the slots for calls of the etcd API.
+    pub(crate) fn call_slots(&self) -> Arc<Semaphore> {
+        self.call_slots.clone()
     }
 
     /// Returns the size of the whole budget; `None` without a limit.

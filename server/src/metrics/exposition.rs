@@ -104,6 +104,8 @@ families! {
         "Number of keys on this node.";
     BYTES = Gauge "conclave_state", "bytes",
         "Total size of the keys and values on this node.";
+    LEASES = Gauge "conclave_leases", "",
+        "Leases in the whole cluster.";
     LOCKS = Gauge "conclave_locks", "",
         "Locks that are held, in the whole cluster.";
     MULTI_KEYS = Gauge "conclave_multi_keys", "",
@@ -368,6 +370,7 @@ impl Scrape {
         page.gauge(&REVISION, status.map(|status| status.revision))?;
         page.gauge(&KEYS, status.map(|status| status.keys))?;
         page.gauge(&BYTES, status.map(|status| status.bytes))?;
+        page.gauge(&LEASES, status.map(|status| status.leases))?;
         page.gauge(&LOCKS, status.map(|status| status.locks))?;
         let figures = &self.metrics.0.multi;
         let [keys, conflicts, missing, unsent, copies] = figures

@@ -38,7 +38,13 @@ impl Cumulative {
     pub(super) fn add_requests(&mut self, labels: RequestLabels, count: u64) {
         let writes_state = matches!(
             labels.route,
-            Route::Keys | Route::Raftdb | Route::Consens | Route::Txn | Route::Locks
+            Route::Keys
+                | Route::Raftdb
+                | Route::Consens
+                | Route::Txn
+                | Route::Locks
+                | Route::Leases
+                | Route::Etcd
         );
         self.requests += count;
         if labels.status == Status::ServerError {

@@ -109,3 +109,19 @@ async fn stalled_watchers_hold_little_memory_and_lose_nothing() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_renewal_does_not_wait_for_a_frozen_leader() {
+    let served = ServedCluster::start(Cluster::builder()).await;
+    let (leader, follower) = (served.leader().await, served.cluster.followers().await[0]);
+    let mut client = served.client(follower);
+    let lease = [json!({"ID": client.ok("lease/grant", &json!({"TTL": 4})).await["ID"]})];
+    served.pause_node(leader);
+    // The frozen leader's kernel still takes the request, so only a timeout would end the wait.
+    let mut renewed = client.stream("lease/keepalive", &lease).await.next().await;
+    if renewed["error"]["message"] == "etcdserver: no leader" {
+        // The election has taken longer than a request waits.
+        renewed = client.stream("lease/keepalive", &lease).await.next().await;
+    }
+    assert_eq!(renewed["TTL"], "4", "{renewed}");
+}

@@ -1,15 +1,22 @@
 //! Renews leases. One command is in flight at a time, and the renewals that arrive meanwhile form
 //! the next one. A renewal is answered after its commit.
 
+use std::time::Duration;
+
 use conclave_shared::limits;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
+use crate::runtime;
 use crate::state::{LeaseAccess, LeaseRefusal, Op, Outcome};
 
 /// Maximum number of renewals that wait for a command.
 const WAITING: usize = 65_536;
+/// Attempts to commit one command. Renewals are safe to repeat.
+const ATTEMPTS: usize = 3;
+/// Interval between checks for a new term.
+const LOOK: Duration = Duration::from_millis(50);
 
 type Renewed = Result<Answer<u64>, ServiceError>;
 
@@ -43,7 +50,7 @@ impl Node {
         queue.arrived.notify_one();
         // The queue is no longer served once the node has stopped.
         let limit = 2 * (self.write_wait() + 2 * self.leader_wait());
-        match crate::runtime::timeout(limit, answered).await {
+        match runtime::timeout(limit, answered).await {
             Ok(Ok(renewed)) => renewed,
             Ok(Err(_)) | Err(_) => Err(self.no_leader("the renewal was not committed in time")),
         }
@@ -64,14 +71,34 @@ impl Node {
                 queue.arrived.notified().await;
                 continue;
             }
-            let written = self
-                .write(WriteRequest::own(Op::RenewLeases { leases }))
-                .await;
+            let written = self.write_renewals(Op::RenewLeases { leases }).await;
             for (at, answer) in answers.into_iter().enumerate() {
                 // Sending fails only if the caller has stopped waiting.
                 drop(answer.send(renewed(&written, at)));
             }
         }
+    }
+
+    /// Commits renewals, and repeats them when the leader changes. A frozen leader would keep them
+    /// for the whole timeout of a write, while its successor expires the leases.
+    async fn write_renewals(&self, op: Op) -> Result<Answer<Outcome>, ServiceError> {
+        for _ in 1..ATTEMPTS {
+            let term = self.0.consensus.facts().term;
+            let new_term = async {
+                while self.0.consensus.facts().term == term {
+                    runtime::sleep(LOOK).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                written = self.write(WriteRequest::own(op.clone())) => match written {
+                    Err(ServiceError::OutcomeUnknown { .. }) => {}
+                    written => return written,
+                },
+                () = new_term => {}
+            }
+        }
+        self.write(WriteRequest::own(op)).await
     }
 }
 
