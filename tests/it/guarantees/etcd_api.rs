@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::Cluster;
 use conclave_tests::campaign::{Campaign, System as _};
+use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{CAMPAIGN_SECONDS, number, seed};
+use conclave_tests::wait::wait_for;
 use serde_json::{Value, json};
 
 use super::etcd::{WATCHED_ANSWERS_A_SECOND, judge_with_watchers};
@@ -118,10 +120,13 @@ async fn a_renewal_does_not_wait_for_a_frozen_leader() {
     let lease = [json!({"ID": client.ok("lease/grant", &json!({"TTL": 4})).await["ID"]})];
     served.pause_node(leader);
     // The frozen leader's kernel still takes the request, so only a timeout would end the wait.
-    let mut renewed = client.stream("lease/keepalive", &lease).await.next().await;
-    if renewed["error"]["message"] == "etcdserver: no leader" {
-        // The election has taken longer than a request waits.
-        renewed = client.stream("lease/keepalive", &lease).await.next().await;
-    }
+    let renewed = wait_for("a leader", RECOVERED_WITHIN, async || {
+        let answer = client.stream("lease/keepalive", &lease).await.next().await;
+        match answer["error"]["message"] == "etcdserver: no leader" {
+            true => Err(answer.to_string()),
+            false => Ok(answer),
+        }
+    })
+    .await;
     assert_eq!(renewed["TTL"], "4", "{renewed}");
 }

@@ -38,6 +38,8 @@ const LAST_STREAM: u32 = (1 << 31) - 1;
 
 /// `grpc-status` in HPACK's Huffman code.
 const STATUS_HUFFMAN: [u8; 8] = [0x9a, 0xca, 0xc8, 0xb2, 0x12, 0x34, 0xda, 0x8f];
+/// `0` in that code.
+const OK_HUFFMAN: [u8; 1] = [0x07];
 
 /// The client side of an HTTP/2 connection.
 #[derive(Debug)]
@@ -267,8 +269,8 @@ fn number(payload: &[u8]) -> io::Result<u32> {
     Ok(u32::from_be_bytes(bytes))
 }
 
-/// Returns the raw `grpc-status` value from a header block. Huffman coding
-/// cannot shorten a status, so the value is plain text.
+/// Returns the `grpc-status` value from a header block. Of the values in Huffman code, only that of
+/// success is decoded.
 fn find_status(mut block: &[u8]) -> io::Result<Vec<u8>> {
     let mut status = Vec::new();
     while let Some(first) = block.first() {
@@ -291,7 +293,7 @@ fn find_status(mut block: &[u8]) -> io::Result<Vec<u8>> {
                 };
                 let value = take_string(&mut block)?;
                 if name == b"grpc-status" || name == STATUS_HUFFMAN {
-                    status = value.to_vec();
+                    status = if value == OK_HUFFMAN { b"0" } else { value }.to_vec();
                 }
             }
         }
@@ -367,6 +369,7 @@ mod tests {
     fn a_status_is_found_plain_and_coded() {
         let coded = [&[0x20, 0x88, 0x00, 0x88], &STATUS_HUFFMAN[..], b"\x010"].concat();
         assert_eq!(find_status(&coded).unwrap(), b"0");
+        assert_eq!(find_status(b"\x00\x0bgrpc-status\x81\x07").unwrap(), b"0");
         let plain = b"\x00\x0bgrpc-status\x0214\x10\x01a\x01b";
         assert_eq!(find_status(plain).unwrap(), b"14");
         assert_eq!(find_status(b"\x88").unwrap(), b"");
