@@ -9,7 +9,7 @@ use conclave_shared::ReadLevel;
 
 use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
-use crate::{lock_checks, watch_checks};
+use crate::{lease_checks, lock_checks, watch_checks};
 
 /// Checks the clients' records against the final states and the committed log. Returns the
 /// violations.
@@ -36,6 +36,7 @@ pub(crate) fn check(
     }
     wrong.extend(as_the_log_says(view, history));
     wrong.extend(lock_checks::check(&notes.locks, history));
+    wrong.extend(lease_checks::check(&notes.leases, view, history));
     let watched = notes.watched.iter().enumerate();
     // Check the watchers only up to this index: a lock claim may still expire after it.
     let last = view.applied_index;

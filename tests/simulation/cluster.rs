@@ -16,6 +16,7 @@ use conclave_server::storage::{Raft, Snapshots, StateMachine, Storage, may_be_bo
 use parking_lot::Mutex;
 
 use crate::disk::SimDisk;
+use crate::lease_checks::{ENDED_EARLY, OUTLIVED};
 use crate::ledger::Ledger;
 use crate::liveness::{FAILED_TRANSFER, ONE_LINK, SLOW_DISKS};
 use crate::network::{Endpoint, Network, Rtts, SimNode, WeakNet};
@@ -43,7 +44,7 @@ pub(crate) enum Sabotage {
 
 impl Sabotage {
     /// All deliberate defects.
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::LeaderRestore,
         Self::NoSilence,
         Self::AppliedAhead,
@@ -57,6 +58,8 @@ impl Sabotage {
         Self::Mutant(Mutant::LateVotesIgnored),
         Self::Mutant(Mutant::NoWaitForVotes),
         Self::Mutant(Mutant::TransferWithoutEnd),
+        Self::Mutant(Mutant::RenewalIgnored),
+        Self::Mutant(Mutant::KeyOutlivesLease),
     ];
 
     /// Returns the mutant to enable in the server code.
@@ -74,6 +77,8 @@ impl Sabotage {
             Some(Mutant::ResumeOffByOne | Mutant::SilentLag) => "watcher",
             Some(Mutant::LateVotesIgnored | Mutant::NoWaitForVotes) => SLOW_DISKS,
             Some(Mutant::TransferWithoutEnd) => FAILED_TRANSFER,
+            Some(Mutant::RenewalIgnored) => ENDED_EARLY,
+            Some(Mutant::KeyOutlivesLease) => OUTLIVED,
             None if matches!(self, Self::NeverSilent) => ONE_LINK,
             _ => "",
         }

@@ -1,7 +1,7 @@
 //! Deterministic simulation of whole clusters. The real state machine, read path, forwarding,
-//! locks, change streams and Raft run on a virtual clock. The network drops, delays and partitions;
-//! the disk is slow and loses unsynced writes. A run depends only on its random seed, which is printed on
-//! failure.
+//! locks, leases, change streams and Raft run on a virtual clock. The network drops, delays and
+//! partitions; the disk is slow and loses unsynced writes. A run depends only on its random seed,
+//! which is printed on failure.
 //!
 //! ```text
 //! cargo test -p conclave-server --features simulation --example simulation
@@ -14,6 +14,8 @@ mod checks;
 mod cluster;
 mod disk;
 mod faults;
+mod lease_checks;
+mod leasers;
 mod ledger;
 mod liveness;
 mod lock_checks;
@@ -43,6 +45,7 @@ use openraft_rt::AsyncRuntime;
 use parking_lot::Mutex;
 
 use cluster::{Sabotage, SimCluster, SimPlan};
+use leasers::Leaser;
 use lockers::Locker;
 use network::WeakNet;
 use watchers::{Delivery, SimWatcher, WATCHERS};
@@ -65,6 +68,8 @@ const CLIENTS: u64 = 6;
 /// Number of lock clients. Only every second run has them: the leader commits ticks while any claim
 /// exists, and `faults::cut_off_and_forget` needs a period without writes.
 const LOCKERS: u64 = 4;
+/// Number of lease clients. Four runs in 13 have them; the others keep the first data format.
+const LEASERS: u64 = 3;
 /// Changes that a node retains in some runs, so that slow or disconnected watchers lose their
 /// resume point.
 const KEPT: usize = 64;
@@ -93,6 +98,11 @@ struct SimCounts {
     grants: usize,
     /// Writes with a fencing token.
     guarded: usize,
+    leases: usize,
+    renewals: u64,
+    /// Leases whose client saw them expire.
+    expiries: usize,
+    refused_switches: u64,
     streams: u64,
     /// Deliveries of changes to watchers, and notices of missed changes.
     told: usize,
@@ -103,12 +113,17 @@ impl SimCounts {
     fn of(notes: &Notes) -> Self {
         let told = || notes.watched.iter().flat_map(|watched| &watched.told);
         let is_gap = |told: &&Delivery| matches!(told, Delivery::Gone(_) | Delivery::Reset);
+        let leases = &notes.leases.leases;
         Self {
             operations: notes.events.len() + notes.singles.len(),
             replays: notes.replays,
             settled: notes.settled,
             grants: notes.locks.grants.len(),
             guarded: notes.locks.guarded.len(),
+            leases: leases.len(),
+            renewals: notes.leases.renewals,
+            expiries: leases.iter().filter(|it| it.seen_gone.is_some()).count(),
+            refused_switches: notes.leases.refused_switches,
             streams: notes.watched.iter().map(|watched| watched.streams).sum(),
             told: told().count(),
             gaps: told().filter(is_gap).count(),
@@ -121,6 +136,10 @@ impl SimCounts {
         self.settled += other.settled;
         self.grants += other.grants;
         self.guarded += other.guarded;
+        self.leases += other.leases;
+        self.renewals += other.renewals;
+        self.expiries += other.expiries;
+        self.refused_switches += other.refused_switches;
         self.streams += other.streams;
         self.told += other.told;
         self.gaps += other.gaps;
@@ -200,13 +219,19 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
 /// Starts the clients, which run until `end`. Returns how many of them will terminate.
 fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end: Instant) -> u64 {
     let lockers = if seed % 4 < 2 { LOCKERS } else { 0 };
-    for number in 0..CLIENTS + lockers {
+    let leasers = if (1..=4).contains(&(seed % 13)) {
+        LEASERS
+    } else {
+        0
+    };
+    for number in 0..CLIENTS + lockers + leasers {
         let client = SimClient::new(number, cluster, notes);
         let notes = notes.clone();
         runtime::detach(async move {
-            match number < CLIENTS {
-                true => client.run(end).await,
-                false => Locker::new(client, end).run().await,
+            match number {
+                ..CLIENTS => client.run(end).await,
+                _ if number < CLIENTS + lockers => Locker::new(client, end).run().await,
+                _ => Leaser::new(client, end).run().await,
             }
             notes.lock().done += 1;
         });
@@ -214,7 +239,7 @@ fn start_clients(cluster: &SimCluster, notes: &Arc<Mutex<Notes>>, seed: u64, end
     for _ in 0..WATCHERS {
         runtime::detach(SimWatcher::new(cluster, notes).run());
     }
-    CLIENTS + lockers
+    CLIENTS + lockers + leasers
 }
 
 /// Returns the final state of each reachable node, at the same log index if they converge.
@@ -295,6 +320,10 @@ fn every_promise_holds_for_every_seed() {
         assert!(lost, "no run covered a lost response");
         let held = all.grants > 0 && all.guarded > 0;
         assert!(held, "no run covered a lock grant and a fenced write");
+        let leased = all.renewals > 0 && all.expiries > 0;
+        assert!(leased, "no run covered a lease's renewal and expiry");
+        let switched = all.refused_switches > 0;
+        assert!(switched, "no run covered a format switch under faults");
         let watched = all.told > 0 && all.gaps > 0;
         assert!(watched, "no run covered a gap in a watch");
     }
@@ -391,6 +420,16 @@ mod tests {
     #[test]
     fn a_transfer_without_an_end_is_noticed() {
         assert_noticed(Sabotage::Mutant(Mutant::TransferWithoutEnd));
+    }
+
+    #[test]
+    fn a_renewal_that_leaves_the_deadline_is_noticed() {
+        assert_noticed(Sabotage::Mutant(Mutant::RenewalIgnored));
+    }
+
+    #[test]
+    fn a_key_that_outlives_its_lease_is_noticed() {
+        assert_noticed(Sabotage::Mutant(Mutant::KeyOutlivesLease));
     }
 
     #[test]

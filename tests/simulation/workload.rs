@@ -18,6 +18,7 @@ use conclave_shared::ReadLevel;
 use parking_lot::Mutex;
 
 use crate::cluster::SimCluster;
+use crate::leasers::LeaseNotes;
 use crate::lockers::LockNotes;
 use crate::random;
 use crate::watchers::DeliveryLog;
@@ -87,6 +88,7 @@ pub(crate) struct Notes {
     pub(crate) replays: u64,
     pub(crate) settled: u64,
     pub(crate) locks: LockNotes,
+    pub(crate) leases: LeaseNotes,
     /// The deliveries to each watcher.
     pub(crate) watched: Vec<DeliveryLog>,
     /// Number of clients that have finished.
@@ -168,6 +170,14 @@ impl SimClient {
                     | ServiceError::NotCaughtUp { .. },
                 ),
             )) => AttemptResult::NotApplied,
+            Some((_, Err(ServiceError::MembersTooOld(_)))) => {
+                self.notes.lock().leases.refused_switches += 1;
+                AttemptResult::NotApplied
+            }
+            // A node refuses by itself while the cluster's format has no leases.
+            Some((_, Err(ServiceError::Lease(refusal)))) => {
+                AttemptResult::Outcome(Outcome::Rejected(Rejection::Lease(refusal)))
+            }
             Some((_, Err(_))) | None => AttemptResult::Unclear,
         }
     }
