@@ -18,7 +18,8 @@ const TOKENS: [(char, &str); 8] = [
     ('A', "admin"),
 ];
 
-/// Columns: the allowed tokens, the methods, the target, and a JSON body or a header. `{key}` and `{name}` are `a/1`.
+/// Columns: the allowed tokens, the methods, the target, and a JSON body or a header. `{key}` and `{name}` are `a/1`;
+/// `{id}` is 1.
 const CASES: &str = r#"
 public GET,OPTIONS /
 public GET,OPTIONS /livez
@@ -79,6 +80,14 @@ W POST /api/txn {"then":[{"op":"delete","key":"a/1"}],"else":[{"op":"get","key":
 rwRW POST /api/txn {"if":[{"key":"a/1","exists":true}],"then":[]}
 rwlRW POST /api/txn {"if":[{"lock":"a/1","token":1}],"then":[]}
 A POST /api/txn {"then":[{"op":"delete_prefix","prefix":"c"}]}
+wWo POST /api/leases {"ttl_ms":60000}
+wWo POST /api/leases/{id}/renew
+wWo DELETE /api/leases/{id}
+rwlRWo GET /api/leases
+rwlRWo GET /api/leases/{id}
+wW PUT /api/keys/a/1?lease=1
+RW GET /api/keys/%2Fa%2F1
+W PUT,DELETE /api/keys/%2Fa%2F1
 RW GET /api/locks
 rwlRW GET /api/locks?prefix=a/
 rwlRW GET /api/locks/{name} Accept:application/json
@@ -113,6 +122,7 @@ A POST /api/cluster/members
 A DELETE /api/cluster/members/{name}
 A POST /api/cluster/members/{name}/promote?dry_run=true
 A POST /api/cluster/transfer
+A POST /api/cluster/format {"format":4}
 A POST /join
 A POST /cluster/join
 A POST /cluster/leave
@@ -127,6 +137,7 @@ fn cases() -> Vec<(&'static str, String, Request)> {
         let target = words[2]
             .replace("{key}", "a/1")
             .replace("{name}", "a%2F1")
+            .replace("{id}", "1")
             .replace(['{', '}'], "");
         for method in words[1].split(',') {
             let request = Request::new(method, &target);

@@ -6,6 +6,7 @@ mod disk_full;
 mod failed_sync;
 mod history_limits;
 mod large_snapshots;
+mod leases;
 mod multi_backup;
 mod power;
 mod recovery;

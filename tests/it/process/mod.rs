@@ -2,6 +2,7 @@
 
 mod commands;
 mod documented;
+mod format_switch;
 mod lost_log_lines;
 mod memory_limit;
 mod metrics_faults;

@@ -22,7 +22,7 @@ use conclave_tests::secured::{TestSecret, secret_at};
 use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
 
 const NODES: usize = 3;
-const CLIENTS: usize = 3;
+pub(super) const CLIENTS: usize = 3;
 /// Writes that must be acknowledged after each restart, allowing for those in flight.
 const BETWEEN: u64 = 20 + CLIENTS as u64;
 /// A refusal contains one of these: the directory format or the peer protocol differs.
@@ -72,25 +72,25 @@ impl fmt::Display for Downgrade {
     }
 }
 
-async fn stop(node: &mut TestNode) {
+pub(super) async fn stop(node: &mut TestNode) {
     let status = node.stop().await;
     assert_eq!(status.code(), Some(0), "{}", node.log_tail());
 }
 
-async fn restart(cluster: &mut Cluster, node: usize, binary: Option<&Path>) {
+pub(super) async fn restart(cluster: &mut Cluster, node: usize, binary: Option<&Path>) {
     stop(&mut cluster[node]).await;
     cluster[node].set_binary(binary);
     cluster[node].start().await;
 }
 
 /// Waits until all nodes are voters, agree on a leader, and accept writes.
-async fn settle(cluster: &Cluster, writers: &Writers) {
+pub(super) async fn settle(cluster: &Cluster, writers: &Writers) {
     cluster.wait_voters(NODES).await;
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
 }
 
 /// Makes `target` the leader. On a busy machine, another voter may win the election first.
-async fn transfer(cluster: &Cluster, target: usize) {
+pub(super) async fn transfer(cluster: &Cluster, target: usize) {
     let name = cluster[target].name();
     let body = format!(r#"{{"to": "{name}"}}"#);
     wait_for("the transfer", RECOVERED_WITHIN, async || {

@@ -1,6 +1,7 @@
 //! Requests and checks that tests in both `tests/api` and `tests/it` use.
 
 pub mod key_history;
+pub mod leases;
 pub mod locks;
 pub mod metrics;
 pub mod requests;

@@ -14,7 +14,7 @@ pub(crate) struct MutantSpec {
 }
 
 /// All mutants, in order.
-pub(crate) const MUTANTS: [MutantSpec; 19] = [
+pub(crate) const MUTANTS: [MutantSpec; 20] = [
     MutantSpec {
         id: "M1",
         what: "an append is acknowledged before it is synced",
@@ -147,6 +147,13 @@ pub(crate) const MUTANTS: [MutantSpec; 19] = [
         what: "streams stay open after their access token is revoked",
         check: "guarantees::tokens::streams_and_held_locks_end_with_their_token",
         words: "outlives its token",
+        budget: 60,
+    },
+    MutantSpec {
+        id: "M29",
+        what: "the leader raises the data format without asking the members",
+        check: "data_format::the_format_stays_while_a_member_is_down",
+        words: "switched without a member",
         budget: 60,
     },
 ];

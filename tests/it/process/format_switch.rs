@@ -1,0 +1,165 @@
+//! The switch to data format 4: under load while the leader is killed, and during an upgrade from
+//! version 0.2.0.
+//!
+//! The upgrade needs that version in `CONCLAVE_EARLIER_BIN`; `cargo xtask rolling 725153f` builds
+//! it and runs these tests.
+
+use std::path::Path;
+
+use conclave_tests::api::leases::{
+    HOUR_MS, assert_format, attach, grant_eventually, grant_request, lease, stored_format,
+};
+use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::cluster::node::READY_WITHIN;
+use conclave_tests::http::assert_problem;
+use conclave_tests::report::measured;
+use conclave_tests::tools::contents;
+use conclave_tests::{Cluster, TestNode, Writers, settings, wait_closely_for, wait_for};
+use serde_json::json;
+
+use super::rolling::{CLIENTS, restart, settle, stop, transfer};
+
+/// Grants a lease, and kills the leader as soon as it begins to store the switch. Depending on the
+/// moment, the entry is lost or a successor commits it.
+async fn switch_and_kill_the_leader(cluster: &mut Cluster, writers: &Writers) {
+    let leader = cluster.leader().await;
+    let survivor = (leader + 1) % 3;
+    let mut client = cluster[survivor].client();
+    let first = tokio::spawn(async move { client.send(&grant_request(HOUR_MS)).await });
+    wait_closely_for("the leader switches", RECOVERED_WITHIN, async || {
+        let format = stored_format(&cluster[leader]);
+        (format == 4).then_some(()).ok_or(format.to_string())
+    })
+    .await;
+    cluster[leader].kill();
+    let first = first.await.expect("no panic").expect("an answer");
+    assert!(matches!(first.status, 201 | 503 | 504), "{first:?}");
+    cluster[leader].start().await;
+    settle(cluster, writers).await;
+    let id = grant_eventually(&cluster[survivor], HOUR_MS).await;
+    attach(&cluster[leader], &id, &["/leased"]).await;
+    for node in cluster.nodes() {
+        assert_eq!(lease(node, &id).await["keys"], json!(["/leased"]));
+        assert_format(node, 4).await;
+        if first.status == 201 {
+            lease(node, first.json()["id"].as_str().expect("an id")).await;
+        }
+    }
+}
+
+/// Stops the load, and returns the number of acknowledged writes, all of which every node has.
+async fn assert_nothing_lost(cluster: &Cluster, writers: Writers) -> usize {
+    let log = writers.stop().await;
+    cluster.assert_converged().await;
+    for node in cluster.nodes() {
+        log.assert_kept(node, "stale").await;
+    }
+    log.acknowledged()
+}
+
+/// Asserts that both upgraded nodes refuse a lease, and name the member `old`.
+async fn assert_leases_refused(cluster: &Cluster, old: usize) {
+    let reason = format!("`{}` runs version", cluster[old].name());
+    for new in (0..3).filter(|node| *node != old) {
+        // A member that has just restarted may still be named as unreachable.
+        wait_for("a refusal with the version", RECOVERED_WITHIN, async || {
+            let refused = cluster[new].send(&grant_request(HOUR_MS)).await;
+            assert_eq!(refused.status, 503, "{refused:?}");
+            if !refused.text().contains(&reason) {
+                return Err(refused.text());
+            }
+            assert_problem(&refused, 503, "members_too_old");
+            Ok(())
+        })
+        .await;
+        assert_format(&cluster[new], 3).await;
+    }
+}
+
+/// Version 0.2.0 must name the reason, and leave the directory as it is.
+async fn assert_no_way_back(node: &mut TestNode, earlier: &Path) {
+    stop(node).await;
+    let files = |node: &TestNode| {
+        let mut files = contents(&node.data_dir());
+        files.remove(&node.data_dir().join("LOCK"));
+        files
+    };
+    let before = files(node);
+    node.set_binary(Some(earlier));
+    node.spawn();
+    let status = node.wait_exit(READY_WITHIN).await;
+    let tail = node.log_tail();
+    assert!(status.code().is_some_and(|code| code != 0), "{tail}");
+    assert!(tail.contains("another version: it has format 4"), "{tail}");
+    assert!(files(node) == before, "the directory was changed");
+    node.set_binary(None);
+    node.start().await;
+}
+
+async fn assert_cannot_join(cluster: &mut Cluster, earlier: &Path) {
+    let (old, address) = (cluster.add_node(), cluster[0].http_address());
+    cluster[old].set_binary(Some(earlier));
+    cluster[old].add_args(["-join", &address]);
+    cluster[old].spawn();
+    let advice = format!("upgrade `{}`", cluster[old].name());
+    wait_for("the refusal of the join", READY_WITHIN, async || {
+        let log = cluster[old].stderr();
+        log.contains(&advice).then_some(()).ok_or(log)
+    })
+    .await;
+    let members = cluster[0].status().await["members"].clone();
+    assert_eq!(members.as_array().map(Vec::len), Some(3), "{members}");
+    cluster[old].kill();
+    cluster[old].set_binary(None);
+    cluster[old].start().await;
+    cluster.wait_voters(4).await;
+    assert_format(&cluster[old], 4).await;
+}
+
+async fn upgrade_and_switch(mut cluster: Cluster, earlier: &Path) {
+    let writers = Writers::start(&cluster.addresses(), CLIENTS);
+    for node in [0, 1] {
+        restart(&mut cluster, node, None).await;
+        settle(&cluster, &writers).await;
+    }
+    for leader in [2, 0] {
+        transfer(&cluster, leader).await;
+        assert_leases_refused(&cluster, 2).await;
+    }
+    // All members have run this version, and one goes back with a snapshot that this version wrote.
+    restart(&mut cluster, 2, None).await;
+    settle(&cluster, &writers).await;
+    let snapshot = cluster[1].post("/api/cluster/snapshot", "").await;
+    snapshot.expect_status(200);
+    restart(&mut cluster, 1, Some(earlier)).await;
+    settle(&cluster, &writers).await;
+    assert_leases_refused(&cluster, 1).await;
+    restart(&mut cluster, 1, None).await;
+    settle(&cluster, &writers).await;
+
+    switch_and_kill_the_leader(&mut cluster, &writers).await;
+    assert_no_way_back(&mut cluster[1], earlier).await;
+    settle(&cluster, &writers).await;
+    assert_cannot_join(&mut cluster, earlier).await;
+    let acknowledged = assert_nothing_lost(&cluster, writers).await;
+    measured(&format!(
+        "switch to format 4 after an upgrade, with a leader kill: 0 of {acknowledged} acknowledged \
+         writes lost; the earlier server can go back before it, and neither go back nor join after it"
+    ));
+}
+
+#[tokio::test]
+async fn the_switch_waits_for_every_upgrade_and_survives_a_leader_kill() {
+    let earlier = settings::earlier_binary();
+    let cluster = Cluster::builder().binary(earlier.as_deref());
+    let mut cluster = cluster.start().await;
+    // Only a server from before format 4 reports no format.
+    let is_old = cluster[0].status().await["highest_format"].is_null();
+    if let Some(earlier) = earlier.filter(|_| is_old) {
+        return upgrade_and_switch(cluster, &earlier).await;
+    }
+    let writers = Writers::start(&cluster.addresses(), CLIENTS);
+    settle(&cluster, &writers).await;
+    switch_and_kill_the_leader(&mut cluster, &writers).await;
+    assert_nothing_lost(&cluster, writers).await;
+}
