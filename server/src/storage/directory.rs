@@ -579,7 +579,9 @@ mod tests {
             fs::write(&path, &damaged).unwrap();
             match data.identity(Some("node0")) {
                 Ok(read) => assert_eq!(read, Some(identity()), "bit {bit}"),
-                Err(DirectoryError::OtherFormat { found, .. }) => assert_ne!(found, FORMAT),
+                Err(DirectoryError::OtherFormat { found, .. }) => {
+                    assert_ne!(found, u32::from(FIRST_FORMAT))
+                }
                 Err(error) => {
                     let is_named = matches!(error, DirectoryError::IdentityDamaged { .. });
                     assert!(is_named, "bit {bit}: {error}");
@@ -638,13 +640,13 @@ mod tests {
             "{error}"
         );
 
-        for other in [FORMAT - 1, FORMAT + 1] {
+        for other in [FIRST_FORMAT - 1, HIGHEST_FORMAT + 1].map(u32::from) {
             let folder = tempfile::tempdir().unwrap();
             let data = DataDirectory::open(folder.path()).unwrap();
             data.write_identity(&identity()).unwrap();
             let path = folder.path().join(IDENTITY_FILE);
             let text = fs::read_to_string(&path).unwrap().replace(
-                &format!("\"format\": {FORMAT}"),
+                &format!("\"format\": {FIRST_FORMAT}"),
                 &format!("\"format\": {other}"),
             );
             fs::write(&path, text).unwrap();

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::state::{RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
+use crate::state::{LockName, RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 fn key(text: &str) -> Key {
     Key::try_from(text).unwrap()
