@@ -144,6 +144,9 @@ impl Leaser {
                 3 => self.write(lease, Lifetime::Forever).await,
                 _ => self.renew(lease).await,
             }
+            if random::once_in(4) {
+                self.snapshot().await;
+            }
             rest(250).await;
             self.look(lease).await;
         }
@@ -190,6 +193,15 @@ impl Leaser {
             }
             Some((_, Err(ServiceError::Lease(LeaseRefusal::Gone(_))))) => lease.note_gone(),
             Some((_, Err(_))) | None => {}
+        }
+    }
+
+    /// Makes a node build a snapshot, so that restarts and lagging followers load live leases.
+    async fn snapshot(&self) {
+        let cluster = &self.client.cluster;
+        if let Some(process) = cluster.network.process(random::pick(&cluster.ids)) {
+            // The node may have crashed meanwhile.
+            drop(process.consensus.build_snapshot().await);
         }
     }
 
