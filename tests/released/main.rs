@@ -18,6 +18,7 @@ mod answers;
 mod commands;
 mod difference;
 mod directories;
+mod format4;
 mod members;
 mod metrics;
 mod names;

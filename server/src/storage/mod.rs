@@ -20,6 +20,8 @@ mod directory;
 mod disk_space;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
+#[cfg(test)]
+mod golden_tests;
 mod group_commit;
 mod heartbeat;
 mod layout;
