@@ -8,6 +8,7 @@ mod compatibility;
 mod configuration;
 mod dashboard;
 mod data_format;
+mod etcd;
 mod http_input;
 mod key_history;
 mod leases;

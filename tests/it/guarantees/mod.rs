@@ -2,8 +2,10 @@
 
 mod chaos;
 mod client_crate;
+mod client_leases;
 mod clock_jumps;
 mod etcd;
+mod etcd_api;
 mod failures;
 mod gaps;
 mod increments;
