@@ -84,7 +84,8 @@ async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream
         .keep_alive_timeout(PING_TIMEOUT)
         .auto_date_header(false);
     let service = hyper::service::service_fn(|request| {
-        answer(edge.clone(), client.clone(), request).map(Ok::<_, Infallible>)
+        // Boxed, because hyper moves this large future several times.
+        Box::pin(answer(edge.clone(), client.clone(), request)).map(Ok::<_, Infallible>)
     });
     let mut connection = Box::pin(builder.serve_connection(TokioIo::new(stream), service));
     let ended = match stop.run_until_cancelled(connection.as_mut()).await {

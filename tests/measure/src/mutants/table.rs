@@ -14,7 +14,7 @@ pub(crate) struct MutantSpec {
 }
 
 /// All mutants, in order.
-pub(crate) const MUTANTS: [MutantSpec; 20] = [
+pub(crate) const MUTANTS: [MutantSpec; 21] = [
     MutantSpec {
         id: "M1",
         what: "an append is acknowledged before it is synced",
@@ -154,6 +154,13 @@ pub(crate) const MUTANTS: [MutantSpec; 20] = [
         what: "the leader raises the data format without asking the members",
         check: "data_format::the_format_stays_while_a_member_is_down",
         words: "switched without a member",
+        budget: 60,
+    },
+    MutantSpec {
+        id: "M30",
+        what: "a progress request of the etcd API is answered before the events up to its revision",
+        check: "etcd::streams::progress_follows_every_event_up_to_its_revision",
+        words: "early progress",
         budget: 60,
     },
 ];
