@@ -1,11 +1,11 @@
 //! The command line of `cargo xtask`.
 
-use std::{process::ExitCode, time::Instant};
+use std::{path::PathBuf, process::ExitCode, time::Instant};
 
 use anyhow::{Result, bail};
 
 use crate::{
-    browser, cross, dashboard, fuzz, gates, package, process, tools, workspace::Workspace,
+    browser, clients, cross, dashboard, fuzz, gates, package, process, tools, workspace::Workspace,
 };
 
 const USAGE: &str = "\
@@ -25,6 +25,10 @@ usage: cargo xtask run [-- SERVER_ARGUMENTS]
            aarch64-apple-darwin). --check runs three Arm nodes under qemu-user.
        cargo xtask [measure] bench|reliability|mutants|rolling|etcd …
            Benchmarks and long tests. `cargo xtask measure --help` describes them.
+       cargo xtask clients [NAME]... [--etcd PATH]
+           Install real etcd clients and run them against nodes. NAME is etcdctl,
+           kubernetes, kubernetes-faults, secured, etcd3gw, npm-etcd3 or patroni (default:
+           all). --etcd also runs them against that etcd. CONCLAVE_BIN names the server.
        cargo xtask advisories
            Check the dependencies for known vulnerabilities. Needs internet access.
        cargo xtask fuzz [TARGET]... [--seconds N]
@@ -62,6 +66,10 @@ fn dispatch(arguments: Vec<String>) -> Result<bool> {
         Some("test") => {
             let only = steps_wanted(arguments)?;
             return Ok(gates::run(&workspace, &only)?.is_green());
+        }
+        Some("clients") => {
+            let (names, etcd) = scenarios_wanted(arguments)?;
+            return Ok(clients::run_named(&workspace, &names, etcd.as_deref())?.is_green());
         }
         Some("measure") => return measure(&workspace, arguments),
         Some(task @ ("bench" | "reliability" | "mutants" | "rolling" | "etcd")) => {
@@ -124,6 +132,23 @@ fn targets_wanted(mut arguments: impl Iterator<Item = String>) -> Result<(Vec<St
         }
     }
     Ok((targets, seconds))
+}
+
+fn scenarios_wanted(
+    mut arguments: impl Iterator<Item = String>,
+) -> Result<(Vec<String>, Option<PathBuf>)> {
+    let (mut names, mut etcd) = (Vec::new(), None);
+    while let Some(argument) = arguments.next() {
+        match argument.as_str() {
+            "--etcd" => match arguments.next() {
+                Some(path) => etcd = Some(path.into()),
+                None => bail!("{USAGE}"),
+            },
+            name if !name.starts_with('-') => names.push(argument),
+            _ => bail!("{USAGE}"),
+        }
+    }
+    Ok((names, etcd))
 }
 
 fn steps_wanted(mut arguments: impl Iterator<Item = String>) -> Result<Vec<String>> {

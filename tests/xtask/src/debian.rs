@@ -35,10 +35,14 @@ pub fn install(workspace: &Workspace, package: &str) -> Result<()> {
     Ok(())
 }
 
-fn check_may_install(workspace: &Workspace, package: &str) -> Result<()> {
+pub(crate) fn is_root(workspace: &Workspace) -> bool {
     let mut id = workspace.command("id");
     id.arg("-u");
-    if output_of(id).as_deref() != Some("0") || which("apt-get").is_none() {
+    output_of(id).as_deref() == Some("0")
+}
+
+fn check_may_install(workspace: &Workspace, package: &str) -> Result<()> {
+    if !is_root(workspace) || which("apt-get").is_none() {
         bail!("installing {package} needs root and apt-get");
     }
     Ok(())

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::{
     ahead::BackgroundJobs,
-    browser,
+    browser, clients,
     dashboard::{self, PACKAGE, PROFILE},
     lints::{compile, linting_cargo},
     needs, package,
@@ -26,7 +26,7 @@ use crate::{
 type GateStep = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
 
 /// The steps. The dashboard comes before everything that compiles the server, which embeds it.
-const STEPS: [GateStep; 14] = [
+const STEPS: [GateStep; 15] = [
     ("fmt", "formatting", fmt),
     ("lock", "Cargo.lock is complete", lock),
     ("deny", "licences and sources of dependencies", deny),
@@ -35,6 +35,7 @@ const STEPS: [GateStep; 14] = [
     ("build", "build and lints of server and tests", build),
     (QUICK, "cargo test", quick_tests),
     (FAULTS, "slow tests, and tests with faults", faults),
+    (clients::STEP, "etcdctl against nodes", clients::test),
     (
         "packaging",
         "packaging and manual pages",

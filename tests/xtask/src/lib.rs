@@ -12,6 +12,7 @@
 mod ahead;
 mod browser;
 mod cli;
+mod clients;
 mod cross;
 mod dashboard;
 pub mod debian;

@@ -17,15 +17,16 @@ pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
-const NEEDS: [(&str, &str, &[&str]); 18] = [
-    ("curl", "curl", &["test", "faults"]),
-    ("ip", "iproute2", &["test", "faults"]),
+const NEEDS: [(&str, &str, &[&str]); 19] = [
+    ("curl", "curl", &["test", "faults", "clients"]),
+    ("etcdctl", "etcd-client", &["clients"]),
+    ("ip", "iproute2", &["test", "faults", "clients"]),
     (FAKETIME, "libfaketime", &["faults"]),
     ("haproxy", "haproxy", &["faults"]),
-    ("jq", "jq", &["faults"]),
+    ("jq", "jq", &["faults", "clients"]),
     ("mkfs.ext4", "e2fsprogs", &["faults"]),
     ("nginx", "nginx-light", &["faults"]),
-    ("openssl", "openssl", &["faults"]),
+    ("openssl", "openssl", &["faults", "clients"]),
     ("pgrep", "procps", &["faults"]),
     ("mandoc", "mandoc", &["packaging"]),
     ("promtool", "prometheus", &["packaging"]),

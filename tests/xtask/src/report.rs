@@ -105,6 +105,8 @@ impl StepReport {
 
 impl fmt::Display for StepReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = self.steps.iter().map(|(step, ..)| step.len());
+        let width = names.fold(12, usize::max);
         for (step, tally, took) in &self.steps {
             let verdict = if tally.failed == 0 { "ok  " } else { "FAIL" };
             let Tally {
@@ -115,7 +117,7 @@ impl fmt::Display for StepReport {
             let seconds = took.as_secs_f64();
             writeln!(
                 f,
-                "{verdict} {step:<12} {seconds:>7.1} s  {passed:>5} passed {failed:>3} failed {skipped:>3} skipped"
+                "{verdict} {step:<width$} {seconds:>7.1} s  {passed:>5} passed {failed:>3} failed {skipped:>3} skipped"
             )?;
         }
         let total = self.total();

@@ -125,16 +125,58 @@ pub(crate) fn cargo_deny(workspace: &Workspace, checks: &[&str]) -> Result<()> {
 ///
 /// When the installation fails.
 pub(crate) fn ensure_python(workspace: &Workspace, packages: &str) -> Result<PathBuf> {
+    ensure_with_python(workspace, "python3", packages)
+}
+
+/// As [`ensure_python`], with this interpreter.
+///
+/// # Errors
+///
+/// When the installation fails.
+pub(crate) fn ensure_with_python(
+    workspace: &Workspace,
+    interpreter: &str,
+    packages: &str,
+) -> Result<PathBuf> {
     let root = cache()?.join(packages.replace("==", "-").replace(' ', "+"));
     let done = root.join("installed");
     if !done.exists() {
         println!("==> installing {packages} into {} (once)", root.display());
-        let mut python = workspace.command("python3");
+        let mut python = workspace.command(interpreter);
         python.args(["-m", "venv"]).arg(&root);
         run(python)?;
         let mut pip = workspace.command(root.join("bin/pip"));
         pip.args(["install", "--quiet"]).args(packages.split(' '));
         run(pip)?;
+        fs::write(&done, "").context("marking a tool as installed")?;
+    }
+    Ok(root.join("bin"))
+}
+
+/// Installs pinned packages of conda-forge, such as `etcd=3.5.30`, and returns the folder of their
+/// programs. Further packages follow after spaces.
+///
+/// # Errors
+///
+/// When micromamba is missing, or the installation fails.
+pub(crate) fn ensure_conda(workspace: &Workspace, packages: &str) -> Result<PathBuf> {
+    let root = cache()?.join(packages.replace('=', "-").replace(' ', "+"));
+    let done = root.join("installed");
+    if !done.exists() {
+        if which("micromamba").is_none() {
+            bail!(
+                "cannot install {packages} from conda-forge: micromamba is not on PATH. \
+                 Install it (https://mamba.readthedocs.io), or choose tests that do not need it"
+            );
+        }
+        println!("==> installing {packages} into {} (once)", root.display());
+        let mut micromamba = workspace.command("micromamba");
+        micromamba
+            .args(["create", "--yes", "--quiet", "--override-channels"])
+            .args(["--channel", "conda-forge", "--prefix"])
+            .arg(&root)
+            .args(packages.split(' '));
+        run(micromamba)?;
         fs::write(&done, "").context("marking a tool as installed")?;
     }
     Ok(root.join("bin"))
@@ -151,9 +193,24 @@ pub(crate) fn ensure_npm(
     version: &str,
     name: &str,
 ) -> Result<PathBuf> {
+    let modules = ensure_npm_library(workspace, package, version)?;
+    Ok(modules.join(".bin").join(name))
+}
+
+/// Installs a package of npm, and returns the `node_modules` folder that has it.
+///
+/// # Errors
+///
+/// When the installation fails.
+pub(crate) fn ensure_npm_library(
+    workspace: &Workspace,
+    package: &str,
+    version: &str,
+) -> Result<PathBuf> {
     let root = cache()?.join(format!("{}-{version}", package.replace('/', "-")));
-    let program = root.join("node_modules/.bin").join(name);
-    if !program.exists() {
+    let modules = root.join("node_modules");
+    // npm writes this file last.
+    if !modules.join(".package-lock.json").exists() {
         println!(
             "==> installing {package} {version} into {} (once)",
             root.display()
@@ -166,7 +223,7 @@ pub(crate) fn ensure_npm(
             .arg(format!("{package}@{version}"));
         run(npm)?;
     }
-    Ok(program)
+    Ok(modules)
 }
 
 /// Installs a crate whose binary has the crate's name, and returns the binary's folder.

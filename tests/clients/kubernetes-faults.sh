@@ -1,0 +1,112 @@
+#!/usr/bin/env bash
+# Two API servers and a controller manager, under faults of the store. API server `all` uses all
+# nodes. API server `n0` uses only n0, and every fault hits n0, so that no fault can miss it.
+# kubernetes_load.py makes the load and judges the answers.
+# shellcheck source=tests/clients/kube.sh
+source "$(dirname "$0")/kube.sh"
+
+# n0 runs as another user, by which a routing rule recognises its outgoing connections.
+chmod 755 .
+install -d -o 65534 data
+install "$STORE_BIN" store
+STORE_BIN=$work/store
+n0_wrapper=("${as_nobody[@]}")
+# With a short log, a node that returns needs a snapshot, and cannot replay the lost history.
+node_flags=(-snapshot-log-keep 10)
+
+# The rule for local addresses must come after those of the cut.
+ip rule add pref 100 lookup local
+ip rule del pref 0
+# cut_rules add|del: clients still reach n0, but its peers do not.
+cut_rules() {
+  ip rule "$1" pref 10 ipproto tcp dport 12000 blackhole
+  ip rule "$1" pref 11 ipproto tcp sport 12000 blackhole
+  ip rule "$1" pref 12 uidrange 65534-65534 ipproto tcp dport 11001-12002 blackhole
+}
+another_leads() { is_leader 1 || is_leader 2; }
+snapshot() { curl -fsS -XPOST "http://127.0.0.1:1100$1/api/cluster/snapshot" >/dev/null; }
+
+pods() { [[ $(api /api/v1/namespaces/test/pods -f | jq '.items | length') == "$1" ]]; }
+scale() {
+  k scale deployment web --replicas "$1" >/dev/null
+  url=$second_url within 120 "the deployment has $1 pods" pods "$1"
+}
+
+successes() { grep -cx "$1" progress || true; }
+reaches() { has_ended "$load" || (($(successes "$1") >= $2)); }
+# load_continues SERVER...: waits for further writes, lists and events through each API server.
+load_continues() {
+  local name kind
+  local -A before
+  for name; do
+    for kind in write list event; do before[$name $kind]=$(successes "$name $kind"); done
+  done
+  for kind in "${!before[@]}"; do
+    within 120 "load continues: $kind" reaches "$kind" $((${before[$kind]} + 30))
+  done
+  ! has_ended "$load" || fail "the load has ended: $(<load.log)"
+}
+
+start_cluster 3
+second_url=https://127.0.0.1:16444
+start_api "$endpoints" --etcd-compaction-interval=60s
+url=$second_url start_api "${nodes[0]}" --etcd-compaction-interval=0
+cat >kubeconfig <<END
+apiVersion: v1
+kind: Config
+clusters: [{name: test, cluster: {server: "$url", certificate-authority: cert}}]
+users: [{name: test, user: {token: "$token"}}]
+contexts: [{name: test, context: {cluster: test, user: test}}]
+current-context: test
+END
+# With leader election it would exit during an outage, and nothing here restarts it.
+kube-controller-manager --kubeconfig kubeconfig --secure-port 0 --leader-elect=false \
+  --controllers deployment,replicaset,serviceaccount >controller.log 2>&1 &
+k create namespace test >/dev/null
+k create deployment web --image none >/dev/null
+scale 5
+
+: >progress
+TOKEN=$token python3 "$here/kubernetes_load.py" "all=$url" "n0=$second_url" >progress 2>load.log &
+load=$!
+load_continues all n0
+
+echo "# the leader is killed"
+make_leader 0
+stop_node 0
+within 30 "another node leads" another_leads
+load_continues all
+start_node 0
+load_continues all n0
+
+echo "# the leader is cut off"
+make_leader 0
+cut_rules add
+within 30 "another node leads" another_leads
+load_continues all
+# Longer than a node waits before it ends the watches that need a leader.
+sleep 8
+refused "n0 has no consistent read" "" at "${nodes[0]}" --command-timeout 2s get x
+cut_rules del
+load_continues all n0
+
+if is_conclave; then
+  echo "# a history is deleted"
+  early=$(at "${nodes[1]}" put -w json probe early | jq .header.revision)
+  at "${nodes[1]}" put probe late >/dev/null
+  stop_node 0 TERM
+  rm -r data/n0/history
+  load_continues all
+  snapshot 1; snapshot 2
+  start_node 0
+  load_continues all n0
+  refused "n0 refuses a read of its lost history" "has been compacted" at "${nodes[0]}" get --rev "$early" probe
+fi
+
+kill "$load"
+wait "$load" || fail "$(<load.log)"
+cat load.log
+scale 12
+scale 2
+same "consistent lists came from the cache" 1 $(($(url=$second_url cached_lists configmaps false) >= 10))
+no_complaints
