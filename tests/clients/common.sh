@@ -17,7 +17,7 @@ finish() {
   if (($? == 0)); then
     rm -rf "$work" 2>/dev/null || true
   else
-    tail -n 12 ./*.log 2>/dev/null | cut -c1-300 || true
+    tail -n 8 ./*.log 2>/dev/null | cut -c1-250 || true
     echo "logs and data are kept in $work"
     cat failure 2>/dev/null || true
   fi

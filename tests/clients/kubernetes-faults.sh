@@ -11,7 +11,6 @@ install -d -o 65534 data
 install "$STORE_BIN" store
 STORE_BIN=$work/store
 n0_wrapper=("${as_nobody[@]}")
-# With a short log, a node that returns needs a snapshot, and cannot replay the lost history.
 node_flags=(-snapshot-log-keep 10)
 
 # The rule for local addresses must come after those of the cut.
@@ -24,7 +23,16 @@ cut_rules() {
   ip rule "$1" pref 12 uidrange 65534-65534 ipproto tcp dport 11001-12002 blackhole
 }
 another_leads() { is_leader 1 || is_leader 2; }
-snapshot() { curl -fsS -XPOST "http://127.0.0.1:1100$1/api/cluster/snapshot" >/dev/null; }
+status() { curl -fsS "http://127.0.0.1:1100$1/api/status" | jq ".$2"; }
+has_purged() { curl -fsS -XPOST "http://127.0.0.1:1100$1/api/cluster/snapshot" && (($(status "$1" purged_index) >= $2)); }
+# purge_logs N...: makes these nodes drop the present entries of their logs.
+purge_logs() {
+  local n index
+  index=$(status "$1" last_log_index)
+  # A node purges at least 4,096 entries at a time.
+  curl -fsS --no-progress-meter --parallel -XPUT -d x "http://127.0.0.1:1100$1/api/keys/filler/[1-4200]" >/dev/null
+  for n; do within 60 "n$n has purged its log" has_purged "$n" "$index"; done
+}
 
 pods() { [[ $(api /api/v1/namespaces/test/pods -f | jq '.items | length') == "$1" ]]; }
 scale() {
@@ -76,6 +84,8 @@ make_leader 0
 stop_node 0
 within 30 "another node leads" another_leads
 load_continues all
+# n0 must then catch up by a snapshot, which leaves a gap in its events.
+if is_conclave; then purge_logs 1 2; fi
 start_node 0
 load_continues all n0
 
@@ -94,12 +104,14 @@ if is_conclave; then
   echo "# a history is deleted"
   early=$(at "${nodes[1]}" put -w json probe early | jq .header.revision)
   at "${nodes[1]}" put probe late >/dev/null
+  # Otherwise n0 would rebuild its history from its own log.
+  purge_logs 0
   stop_node 0 TERM
   rm -r data/n0/history
   load_continues all
-  snapshot 1; snapshot 2
   start_node 0
   load_continues all n0
+  same "n0 has lost its history" 1 $(($(status 0 oldest_revision) > early))
   refused "n0 refuses a read of its lost history" "has been compacted" at "${nodes[0]}" get --rev "$early" probe
 fi
 

@@ -50,7 +50,7 @@ sql() { PGCONNECT_TIMEOUT=5 psql -XAtq -h 127.0.0.1 -p "543$1" -U postgres -c "$
 has_rows() { [[ $(sql "$1" 'select count(*) from marks') == "$2" ]]; }
 # The last line of `primaries` names the members that accept writes.
 primary() { tail -1 primaries; }
-has_primary_other_than() { [[ $(primary) == ? && $(primary) != "$1" ]]; }
+has_primary_other_than() { primary | grep -x '[0-2]' | grep -vx "$1"; }
 all_have_rows() { for n in 0 1 2; do within 120 "p$n has $1 rows" has_rows "$n" "$1"; done; }
 
 start_cluster 3
