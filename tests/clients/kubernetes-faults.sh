@@ -11,7 +11,8 @@ install -d -o 65534 data
 install "$STORE_BIN" store
 STORE_BIN=$work/store
 n0_wrapper=("${as_nobody[@]}")
-node_flags=(-snapshot-log-keep 10)
+# The log is then purged soon after a snapshot.
+node_flags=(-snapshot-log-bytes 1048576)
 
 # The rule for local addresses must come after those of the cut.
 ip rule add pref 100 lookup local
@@ -25,12 +26,14 @@ cut_rules() {
 another_leads() { is_leader 1 || is_leader 2; }
 status() { curl -fsS "http://127.0.0.1:1100$1/api/status" | jq ".$2"; }
 has_purged() { curl -fsS -XPOST "http://127.0.0.1:1100$1/api/cluster/snapshot" && (($(status "$1" purged_index) >= $2)); }
-# purge_logs N...: makes these nodes drop the present entries of their logs.
-purge_logs() {
+# evict_changes N...: leaves the changes so far only in these nodes' histories. A snapshot has the
+# newest 8 MiB of changes, and the log keeps as many bytes as the snapshot has.
+evict_changes() {
   local n index
   index=$(status "$1" last_log_index)
-  # A node purges at least 4,096 entries at a time.
-  curl -fsS --no-progress-meter --parallel -XPUT -d x "http://127.0.0.1:1100$1/api/keys/filler/[1-4200]" >/dev/null
+  for _ in {1..20}; do
+    head -c 1000000 /dev/zero | curl -fsS -XPUT --data-binary @- "http://127.0.0.1:1100$1/api/keys/filler" >/dev/null
+  done
   for n; do within 60 "n$n has purged its log" has_purged "$n" "$index"; done
 }
 
@@ -57,7 +60,7 @@ load_continues() {
 
 start_cluster 3
 second_url=https://127.0.0.1:16444
-start_api "$endpoints" --etcd-compaction-interval=60s
+start_api "$endpoints" --etcd-compaction-interval=90s
 url=$second_url start_api "${nodes[0]}" --etcd-compaction-interval=0
 cat >kubeconfig <<END
 apiVersion: v1
@@ -85,7 +88,7 @@ stop_node 0
 within 30 "another node leads" another_leads
 load_continues all
 # n0 must then catch up by a snapshot, which leaves a gap in its events.
-if is_conclave; then purge_logs 1 2; fi
+if is_conclave; then evict_changes 1 2; fi
 start_node 0
 load_continues all n0
 
@@ -104,8 +107,8 @@ if is_conclave; then
   echo "# a history is deleted"
   early=$(at "${nodes[1]}" put -w json probe early | jq .header.revision)
   at "${nodes[1]}" put probe late >/dev/null
-  # Otherwise n0 would rebuild its history from its own log.
-  purge_logs 0
+  # Otherwise n0 would rebuild its history from its snapshot and its log.
+  evict_changes 0
   stop_node 0 TERM
   rm -r data/n0/history
   load_continues all
