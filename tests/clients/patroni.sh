@@ -88,3 +88,5 @@ start_member "$old"
 all_have_rows 2
 ! has_ended "$poller" || fail "the poll of primaries has ended"
 same "never two primaries, and no other failover" "$old $new" "$(xargs <primaries)"
+# A running member would create its data directory again while it is removed.
+for n in 0 1 2; do kill_member "$n"; done
