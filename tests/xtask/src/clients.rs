@@ -43,17 +43,20 @@ enum ClientProgram {
 }
 
 /// Each scenario with the program that it installs. `a-b` runs `a-b.sh`, or else `a.sh b`.
-const SCENARIOS: [(&str, ClientProgram); 9] = [
+const SCENARIOS: [(&str, ClientProgram); 10] = [
     ("etcdctl-one", ClientProgram::Etcdctl),
     ("etcdctl-three", ClientProgram::Etcdctl),
     ("etcdctl-follower", ClientProgram::Etcdctl),
     ("kubernetes", ClientProgram::Kubernetes),
     ("kubernetes-faults", ClientProgram::Kubernetes),
+    (MEASUREMENT, ClientProgram::Kubernetes),
     ("secured", ClientProgram::Kubernetes),
     ("etcd3gw", ClientProgram::Etcd3gw),
     ("npm-etcd3", ClientProgram::NpmEtcd3),
     ("patroni", ClientProgram::Patroni),
 ];
+/// Runs only when it is named, because it needs an idle machine.
+const MEASUREMENT: &str = "kubernetes-scale";
 /// These start programs as other users.
 const NEED_ROOT: [&str; 2] = ["kubernetes-faults", "patroni"];
 /// etcd has neither Conclave's secret nor its tokens.
@@ -148,7 +151,10 @@ fn select(names: &[String]) -> Result<Vec<(&'static str, ClientProgram)>> {
         );
     }
     let mut scenarios = SCENARIOS.to_vec();
-    scenarios.retain(|(name, _)| names.is_empty() || names.iter().any(|it| selects(it, name)));
+    scenarios.retain(|(name, _)| match names {
+        [] => *name != MEASUREMENT,
+        _ => names.iter().any(|it| selects(it, name)),
+    });
     Ok(scenarios)
 }
 
@@ -305,12 +311,15 @@ impl<'a> ScenarioRunner<'a> {
         let begin = Instant::now();
         let exit = run_within(command, &log, self.limit)?;
         let seconds = begin.elapsed().as_secs_f64();
-        if exit == ExitKind::Well {
-            println!("    {label} passed in {seconds:.0} s");
-            return Ok(Tally::PASS);
-        }
         let output = fs::read(&log).with_context(|| log.display().to_string())?;
         let output = String::from_utf8_lossy(&output);
+        if exit == ExitKind::Well {
+            println!("    {label} passed in {seconds:.0} s");
+            for line in output.lines().filter(|it| it.starts_with("measured: ")) {
+                println!("    {line}");
+            }
+            return Ok(Tally::PASS);
+        }
         let result = match exit {
             ExitKind::Late => "timed out",
             _ => "failed",
@@ -330,6 +339,6 @@ mod tests {
         assert_eq!(count("kubernetes"), Some(1));
         assert_eq!(count("etcdctl"), Some(3));
         assert_eq!(count("consul"), None);
-        assert_eq!(select(&[]).unwrap().len(), SCENARIOS.len());
+        assert_eq!(select(&[]).unwrap().len(), SCENARIOS.len() - 1);
     }
 }
