@@ -26,3 +26,8 @@ async fn clients_see_a_company_certificate_and_its_renewal() {
 async fn containers_that_lose_all_volumes_come_back_as_the_manual_says() {
     run_with("-mn", "security/drill.sh").await;
 }
+
+#[tokio::test]
+async fn the_etcd_port_takes_certificates_and_reports_a_restore() {
+    run("security/etcd.sh").await;
+}
