@@ -367,7 +367,7 @@ mod tests {
             r#"{"then":[{"op":"delete_prefix","prefix":"a"},{"op":"put","key":"ab","value":"1"}]}"#,
             r#"{"then":[{"op":"delete_prefix","prefix":""}]}"#,
             r#"{"then":[{"op":"delete_prefix","prefix":"ab"},{"op":"delete_prefix","prefix":"a"}]}"#,
-            r#"{"then":[{"op":"get","key":"/a"}]}"#,
+            r#"{"then":[{"op":"get","key":""}]}"#,
             r#"{"then":[{"op":"incr","key":"a"}]}"#,
             r#"{"then":[{"op":"get","key":"a","prev":true}]}"#,
             r#"{"ehlse":[]}"#,
