@@ -36,16 +36,16 @@ const STEPS: [GateStep; 15] = [
     (QUICK, "cargo test", quick_tests),
     (FAULTS, "slow tests, and tests with faults", faults),
     (clients::STEP, "etcdctl against nodes", clients::test),
+    ("browser", "browser tests", browser::test),
+    (SIMULATED, "deterministic simulation", simulation),
     (
         "packaging",
         "packaging and manual pages",
         package::packaging,
     ),
-    (SIMULATED, "deterministic simulation", simulation),
     ("clippy-ui", "lints of the dashboard", clippy_ui),
     ("doc", "documentation", doc),
     ("doc-ui", "documentation of the dashboard", doc_ui),
-    ("browser", "browser tests", browser::test),
 ];
 
 /// The steps during which work for later steps runs in the background.
@@ -53,6 +53,7 @@ const DASHBOARD: &str = "dashboard";
 const QUICK: &str = "test";
 const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
+/// This step and the later ones need cargo's lock, which the background builds hold, so they come last.
 const SIMULATED: &str = "simulation";
 
 /// Runs the steps named in `only`, or all, and prints what they found.
@@ -70,10 +71,13 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
     let whole = Instant::now();
     needs::install(workspace, is_wanted);
     let mut report = StepReport::default();
-    let (mut ahead, mut builds) = (None, None);
+    let (mut ahead, mut builds) = (None, None::<BackgroundJobs>);
     for (name, title, check) in STEPS.into_iter().filter(|(name, ..)| is_wanted(name)) {
         println!("\n==> {name}: {title}");
         let begin = Instant::now();
+        if let Some(builds) = builds.take_if(|_| name == SIMULATED) {
+            builds.wait();
+        }
         let found = match name {
             DASHBOARD if only.is_empty() => {
                 // These programs do not depend on the server, which must wait for the dashboard.
@@ -98,9 +102,6 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
             },
             _ => check(workspace),
         };
-        if let Some(builds) = builds.take() {
-            builds.wait();
-        }
         let tally = found.unwrap_or_else(|error| {
             println!("    {error:#}");
             Tally::FAIL
