@@ -26,7 +26,7 @@ impl Conclave {
     ///
     /// # Errors
     ///
-    /// The request fails. A lease that was granted nevertheless has no keys, and ends with its TTL.
+    /// When the request fails. The cluster may still have granted a lease, which then expires unused.
     pub async fn hold_lease(&self, ttl: Duration) -> Result<HeldLease> {
         // The TTL may begin with the first attempt, even if a later one gets the response.
         let mut since = Instant::now();

@@ -1,5 +1,5 @@
-//! The bytes of data format 4; those of format 3 are in `codec`. If they change, existing logs and
-//! snapshots become unreadable. Add a new format number instead.
+//! Golden tests for the encoding of data format 4; `codec` tests format 3. Changing an encoding
+//! makes existing logs and snapshots unreadable, so add a new format number instead.
 
 use std::fmt::Debug;
 

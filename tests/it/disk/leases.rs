@@ -12,7 +12,7 @@ use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::json;
 
 /// Makes a lease whose keys are partly in a snapshot and partly in the log after it, and a second
-/// lease that only the log has. Returns their ids.
+/// lease that is granted after the snapshot. Returns both lease ids.
 async fn fill(cluster: &Cluster) -> [String; 2] {
     let node = &cluster[0];
     let early = grant_eventually(node, HOUR_MS).await;

@@ -51,7 +51,8 @@ pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Gives fields their names in the structs, replaces `names` by their numbers, and drops nulls.
+/// Prepares request JSON for deserialising: renames fields to match the Rust structs, replaces the
+/// enum names listed in `names` with their numbers, and drops null fields.
 fn normalized(value: Value, names: &[&str]) -> Value {
     match value {
         Value::Object(fields) => {

@@ -19,7 +19,7 @@ use crate::state::{
 
 /// A batch that looks at more keys runs on a view, because applying waits for a reader of the state.
 const QUICK_VISITS: usize = 256;
-/// Maximum size of the changes that one batch scans, in bytes.
+/// Maximum bytes of history that one batch scans to read at past revisions.
 const SCANNED_BYTES: usize = 256 << 20;
 /// Change sets, and their bytes, that are scanned without a pause.
 const TAKE: usize = 256;
