@@ -243,8 +243,6 @@ impl SimCluster {
 
     fn config(&self, options: &RaftOptions) -> openraft::Config {
         let mut config = openraft_config("simulation", options).expect("good settings");
-        // Purge in small batches, so that purges occur in a short run.
-        config.purge_batch_size = 16;
         if self.plan.sabotage == Sabotage::LeaderRestore {
             config.enable_leader_restore = Some(true);
         }

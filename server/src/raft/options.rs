@@ -95,7 +95,6 @@ pub fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, S
         snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: CAUGHT_UP_ENTRIES,
         max_in_snapshot_log_to_keep: options.snapshot_log_keep,
-        purge_batch_size: 4_096,
         // Retry quickly after a short outage, and once a second for a dead member.
         backoff: "50ms 100ms 200ms ...1s".to_owned(),
         // The network layer applies this timeout per chunk, not to the whole snapshot.

@@ -15,8 +15,6 @@ use conclave_tests::{Cluster, Random, Request, Writers, wait_closely_for, wait_f
 const VALUE_BYTES: usize = 256 << 10;
 /// Number of clients that write the large values.
 const LOADERS: usize = 4;
-/// Number of log entries purged at a time.
-const PURGE_STEP: u64 = 4_096;
 /// Number of kills between checks. Each check deletes the small keys to keep the state size steady.
 const BETWEEN_CHECKS: usize = 20;
 pub(super) const FLAGS: [&str; 2] = ["-snapshot-log-keep", "100"];
@@ -181,7 +179,7 @@ pub(super) async fn leave_behind(cluster: &mut Cluster, away: usize, writers: &W
     let others: Vec<usize> = (0..cluster.nodes().len())
         .filter(|it| *it != away)
         .collect();
-    let needed = behind + 2 * PURGE_STEP + 200;
+    let needed = behind + 400;
     let mut written = 0;
     while written < needed {
         writers.wait_acknowledged(200, RECOVERED_WITHIN).await;

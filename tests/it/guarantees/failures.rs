@@ -76,9 +76,6 @@ async fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
 
 #[tokio::test]
 async fn a_node_that_missed_more_than_the_log_keeps_catches_up_by_snapshot() {
-    // The log is purged in steps of 4,096 entries, beyond those kept by `-snapshot-log-keep`.
-    const KEEP: u64 = 100;
-    const PURGE_STEP: u64 = 4_096;
     let flags = ["-snapshot-log-bytes", "65536", "-snapshot-log-keep", "100"];
     let mut cluster = Cluster::builder().args(&flags).start().await;
     let away = cluster.followers().await[0];
@@ -87,7 +84,7 @@ async fn a_node_that_missed_more_than_the_log_keeps_catches_up_by_snapshot() {
 
     let writers = Writers::start(&cluster.addresses(), 32);
     let leader = cluster.leader().await;
-    let needed = behind + KEEP + 2 * PURGE_STEP;
+    let needed = behind + 1_000;
     wait_for(
         "a snapshot far ahead of the absent node",
         Duration::from_secs(120),

@@ -4,6 +4,7 @@
 //! `curl` is wrapped so that an HTTP error fails the script. A command that starts a node returns
 //! once the node is ready. Ports are replaced by free ones.
 
+use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
@@ -17,7 +18,7 @@ const RUN: &str = "```sh run";
 /// Timeout for all commands of one page, in seconds.
 const LIMIT: &str = "120";
 /// Number of nodes that the documentation starts. Their ports end with 0 to 3.
-const NODES: usize = 4;
+const NODES: u16 = 4;
 
 const PRELUDE: &str = r#"
 set -euo pipefail
@@ -57,6 +58,25 @@ fn blocks(page: &str) -> Vec<(usize, Vec<&str>)> {
     blocks
 }
 
+/// Replaces whole numbers in one pass, because a free port may contain a documented one.
+fn with_ports(script: &str, free: &HashMap<u16, u16>) -> String {
+    let same_kind = |a: &u8, b: &u8| a.is_ascii_digit() == b.is_ascii_digit();
+    let runs = script.as_bytes().chunk_by(same_kind);
+    runs.map(String::from_utf8_lossy)
+        .map(|run| match run.parse().map(|port| free.get(&port)) {
+            Ok(Some(port)) => port.to_string().into(),
+            _ => run,
+        })
+        .collect()
+}
+
+#[test]
+fn a_free_port_is_not_replaced_again() {
+    let free = HashMap::from([(12_002, 23_799), (2379, 13_835)]);
+    let script = with_ports("é:12002 :2379 :120020", &free);
+    assert_eq!(script, "é:23799 :13835 :120020");
+}
+
 /// Starts the README's three nodes, then runs a page's blocks.
 async fn run(name: &str) {
     let tools = Command::new("bash").args(["-c", "type curl jq"]).output();
@@ -86,12 +106,12 @@ async fn run(name: &str) {
     let reserved = Cluster::builder().prepare().await;
     let home = reserved.folder().join("home");
     fs::create_dir(&home).expect("a folder");
+    let mut free = HashMap::from([(2379, Ports::reserve().http)]);
     for node in 0..NODES {
         let ports = Ports::reserve();
-        script = script.replace(&format!("1100{node}"), &ports.http.to_string());
-        script = script.replace(&format!("1200{node}"), &ports.raft.to_string());
+        free.extend([(11_000 + node, ports.http), (12_000 + node, ports.raft)]);
     }
-    script = script.replace(":2379", &format!(":{}", Ports::reserve().http));
+    let script = with_ports(&script, &free);
     // `timeout` kills the whole process group.
     let mut timeout = Command::new("timeout");
     timeout
