@@ -87,7 +87,7 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
     println!("|---|---:|---:|---:|---:|---:|---|");
     let mut slower = Vec::new();
     for row in rows() {
-        if !row.name().contains(&options.only) {
+        if !options.wants(row) {
             continue;
         }
         let pairs = in_turns(runtime, options, &mut targets, row)?;

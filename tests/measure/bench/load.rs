@@ -16,7 +16,7 @@ use tokio::task::LocalSet;
 
 use crate::grpc::Grpc;
 use crate::histogram::NanoHistogram;
-use crate::http::Http;
+use crate::http::{ConsulHttp, Http};
 
 /// What each request does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub(crate) enum Protocol {
     PlainHttp,
     /// etcd's API.
     Grpc,
+    /// Consul's API.
+    Consul,
 }
 
 /// One request, whatever the protocol.
@@ -109,6 +111,7 @@ pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
         Protocol::Http => run_over::<Http>(load),
         Protocol::PlainHttp => run_over::<Http<true>>(load),
         Protocol::Grpc => run_over::<Grpc>(load),
+        Protocol::Consul => run_over::<ConsulHttp>(load),
     }
 }
 

@@ -1,10 +1,11 @@
-//! `conclave-bench`: benchmarks three nodes on this machine, alone or against etcd or another
-//! build.
+//! `conclave-bench`: benchmarks three nodes on this machine, alone or against etcd, Consul or
+//! another build.
 //!
 //! A row with errors shows their count and one example.
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod beside;
+mod consul;
 mod etcd;
 mod grpc;
 mod histogram;
@@ -15,6 +16,7 @@ mod median;
 mod options;
 mod profile;
 mod protobuf;
+mod restart;
 mod rows;
 mod stalled;
 mod stamped;
@@ -37,7 +39,7 @@ use rows::{BenchRow, LOAD, MULTI_MASTER, rows};
 use table::{Pairs, RowResult};
 use target::Target;
 
-/// Pause before each measurement against etcd, so that the previous system can finish writing.
+/// Pause before each measurement against a peer, so that the previous system can finish writing.
 const SETTLE: Duration = Duration::from_millis(500);
 /// Sampling period for idle CPU usage.
 const IDLE: Duration = Duration::from_secs(5);
@@ -77,18 +79,19 @@ fn main() -> Result<()> {
         }
         _ => {}
     }
-    match &options.etcd {
-        None => alone(&runtime, &options, target),
-        Some(binary) => {
-            println!(
-                "beside {}, {} of each row, in turns",
-                etcd::version(binary)?,
-                options.repeat
-            );
-            let etcd = runtime.block_on(Target::open_etcd(binary, options.value_bytes))?;
-            beside_etcd(&runtime, &options, [target, etcd])
-        }
-    }
+    let (version, peer) = match (&options.etcd, &options.consul) {
+        (Some(binary), _) => (
+            etcd::version(binary)?,
+            runtime.block_on(Target::open_etcd(binary, options.value_bytes))?,
+        ),
+        (_, Some(binary)) => (
+            consul::version(binary)?,
+            runtime.block_on(Target::open_consul(binary))?,
+        ),
+        _ => return alone(&runtime, &options, target),
+    };
+    println!("beside {version}, {} of each row, in turns", options.repeat);
+    beside_peer(&runtime, &options, [target, peer])
 }
 
 /// Re-executes the bench with `CONCLAVE_BIN` set to `binary`. The harness reads that variable, and
@@ -113,6 +116,9 @@ fn alone(runtime: &Runtime, options: &Options, mut target: Target) -> Result<()>
     table::header();
     table::row(LOAD, &measure(runtime, &mut target, options, LOAD)?);
     let loaded = target.resident_bytes();
+    if options.restart {
+        runtime.block_on(restart::print(&mut target))?;
+    }
     for row in chosen(options) {
         table::row(row, &measure(runtime, &mut target, options, row)?);
         std::io::stdout().flush()?;
@@ -120,26 +126,30 @@ fn alone(runtime: &Runtime, options: &Options, mut target: Target) -> Result<()>
     println!();
     table::memory(target.name, "after loading", &loaded);
     table::memory(target.name, "at the end", &target.resident_bytes());
+    if options.restart {
+        runtime.block_on(restart::print(&mut target))?;
+    }
     profile_puts(runtime, options, &mut target)
 }
 
-/// Compares Conclave with etcd.
-fn beside_etcd(runtime: &Runtime, options: &Options, mut targets: [Target; 2]) -> Result<()> {
+/// Compares Conclave with etcd or Consul.
+fn beside_peer(runtime: &Runtime, options: &Options, mut targets: [Target; 2]) -> Result<()> {
     println!();
-    table::header_beside_etcd();
+    let peer = targets[1].name;
+    table::header_beside(peer);
     let mut all = Vec::new();
     let empty: Vec<_> = targets.iter().map(Target::resident_bytes).collect();
     let mut loaded: Vec<Vec<(String, u64)>> = Vec::new();
     for row in std::iter::once(LOAD).chain(chosen(options)) {
         let pairs = measure_both(runtime, options, &mut targets, row)?;
-        table::row_beside_etcd(&pairs);
+        table::row_beside(peer, &pairs);
         std::io::stdout().flush()?;
         all.push(pairs);
         if row.operation == BenchOp::Load {
             loaded = targets.iter().map(Target::resident_bytes).collect();
         }
     }
-    table::cpu_beside_etcd(&all);
+    table::cpu_beside(peer, &all);
     println!();
     let before: Vec<_> = targets.iter().map(Target::cpu_time).collect();
     runtime.block_on(async { tokio::time::sleep(IDLE).await });
@@ -151,7 +161,7 @@ fn beside_etcd(runtime: &Runtime, options: &Options, mut targets: [Target; 2]) -
         table::memory(target.name, "after loading", loaded);
         table::memory(target.name, "at the end", &target.resident_bytes());
     }
-    let [conclave, _etcd] = &mut targets;
+    let [conclave, _peer] = &mut targets;
     profile_puts(runtime, options, conclave)
 }
 
@@ -161,10 +171,11 @@ fn profile_puts(runtime: &Runtime, options: &Options, target: &mut Target) -> Re
 }
 
 fn chosen(options: &Options) -> impl Iterator<Item = BenchRow> {
+    let is_alone = options.etcd.is_none() && options.consul.is_none();
     rows()
         .into_iter()
-        .chain(options.etcd.is_none().then_some(MULTI_MASTER))
-        .filter(|row| row.name().contains(&options.only))
+        .chain(is_alone.then_some(MULTI_MASTER))
+        .filter(|row| options.wants(*row))
 }
 
 /// Measures both systems in alternating order, so that drift in machine speed favours neither.

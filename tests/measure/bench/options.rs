@@ -9,6 +9,7 @@ use clap::Parser;
 use clap::builder::{ArgPredicate, RangedU64ValueParser};
 
 use crate::median;
+use crate::rows::BenchRow;
 
 /// Maximum value size against etcd: a request must fit in one HTTP/2 frame.
 const BESIDE_ETCD: usize = 16_000;
@@ -32,15 +33,22 @@ pub(crate) struct Options {
     /// Value size in bytes.
     #[arg(long = "value", default_value = "256", value_parser = at_least::<usize>(12))]
     pub(crate) value_bytes: usize,
-    /// Run only the rows whose name contains this text. The initial load always runs.
+    /// Run only the rows whose name contains this text; may be repeated. The initial load always
+    /// runs.
     #[arg(long, value_name = "TEXT", default_value = "")]
-    pub(crate) only: String,
+    pub(crate) only: Vec<String>,
+    /// Kill and restart a follower after the initial load and at the end. Prints time and memory.
+    #[arg(long, conflicts_with_all = ["urls", "inmem", "etcd", "consul", "beside", "streams"])]
+    pub(crate) restart: bool,
     /// Keep the nodes' data in memory only.
     #[arg(long)]
     pub(crate) inmem: bool,
     /// Also start three members of this etcd, run each row against both in turn, and print ratios.
     #[arg(long, value_name = "PATH")]
     pub(crate) etcd: Option<PathBuf>,
+    /// As --etcd, with three servers of this Consul.
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["etcd", "beside", "streams"])]
+    pub(crate) consul: Option<PathBuf>,
     /// Drive Conclave through its etcd API, with the gRPC client that drives etcd.
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
     pub(crate) etcd_api: bool,
@@ -101,6 +109,11 @@ impl Options {
             "--repeat with --beside must be {least} to {most} to compute a 95 % confidence interval"
         );
         Ok(options)
+    }
+
+    /// Returns true if `--only` selects the row.
+    pub(crate) fn wants(&self, row: BenchRow) -> bool {
+        self.only.iter().any(|text| row.name().contains(text))
     }
 }
 

@@ -52,9 +52,11 @@ pub(crate) const MULTI_MASTER: BenchRow = BenchRow {
 };
 
 impl BenchRow {
-    /// Returns the row's name, with etcd's equivalent where it differs.
-    pub(crate) fn name_beside_etcd(self) -> String {
+    /// Returns the row's name, with the peer's equivalent where it differs.
+    pub(crate) fn name_beside(self, peer: &str) -> String {
         let note = match self.operation {
+            // Consul has the same three read levels.
+            _ if peer != "etcd" => "",
             BenchOp::Put | BenchOp::MultiPut | BenchOp::Load => "",
             BenchOp::Get("stale") => " (etcd: serializable)",
             BenchOp::Get("default") => " (etcd has no lease reads: linearizable)",

@@ -100,21 +100,21 @@ pub(crate) fn row(row: BenchRow, measured: &RowResult) {
     }
 }
 
-pub(crate) fn header_beside_etcd() {
+pub(crate) fn header_beside(peer: &str) {
     println!(
-        "| row | Conclave ops/s | p50 ms | p99 ms | etcd ops/s | p50 ms | p99 ms \
-         | Conclave / etcd | errors |"
+        "| row | Conclave ops/s | p50 ms | p99 ms | {peer} ops/s | p50 ms | p99 ms \
+         | Conclave / {peer} | errors |"
     );
     println!("|---|---:|---:|---:|---:|---:|---:|---:|---:|");
 }
 
-pub(crate) fn row_beside_etcd(pairs: &Pairs) {
+pub(crate) fn row_beside(peer: &str, pairs: &Pairs) {
     let (Some(ours), Some(theirs)) = (pairs.median(0), pairs.median(1)) else {
         return;
     };
     println!(
         "| {} | {} | {} | {} | {}, {} |",
-        pairs.row.name_beside_etcd(),
+        pairs.row.name_beside(peer),
         ours.cells(),
         theirs.cells(),
         pairs.ratios(ours, theirs),
@@ -128,17 +128,17 @@ pub(crate) fn row_beside_etcd(pairs: &Pairs) {
 }
 
 /// Prints the CPU time per operation, which shows whether the load generator favours one system.
-pub(crate) fn cpu_beside_etcd(all: &[Pairs]) {
+pub(crate) fn cpu_beside(peer: &str, all: &[Pairs]) {
     println!("\nprocessor time per operation, in µs:\n");
     println!(
-        "| row | generator for Conclave | Conclave's nodes | generator for etcd | etcd's members |"
+        "| row | generator for Conclave | Conclave's nodes | generator for {peer} | {peer}'s nodes |"
     );
     println!("|---|---:|---:|---:|---:|");
     for pairs in all {
         if let (Some(ours), Some(theirs)) = (pairs.median(0), pairs.median(1)) {
             println!(
                 "| {} | {} | {} |",
-                pairs.row.name_beside_etcd(),
+                pairs.row.name_beside(peer),
                 ours.cpu_cells(),
                 theirs.cpu_cells()
             );

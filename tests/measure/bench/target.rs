@@ -1,5 +1,5 @@
-//! The nodes under load: three started by the bench (Conclave, etcd or the baseline), or an
-//! existing cluster.
+//! The nodes under load: three started by the bench (Conclave, etcd, Consul or the baseline), or
+//! an existing cluster.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -12,6 +12,7 @@ use conclave_tests::{Client, Cluster, Request, TestNode};
 use serde_json::Value;
 use tokio::time::timeout;
 
+use crate::consul::ConsulServers;
 use crate::etcd;
 use crate::histogram::NanoHistogram;
 use crate::load::Protocol;
@@ -39,6 +40,7 @@ pub(crate) struct Target {
 enum OwnedProcesses {
     Conclave(Cluster),
     Etcd(Members),
+    Consul(ConsulServers),
     /// An external cluster, which keeps running.
     Nothing,
 }
@@ -118,6 +120,31 @@ impl Target {
         Ok(target)
     }
 
+    /// Starts three Consul servers.
+    ///
+    /// # Errors
+    ///
+    /// The servers do not start.
+    pub(crate) async fn open_consul(binary: &Path) -> Result<Self> {
+        let servers = ConsulServers::start(binary)?;
+        let mut target = Self {
+            name: "Consul",
+            protocol: Protocol::Consul,
+            addresses: servers.addresses(),
+            own: OwnedProcesses::Consul(servers),
+        };
+        target.leader_first().await?;
+        Ok(target)
+    }
+
+    /// Returns Conclave's nodes, if the bench started them.
+    pub(crate) fn cluster(&mut self) -> Option<&mut Cluster> {
+        match &mut self.own {
+            OwnedProcesses::Conclave(cluster) => Some(cluster),
+            _ => None,
+        }
+    }
+
     /// Moves the leader to the front of `addresses`. Leadership may change between measurements.
     ///
     /// # Errors
@@ -132,8 +159,10 @@ impl Target {
                     return Ok(());
                 }
             }
-            if let OwnedProcesses::Etcd(members) = &mut self.own {
-                members.check_alive()?;
+            match &mut self.own {
+                OwnedProcesses::Etcd(members) => members.check_alive()?,
+                OwnedProcesses::Consul(servers) => servers.check_alive()?,
+                OwnedProcesses::Conclave(_) | OwnedProcesses::Nothing => {}
             }
             anyhow::ensure!(Instant::now() < end, "no leader among {:?}", self.addresses);
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -144,7 +173,12 @@ impl Target {
         let address = &self.addresses[index];
         match self.protocol {
             Protocol::Http | Protocol::PlainHttp => {
-                role(address).await.as_deref() == Some("leader")
+                let status = json_at(address, "/api/status").await;
+                status.is_some_and(|status| status["role"] == "leader")
+            }
+            Protocol::Consul => {
+                let agent = json_at(address, "/v1/agent/self").await;
+                agent.is_some_and(|agent| agent["Stats"]["consul"]["leader"] == "true")
             }
             Protocol::Grpc => timeout(ANSWER_WITHIN, etcd::leads(address))
                 .await
@@ -160,6 +194,7 @@ impl Target {
                 cluster.nodes().iter().map(process).collect()
             }
             OwnedProcesses::Etcd(members) => members.processes(),
+            OwnedProcesses::Consul(servers) => servers.processes(),
             OwnedProcesses::Nothing => Vec::new(),
         }
     }
@@ -203,11 +238,10 @@ impl Target {
     }
 }
 
-async fn role(address: &str) -> Option<String> {
+async fn json_at(address: &str, path: &str) -> Option<Value> {
     let mut client = Client::new(address).with_timeout(ANSWER_WITHIN);
-    let response = client.send(&Request::get("/api/status")).await.ok()?;
-    let status: Value = serde_json::from_slice(&response.body).ok()?;
-    status["role"].as_str().map(str::to_owned)
+    let response = client.send(&Request::get(path)).await.ok()?;
+    serde_json::from_slice(&response.body).ok()
 }
 
 /// Measures append-and-sync latency on the disk that holds the nodes' data.

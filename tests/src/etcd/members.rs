@@ -55,7 +55,8 @@ impl Members {
         let peers: Vec<_> = members.iter().map(peer).collect();
         let mut members = Self {
             members,
-            binary: binary.to_owned(),
+            // Members run in their own folders, where a relative path would not be found.
+            binary: binary.canonicalize().unwrap_or_else(|_| binary.to_owned()),
             peers: peers.join(","),
             root,
         };
