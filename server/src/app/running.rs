@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::Instant;
 
 use anyhow::{Context, anyhow};
 use conclave_shared::api::cluster::DiskState;
@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 
 use super::parts::{NodeParts, member};
 use super::{disk, locate};
+use crate::clock;
 use crate::config::{Config, HistoryOptions};
 use crate::events::Events;
 use crate::history::{History, Limits};
@@ -138,7 +139,7 @@ async fn start_node(
     peers: &PeerServer,
     (metrics, multi): (&Metrics, &Multi),
 ) -> anyhow::Result<RunningNode> {
-    let options = config.raft_options;
+    let (options, began) = (config.raft_options, clock::now());
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
     let (addresses, events) = (Addresses::default(), Events::default());
@@ -157,7 +158,7 @@ async fn start_node(
     let raft = Raft::build(id, Arc::new(raft_config), network, log, machine)
         .await
         .context("cannot recover the data directory")?;
-    outlast_lease(&storage.log, &published, id, options.lease()).await?;
+    outlast_lease(&storage.log, &published, id, began + options.lease()).await?;
     let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
         .on_disk(disk.clone(), full_disks)
         .monitoring(storage.log.monitor())
@@ -210,16 +211,18 @@ async fn start_node(
     })
 }
 
-/// Waits out any leader lease that this node may have granted before its restart.
+/// Waits out any leader lease that this node may have granted before its restart. Such a lease is
+/// older than the start of recovery, so `lease_end` counts from there.
 async fn outlast_lease(
     log: &LogStore,
     published: &PublishedState,
     id: NodeId,
-    lease: Duration,
+    lease_end: Instant,
 ) -> io::Result<()> {
-    if may_be_bound(&mut log.clone(), published, id).await? {
-        tracing::info!("delaying Raft for {lease:?}: a leader lease may still be running");
-        runtime::sleep(lease).await;
+    let left = lease_end.saturating_duration_since(clock::now());
+    if !left.is_zero() && may_be_bound(&mut log.clone(), published, id).await? {
+        tracing::info!("delaying Raft for {left:.0?}: a leader lease may still be running");
+        runtime::sleep(left).await;
     }
     Ok(())
 }
@@ -337,6 +340,8 @@ pub(super) fn member_of(config: &Config, identity: &Identity) -> Member {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::raft::{ClusterId, RaftOptions};
 

@@ -26,6 +26,7 @@ mod work_folder;
 use std::io::{self, Write as _};
 use std::num::NonZero;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -233,9 +234,15 @@ fn run_tool(tool: &Tool) -> ExitCode {
 fn run(config: config::Config) -> anyhow::Result<()> {
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let clients = Arc::new(Threads::start(cores)?);
+    let (workers, started) = ((cores / CORES_PER_THREAD).max(1), AtomicUsize::new(0));
+    // tokio starts its workers first. Later threads do blocking work: history, snapshots, log reads.
+    let name = move || match started.fetch_add(1, Ordering::Relaxed) < workers {
+        true => "consensus".to_owned(),
+        false => "background".to_owned(),
+    };
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads((cores / CORES_PER_THREAD).max(1))
-        .thread_name("consensus")
+        .worker_threads(workers)
+        .thread_name_fn(name)
         .enable_all()
         .build()?;
     let result = runtime.block_on(async {

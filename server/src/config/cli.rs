@@ -164,7 +164,7 @@ pub(crate) struct Flags {
           value_parser = round_trip)]
     round_trip: Duration,
 
-    /// Start a snapshot after this many log bytes, or twice the last snapshot's size if that is more.
+    /// Start a snapshot after at least this many log bytes; a large state waits for more.
     #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_BYTES", value_name = "BYTES", value_parser = size,
           default_value_t = RaftOptions::default().snapshot_log_bytes)]
     snapshot_log_bytes: u64,

@@ -195,13 +195,13 @@ fn returned_bytes(result: &StepResult) -> usize {
         .sum()
 }
 
-pub(super) fn key_value(key: &Key, record: &Record) -> KeyValue {
+pub(super) fn key_value(key: &Key, record: &Arc<Record>) -> KeyValue {
     KeyValue {
         key: Bytes::copy_from_slice(key.as_bytes()),
         create_revision: record.create_revision,
         mod_revision: record.mod_revision,
         version: record.version,
-        value: record.value.clone(),
+        value: record.shared_value(),
         lease: record.lease().map_or(0, |id| id.0.cast_signed()),
     }
 }

@@ -30,8 +30,8 @@ pub(super) const FORMS: usize = Rendering::Tansu as usize + 1;
 pub struct RingEntry {
     set: ChangeSet,
     bytes: usize,
-    /// Each rendering is made once and shared by all readers.
-    forms: [OnceLock<Bytes>; FORMS],
+    /// Each rendering is made once and shared by all readers. Boxed, because most entries have none.
+    forms: OnceLock<Box<[OnceLock<Bytes>; FORMS]>>,
 }
 
 impl RingEntry {
@@ -41,7 +41,7 @@ impl RingEntry {
         Self {
             bytes: set.bytes(),
             set,
-            forms: Default::default(),
+            forms: OnceLock::new(),
         }
     }
 
@@ -59,7 +59,7 @@ impl RingEntry {
 
     /// Returns a rendering of the entry, calling `make` on first use.
     pub fn form(&self, form: Rendering, make: impl FnOnce(&ChangeSet) -> Bytes) -> Bytes {
-        self.forms[form as usize]
+        self.forms.get_or_init(Box::default)[form as usize]
             .get_or_init(|| make(&self.set))
             .clone()
     }
@@ -71,11 +71,19 @@ impl RingEntry {
     }
 }
 
+/// An entry with copies of what the ring searches by, so that a search stays within the ring's memory.
+#[derive(Debug)]
+struct RingSlot {
+    revision: u64,
+    /// When this node published the entry.
+    published: Instant,
+    entry: Arc<RingEntry>,
+}
+
 /// Entries in revision order, all of them after `floor`.
 #[derive(Debug)]
 pub(super) struct Ring {
-    /// The entries, each with the time at which this node published it.
-    entries: VecDeque<(Instant, Arc<RingEntry>)>,
+    entries: VecDeque<RingSlot>,
     bytes: usize,
     floor: u64,
     applied: u64,
@@ -111,7 +119,11 @@ impl Ring {
 
     pub(super) fn push(&mut self, now: Instant, entry: Arc<RingEntry>) {
         self.bytes += entry.bytes();
-        self.entries.push_back((now, entry));
+        self.entries.push_back(RingSlot {
+            revision: entry.revision(),
+            published: now,
+            entry,
+        });
     }
 
     pub(super) fn note_applied(&mut self, applied: u64) {
@@ -121,11 +133,11 @@ impl Ring {
     /// Evicts the oldest entries above the limits, but only archived ones.
     pub(super) fn evict(&mut self, taken: Option<u64>) {
         while self.is_above_limits()
-            && let Some((_, oldest)) = self.entries.front()
-            && taken.is_none_or(|taken| oldest.revision() <= taken)
+            && let Some(oldest) = self.entries.front()
+            && taken.is_none_or(|taken| oldest.revision <= taken)
         {
-            self.floor = oldest.revision();
-            self.bytes -= oldest.bytes();
+            self.floor = oldest.revision;
+            self.bytes -= oldest.entry.bytes();
             self.entries.pop_front();
         }
     }
@@ -138,7 +150,7 @@ impl Ring {
     /// Returns whether the state machine must wait for the archive. An oversized entry causes no
     /// wait once it is archived, although it stays in the ring while it is the newest.
     pub(super) fn is_overfull(&self, taken: Option<u64>) -> bool {
-        let oldest = self.entries.front().map(|(_, oldest)| oldest.revision());
+        let oldest = self.entries.front().map(|oldest| oldest.revision);
         self.bytes > OVERFULL_BYTES && taken.is_some_and(|taken| oldest > Some(taken))
     }
 
@@ -147,9 +159,9 @@ impl Ring {
     pub(super) fn after(&self, revision: u64, most: usize, bytes: usize) -> Vec<Arc<RingEntry>> {
         let start = self
             .entries
-            .partition_point(|(_, entry)| entry.revision() <= revision);
+            .partition_point(|slot| slot.revision <= revision);
         let (mut found, mut size) = (Vec::new(), 0);
-        for (_, entry) in self.entries.range(start..) {
+        for RingSlot { entry, .. } in self.entries.range(start..) {
             size += entry.bytes();
             if !found.is_empty() && (found.len() >= most || size > bytes) {
                 break;
@@ -163,12 +175,12 @@ impl Ring {
     pub(super) fn next_after(&self, revision: u64) -> Option<&ChangeSet> {
         let at = self
             .entries
-            .partition_point(|(_, entry)| entry.revision() <= revision);
-        self.entries.get(at).map(|(_, entry)| entry.set())
+            .partition_point(|slot| slot.revision <= revision);
+        self.entries.get(at).map(|slot| slot.entry.set())
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<RingEntry>> {
-        self.entries.iter().map(|(_, entry)| entry)
+        self.entries.iter().map(|slot| &slot.entry)
     }
 
     /// Returns the revision after which the ring holds every change.
@@ -178,9 +190,7 @@ impl Ring {
 
     /// Returns the revision of the newest entry, or the floor if the ring is empty.
     pub(super) fn last(&self) -> u64 {
-        self.entries
-            .back()
-            .map_or(self.floor, |(_, entry)| entry.revision())
+        self.entries.back().map_or(self.floor, |slot| slot.revision)
     }
 
     /// Returns the revision of the newest entry published earlier than `before`, or the floor if
@@ -189,9 +199,9 @@ impl Ring {
         let Some(before) = before else {
             return self.last();
         };
-        let earlier = self.entries.partition_point(|(at, _)| *at < before);
+        let earlier = self.entries.partition_point(|slot| slot.published < before);
         match earlier.checked_sub(1).and_then(|at| self.entries.get(at)) {
-            Some((_, entry)) => entry.revision(),
+            Some(slot) => slot.revision,
             None => self.floor,
         }
     }

@@ -11,12 +11,11 @@ use crate::state::{Change, Key, LockName, Record};
 
 fn record(bytes: usize) -> Arc<Record> {
     Arc::new(Record {
-        value: Bytes::from(vec![b'x'; bytes]),
-        content_type: "text/plain".into(),
+        value: vec![b'x'; bytes].into(),
+        labels: crate::state::Labels::shared("text/plain", "n"),
         create_revision: 1,
         mod_revision: 1,
         version: 1,
-        origin: "n".into(),
         expiry: crate::state::Expiry::Never,
     })
 }

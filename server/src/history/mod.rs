@@ -49,7 +49,8 @@ use writer::{PageWriter, TrimBacklog};
 
 /// Bytes read from the ring at once.
 const PULL_BYTES: usize = 1 << 20;
-/// Pause between reads of the ring, so that a busy node packs changes in batches.
+/// Pause between reads of the ring, so that a busy node packs changes in batches. There is no
+/// pause after a large batch.
 const GATHER: Duration = Duration::from_millis(20);
 /// The open page is stored when no change has arrived for this long.
 const IDLE: Duration = Duration::from_secs(5);
@@ -197,6 +198,9 @@ impl History {
                 };
                 let changes = events.wait_after(taken, PULL_BYTES);
                 let pulled = runtime::timeout(patience, changes).await;
+                let is_behind = pulled.as_ref().is_ok_and(|(_, entries)| {
+                    entries.iter().map(|it| it.bytes()).sum::<usize>() > PULL_BYTES / 2
+                });
                 let inner = history.0.clone();
                 let work = move || match pulled {
                     Ok((floor, entries)) => inner.take(floor, &entries),
@@ -209,7 +213,9 @@ impl History {
                 }
                 events.make_room();
                 history.0.progress.notify_waiters();
-                runtime::sleep(GATHER).await;
+                if !is_behind {
+                    runtime::sleep(GATHER).await;
+                }
             }
             history.close().await;
         })

@@ -52,13 +52,13 @@ pub(crate) fn envelope_ref<'a>(
         value,
         value_base64,
         value_bytes,
-        content_type: &record.content_type,
+        content_type: record.content_type(),
         create_revision: record.create_revision,
         mod_revision: record.mod_revision,
         version: record.version,
         ttl_ms: record.ttl_ms(now_ms),
         lease: record.lease().map(|id| id.to_string()),
-        origin: &record.origin,
+        origin: record.origin(),
     }
 }
 
@@ -70,19 +70,19 @@ pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
         value: shown.value.map(str::to_owned),
         value_base64: shown.value_base64,
         value_bytes: None,
-        content_type: record.content_type.to_string(),
+        content_type: record.content_type().to_string(),
         create_revision: record.create_revision,
         mod_revision: record.mod_revision,
         version: record.version,
         ttl_ms: shown.ttl_ms,
         lease: shown.lease,
-        origin: record.origin.to_string(),
+        origin: record.origin().to_string(),
     }
 }
 
 /// Responds with a record's bytes under the content type they were written with.
-pub(crate) fn raw_value(record: &Record, meta: &AnswerMeta) -> Response {
-    let mut response = sandboxed(record.value.clone(), &record.content_type);
+pub(crate) fn raw_value(record: &Arc<Record>, meta: &AnswerMeta) -> Response {
+    let mut response = sandboxed(record.shared_value(), record.content_type());
     let headers = response.headers_mut();
     headers::put_with_stamps(headers, meta, record.stamps());
     if let Some(ttl_ms) = record.ttl_ms(meta.log_time_ms) {
@@ -387,7 +387,6 @@ fn is_inert(content_type: &str) -> bool {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use bytes::Bytes;
     use conclave_shared::ReadLevel;
 
     use super::*;
@@ -412,12 +411,11 @@ pub(crate) mod tests {
 
     pub(crate) fn record(value: &[u8], content_type: &str) -> Record {
         Record {
-            value: Bytes::copy_from_slice(value),
-            content_type: content_type.into(),
+            value: value.into(),
+            labels: crate::state::Labels::shared(content_type, "node1"),
             create_revision: 5,
             mod_revision: 7,
             version: 2,
-            origin: "node1".into(),
             expiry: crate::state::Expiry::Never,
         }
     }
@@ -446,7 +444,7 @@ pub(crate) mod tests {
             ("image/svg+xml", true),
             ("", true),
         ] {
-            let response = raw_value(&record(b"<script>", content_type), &meta());
+            let response = raw_value(&Arc::new(record(b"<script>", content_type)), &meta());
             let headers = response.headers();
             assert_eq!(
                 headers.contains_key(CONTENT_SECURITY_POLICY),

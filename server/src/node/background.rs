@@ -8,7 +8,7 @@ use conclave_shared::MarkKind;
 
 use super::Node;
 use super::consensus::Facts;
-use super::consensus::log_retention::LogReach;
+use super::consensus::log_retention::{LogReach, SnapshotBacklog};
 use super::members::tasks::LoggedMembers;
 use crate::clock;
 use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
@@ -251,8 +251,16 @@ impl Node {
     }
 
     async fn keep_snapshot(&self) {
-        let (backlog, snapshot) = self.0.consensus.published().snapshot_backlog();
-        let due = backlog > self.0.options.raft.snapshot_log_bytes.max(2 * snapshot);
+        let published = self.0.consensus.published();
+        let (bytes, snapshot_bytes) = published.snapshot_backlog();
+        let (applied, keys) = published.read(|view| (view.applied_index, view.state.len()));
+        let backlog = SnapshotBacklog {
+            bytes,
+            entries: applied.saturating_sub(self.0.consensus.progress().snapshot),
+            snapshot_bytes,
+            keys: keys as u64,
+        };
+        let due = backlog.is_due(self.0.options.raft.snapshot_log_bytes);
         // Postponed until there is enough disk space.
         let due = due && self.0.consensus.has_room_for_snapshot();
         if due && let Err(error) = self.0.consensus.build_snapshot().await {

@@ -18,8 +18,7 @@ pub struct RaftOptions {
     pub election_min: Duration,
     /// Longest election timeout; also the leader's lease.
     pub election_max: Duration,
-    /// A snapshot is triggered once this many log bytes were applied since the last snapshot, or
-    /// twice that snapshot's size if that is larger.
+    /// Minimum number of log bytes applied between two snapshots. A large state waits for more.
     pub snapshot_log_bytes: u64,
     /// Number of log entries kept although a snapshot covers them, so that a briefly absent
     /// follower can catch up from the log. Their size is limited to the larger of the snapshot's

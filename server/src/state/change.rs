@@ -171,7 +171,7 @@ impl ChangeSet {
     /// Estimates the size in memory and on disk, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let record = |record: &Record| 64 + record.value.len() + record.content_type.len();
+        let record = |record: &Record| 64 + record.value.len() + record.content_type().len();
         let change = |change: &Change| match change {
             Change::Put {
                 key,

@@ -3,87 +3,15 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::span::KeyBytes;
-use super::{ContentType, Key, KeyCondition, LeaseId, Lifetime, Put, Span, texts};
+use super::{Expiry, Key, KeyCondition, Labels, LeaseId, Lifetime, Put, Record, Span};
 use crate::mutants::{self, Mutant};
 
 /// Estimated memory of a key's entry in the index of leases, bytes.
 const LEASED_KEY_BYTES: u64 = 64;
-
-/// A key's value and metadata.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
-    pub value: Bytes,
-    #[serde(deserialize_with = "texts::decode")]
-    pub content_type: ContentType,
-    /// Revision of the write that created the key.
-    pub create_revision: u64,
-    /// Revision of the last write.
-    pub mod_revision: u64,
-    /// Number of writes to the key, starting at 1 when it is created.
-    pub version: u64,
-    /// Name of the node that received the last write from the client.
-    #[serde(deserialize_with = "texts::decode")]
-    pub origin: Arc<str>,
-    pub expiry: Expiry,
-}
-
-/// When a key ends. The first two variants have the encoding of an `Option`, which this field was
-/// in format 3.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Expiry {
-    Never,
-    /// At this log time.
-    At(u64),
-    Lease(LeaseId),
-}
-
-/// The revisions and version number that identify one version of a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stamps {
-    /// Revision of the write that created the key.
-    pub create_revision: u64,
-    /// Revision of the last write.
-    pub mod_revision: u64,
-    /// Number of writes to the key, starting at 1 when it is created.
-    pub version: u64,
-}
-
-impl Record {
-    /// Returns this record's revisions and version number.
-    #[must_use]
-    pub const fn stamps(&self) -> Stamps {
-        Stamps {
-            create_revision: self.create_revision,
-            mod_revision: self.mod_revision,
-            version: self.version,
-        }
-    }
-
-    /// Returns the remaining TTL in milliseconds at log time `now_ms`; `None` if the key has no
-    /// TTL.
-    #[must_use]
-    pub const fn ttl_ms(&self, now_ms: u64) -> Option<u64> {
-        match self.expiry {
-            Expiry::At(at) => Some(at.saturating_sub(now_ms)),
-            Expiry::Never | Expiry::Lease(_) => None,
-        }
-    }
-
-    /// Returns the lease that the key ends with.
-    #[must_use]
-    pub const fn lease(&self) -> Option<LeaseId> {
-        match self.expiry {
-            Expiry::Lease(id) => Some(id),
-            Expiry::Never | Expiry::At(_) => None,
-        }
-    }
-}
 
 /// A record with its cached digest, so that removal need not hash the record again.
 #[derive(Debug, Clone)]
@@ -273,7 +201,7 @@ pub fn footprint(key: &str, value: &[u8], content_type: &str) -> u64 {
 
 fn record_footprint(key: &Key, record: &Record) -> u64 {
     let index = record.lease().map_or(0, |_| LEASED_KEY_BYTES);
-    footprint(key, &record.value, &record.content_type) + index
+    footprint(key, &record.value, record.content_type()) + index
 }
 
 /// Returns whether a condition holds for a record, or for a missing key.
@@ -287,17 +215,16 @@ pub(super) fn holds(condition: &KeyCondition, current: Option<&Record>) -> bool 
         && condition
             .value
             .as_ref()
-            .is_none_or(|wanted| current.is_some_and(|record| record.value == *wanted))
+            .is_none_or(|wanted| current.is_some_and(|record| *record.value == **wanted))
 }
 
 fn next_record(context: &WriteStamp<'_>, put: &Put, current: Option<&Arc<Record>>) -> Record {
     Record {
-        value: put.value.clone(),
-        content_type: put.content_type.clone(),
+        value: put.value[..].into(),
+        labels: Labels::shared(&put.content_type, context.origin),
         create_revision: current.map_or(context.index, |old| old.create_revision),
         mod_revision: context.index,
         version: current.map_or(1, |old| old.version + 1),
-        origin: context.origin.clone(),
         expiry: match put.lifetime {
             Lifetime::Forever => Expiry::Never,
             Lifetime::Ttl(ttl_ms) => Expiry::At(context.now_ms.saturating_add(ttl_ms)),
@@ -327,8 +254,8 @@ fn hash(key: &Key, record: &Record) -> u64 {
     }
     let parts = [
         key.as_bytes(),
-        record.content_type.as_bytes(),
-        record.origin.as_bytes(),
+        record.content_type().as_bytes(),
+        record.origin().as_bytes(),
         &stamps,
         &record.value,
     ];

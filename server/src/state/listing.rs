@@ -135,7 +135,6 @@ fn count_folder(state: &State, folder: &str, budget: &mut u64) -> ListEntry {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
 
     use super::*;
 
@@ -143,12 +142,11 @@ mod tests {
         let mut state = State::restore(1, 0, 0);
         for key in keys {
             let record = Record {
-                value: Bytes::from_static(b"0123456789"),
-                content_type: "text/plain".into(),
+                value: (*b"0123456789").into(),
+                labels: crate::state::Labels::shared("text/plain", "n"),
                 create_revision: 1,
                 mod_revision: 1,
                 version: 1,
-                origin: "n".into(),
                 expiry: crate::state::Expiry::Never,
             };
             state.restore_key(&Key::try_from(*key).unwrap(), Arc::new(record));

@@ -16,6 +16,7 @@ mod locks;
 mod machine;
 mod outcome;
 mod range;
+mod record;
 mod requests;
 mod span;
 mod stored_outcome;
@@ -33,12 +34,13 @@ pub use command::{
     RequestId, SessionId,
 };
 pub use format::{FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
-pub use keyspace::{Expiry, Record, Stamps, footprint};
+pub use keyspace::footprint;
 pub use leases::{Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases};
 pub use locks::{Claim, HolderInfo, Lock, Locks};
 pub use machine::{EarlierStates, State};
 pub use outcome::{Outcome, Rejection};
 pub use range::{Allowance, RangeDetail, RangeQuery, RangeResult, SortField};
+pub use record::{Expiry, Labels, Record, Stamps};
 pub use requests::{Requests, SettledRequest};
 pub use span::Span;
 pub use stored_outcome::StoredOutcome;

@@ -4,7 +4,6 @@ use std::cmp::Ordering;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 
@@ -85,7 +84,7 @@ impl Allowance {
     ///
     /// No bytes are left for it.
     pub fn keep(&mut self, key: &Key, record: &Record) -> Result<(), BatchLimit> {
-        let texts = key.len() + record.content_type.len() + record.origin.len();
+        let texts = key.len() + record.content_type().len() + record.origin().len();
         let left = self
             .bytes
             .checked_sub(RECORD_BYTES + texts + record.value.len());
@@ -142,8 +141,9 @@ impl RangeQuery {
         let records = found.iter().take(limit).map(|(key, record)| {
             let record = match self.detail {
                 RangeDetail::Keys => Arc::new(Record {
-                    value: Bytes::new(),
-                    ..Record::clone(record)
+                    value: Box::default(),
+                    labels: record.labels.clone(),
+                    ..***record
                 }),
                 RangeDetail::Records | RangeDetail::Count => Arc::clone(record),
             };

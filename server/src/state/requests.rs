@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Command, Op, Outcome, Rejection, RequestId, StoredOutcome};
 use crate::mutants::{self, Mutant};
+use crate::util::encoding;
 
 /// Number of ids retained regardless of age.
 const KEPT: usize = 100_000;
@@ -138,6 +139,10 @@ impl Requests {
         self.index.insert_unique(id_hashed, number, |number| {
             id_hash(&entries[offset(first, *number)].id)
         });
+        if self.entries.len() == self.entries.capacity() {
+            // A queue in use touches all of its memory, so doubling would waste up to half.
+            self.entries.reserve_exact(self.entries.len() / 8 + 1);
+        }
         self.entries.push_back(entry);
     }
 
@@ -241,8 +246,12 @@ fn size(entry: &SettledRequest) -> u64 {
 
 /// Digest of a request's stored encoding, which never changes for a given operation.
 fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
+    /// Room for the encoding of a put, beside its key, value and content type.
+    const FRAMING_BYTES: usize = 64;
+    let mut encoded = Vec::with_capacity(op.bytes() + FRAMING_BYTES);
     // Serialisation cannot fail: the operation was already encoded in its log entry.
-    xxh3_64(&postcard::to_allocvec(&(op, guard)).unwrap_or_default())
+    drop(encoding::append(&(op, guard), &mut encoded));
+    xxh3_64(&encoded)
 }
 
 fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
@@ -322,7 +331,7 @@ mod tests {
         machine.put("other", "2");
         let again = machine.put("r", "1");
         assert_eq!(again, Outcome::Replayed(Box::new(first)));
-        assert_eq!(machine.state.get("k").unwrap().value, "2");
+        assert_eq!(machine.state.get("k").unwrap().shared_value(), "2");
         assert_eq!(machine.state.revision(), 2);
     }
 
@@ -346,7 +355,7 @@ mod tests {
         machine.put("r", "1");
         let other = machine.put("r", "2");
         assert_eq!(other, Outcome::Rejected(Rejection::KeyReused));
-        assert_eq!(machine.state.get("k").unwrap().value, "1");
+        assert_eq!(machine.state.get("k").unwrap().shared_value(), "1");
     }
 
     #[test]

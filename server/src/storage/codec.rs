@@ -26,9 +26,15 @@ const USUAL_BYTES: usize = 512;
 /// Serialisation failed, which is a bug.
 pub(super) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     let mut record = Vec::with_capacity(USUAL_BYTES);
-    record.push(FORMAT);
-    encoding::append(value, &mut record)?;
+    encode_into(value, &mut record)?;
     Ok(record)
+}
+
+/// As [`encode`], into a buffer that is emptied first.
+pub(super) fn encode_into<T: Serialize>(value: &T, record: &mut Vec<u8>) -> io::Result<()> {
+    record.clear();
+    record.push(FORMAT);
+    encoding::append(value, record)
 }
 
 /// Decodes a record.
@@ -82,7 +88,7 @@ impl<T: Encodable> codeq::Decode for WalField<T> {
             return Err(invalid("damaged field length".to_owned()));
         }
         let length = u32::from_be_bytes(length);
-        let mut body = Vec::new();
+        let mut body = Vec::with_capacity(USUAL_BYTES.min(length as usize));
         r.take(u64::from(length)).read_to_end(&mut body)?;
         if body.len() as u64 != u64::from(length) {
             return Err(io::ErrorKind::UnexpectedEof.into());

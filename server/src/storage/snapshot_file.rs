@@ -26,6 +26,8 @@ use crate::state::{
 /// most 8 MiB.
 const RECORD_BYTES: u32 = 16 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
+/// Number of keys that are restored together.
+const KEYS_AT_ONCE: usize = 512;
 
 /// An open, complete snapshot. It stays readable after a newer snapshot has replaced it.
 #[derive(Debug, Clone)]
@@ -164,7 +166,7 @@ impl SnapshotHeader {
     /// Keeps the first format until the cluster has raised it, so that version 0.2.0 can read it.
     fn write(&self, out: &mut impl Write) -> io::Result<()> {
         if self.extension.format == FIRST_FORMAT {
-            return put(out, self);
+            return put_record(out, &codec::encode(self)?);
         }
         let mut record = codec::encode(&(self, &self.extension))?;
         record[0] = LEASE_FORMAT;
@@ -205,8 +207,13 @@ pub(super) struct Contents {
     pub(super) tail: Vec<ChangeSet>,
 }
 
-fn put<T: Serialize>(out: &mut impl Write, value: &T) -> io::Result<()> {
-    put_record(out, &codec::encode(value)?)
+fn put_all(out: &mut impl Write, values: impl Iterator<Item: Serialize>) -> io::Result<()> {
+    let mut record = Vec::new();
+    for value in values {
+        codec::encode_into(&value, &mut record)?;
+        put_record(out, &record)?;
+    }
+    Ok(())
 }
 
 fn put_record(out: &mut impl Write, record: &[u8]) -> io::Result<()> {
@@ -276,21 +283,11 @@ pub(super) fn write(
         },
     };
     header.write(&mut out)?;
-    for (key, record) in state.from("") {
-        put(&mut out, &(key, record))?;
-    }
-    for settled in requests.iter() {
-        put(&mut out, settled)?;
-    }
-    for (name, lock) in state.locks().from("") {
-        put(&mut out, &(name, lock))?;
-    }
-    for lease in state.leases().from(LeaseId(0)) {
-        put(&mut out, &lease)?;
-    }
-    for entry in &tail.entries {
-        put(&mut out, entry.set())?;
-    }
+    put_all(&mut out, state.from(""))?;
+    put_all(&mut out, requests.iter())?;
+    put_all(&mut out, state.locks().from(""))?;
+    put_all(&mut out, state.leases().from(LeaseId(0)))?;
+    put_all(&mut out, tail.entries.iter().map(|entry| entry.set()))?;
     out.flush()
 }
 
@@ -342,9 +339,14 @@ pub(super) fn read(input: impl Read) -> io::Result<(SnapshotMeta, Contents)> {
     let mut buffer = Vec::new();
     let header = SnapshotHeader::read(&mut input, &mut buffer)?;
     let mut state = State::restore(header.revision, header.log_time_ms, header.wall_time_ms);
-    for _ in 0..header.keys {
-        let (key, record): (Key, Record) = take(&mut input, &mut buffer)?;
-        state.restore_key(&key, Arc::new(record));
+    let mut run: Vec<(Key, Arc<Record>)> = Vec::new();
+    for left in (0..header.keys).rev() {
+        let (key, record) = take(&mut input, &mut buffer)?;
+        run.push((key, Arc::new(record)));
+        if run.len() == KEYS_AT_ONCE || left == 0 {
+            state.restore_keys(&run);
+            run.clear();
+        }
     }
     let mut requests = Requests::restore(header.forgotten);
     for _ in 0..header.requests {

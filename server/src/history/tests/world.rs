@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use conclave_shared::MemberAddress;
 
 use crate::events::{ChangeKind, RingEntry};
@@ -32,12 +31,11 @@ impl HistoryModel {
         let previous = self.keys.get(key).cloned();
         let before = previous.as_deref();
         let record = Arc::new(Record {
-            value: Bytes::from(vec![self.revision as u8; size]),
-            content_type: "text/plain".into(),
+            value: vec![self.revision as u8; size].into(),
+            labels: crate::state::Labels::shared("text/plain", "node0"),
             create_revision: before.map_or(self.revision, |record| record.create_revision),
             mod_revision: self.revision,
             version: before.map_or(1, |record| record.version + 1),
-            origin: "node0".into(),
             expiry: crate::state::Expiry::Never,
         });
         self.keys.insert(key.to_owned(), record.clone());

@@ -229,7 +229,7 @@ fn write_state(out: &mut BytesMut, part: &StatePart, show: ListDetail) {
         let data = events::SnapshotKey::<&str> {
             key,
             revision: record.mod_revision,
-            origin: &record.origin,
+            origin: record.origin(),
             snapshot: true,
             record: envelope_ref(key, record, show, part.log_time_ms),
         };

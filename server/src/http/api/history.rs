@@ -96,8 +96,8 @@ pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result
     match answer.value {
         Some(record) => Ok(Put {
             key: key.clone(),
-            value: record.value.clone(),
-            content_type: record.content_type.clone(),
+            value: record.shared_value(),
+            content_type: record.content_type().clone(),
             lifetime: Lifetime::Forever,
         }),
         None => {

@@ -154,7 +154,7 @@ enum TansuValue<'a> {
 }
 
 fn value(record: &Record) -> TansuValue<'_> {
-    if &*record.content_type == "application/json"
+    if &**record.content_type() == "application/json"
         && let Ok(json) = json_text::compact(&record.value)
     {
         return TansuValue::Json(json);

@@ -29,6 +29,7 @@ use crate::node::{
     CallError, MakeInvitation, PeerClient, PeerHandler, PeerReply, PeerRequest, ServiceError,
 };
 use crate::raft::{Member, NodeId};
+use crate::runtime;
 use crate::security::socket_of;
 use crate::util::encoding;
 
@@ -389,6 +390,8 @@ async fn write_replies<W: AsyncWrite + Unpin>(
     let mut buffer = BytesMut::new();
     while let Some(reply) = outgoing.recv().await {
         put_reply(&mut buffer, &reply);
+        // The other requests of the same batch are ready to reply. Let them share this write.
+        runtime::yield_now().await;
         while buffer.len() < WRITE_BYTES {
             let Ok(reply) = outgoing.try_recv() else {
                 break;

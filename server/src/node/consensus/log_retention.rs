@@ -1,8 +1,32 @@
-//! Decides how much of the log to keep after a snapshot covers it, so that lagging members can
-//! catch up. openraft limits the number of entries; this module limits their total size, because
+//! Decides when to take a snapshot, and how much of the covered log to keep so that lagging members
+//! can catch up. openraft limits the number of entries; this module limits their total size, because
 //! one entry can be megabytes long.
 
 use std::collections::VecDeque;
+
+/// Number of log entries that never call for a snapshot by their number alone.
+const LEAST_ENTRIES: u64 = 250_000;
+
+/// The log after the last snapshot, and what a new snapshot would cost.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::node) struct SnapshotBacklog {
+    pub(in crate::node) bytes: u64,
+    pub(in crate::node) entries: u64,
+    /// Size of the last snapshot.
+    pub(in crate::node) snapshot_bytes: u64,
+    /// Number of keys in the present state.
+    pub(in crate::node) keys: u64,
+}
+
+impl SnapshotBacklog {
+    /// Returns true if a snapshot should start. Both limits grow with the state, so that snapshots
+    /// take a bounded share of the work. Entries are limited too: each takes memory in the log's
+    /// index, and replaying one at a restart costs several times as much as loading a key.
+    pub(in crate::node) fn is_due(self, least_bytes: u64) -> bool {
+        let has_many_entries = self.entries > LEAST_ENTRIES.max(self.keys / 3);
+        self.bytes > least_bytes && (self.bytes > 2 * self.snapshot_bytes || has_many_entries)
+    }
+}
 
 /// Samples of the log's size, used to find the purge index.
 #[derive(Debug)]
@@ -43,6 +67,26 @@ impl LogReach {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_snapshot_is_due_by_bytes_or_by_entries() {
+        let is_due = |megabytes: u64, entries, keys| {
+            let backlog = SnapshotBacklog {
+                bytes: megabytes << 20,
+                entries,
+                snapshot_bytes: keys * 300,
+                keys,
+            };
+            backlog.is_due(16 << 20)
+        };
+        assert!(!is_due(16, 900_000, 10), "below the setting");
+        assert!(is_due(17, 20, 10));
+        assert!(!is_due(500, 500, 1_000_000));
+        assert!(is_due(600, 600, 1_000_000));
+        assert!(!is_due(120, 330_000, 1_000_000));
+        assert!(is_due(120, 340_000, 1_000_000));
+        assert!(!is_due(90, 250_000, 300_000));
+    }
 
     #[test]
     fn the_log_reaches_back_by_bytes() {

@@ -41,6 +41,7 @@ impl PeerHandler for Node {
 }
 
 impl Node {
+    /// Rare requests are boxed, so that they do not enlarge the future of every read and write.
     async fn answer_peer(
         &self,
         from: NodeId,
@@ -65,8 +66,7 @@ impl Node {
                 key,
                 min_revision,
                 wait,
-            } => self
-                .get_consistent_for_peer(&key, min_revision, wait)
+            } => Box::pin(self.get_consistent_for_peer(&key, min_revision, wait))
                 .await
                 .map(PeerReply::Got),
             PeerRequest::ReadIndex { level } => self
@@ -79,23 +79,24 @@ impl Node {
             PeerRequest::RaiseFormat => Box::pin(self.raise_format_here())
                 .await
                 .map(PeerReply::ReadIndex),
-            PeerRequest::Join(request) => self.add_here(request).await.map(PeerReply::Joined),
-            PeerRequest::TransferLeader { to } => self
-                .transfer_here(to.as_deref())
+            PeerRequest::Join(request) => Box::pin(self.add_here(request))
+                .await
+                .map(PeerReply::Joined),
+            PeerRequest::TransferLeader { to } => Box::pin(self.transfer_here(to.as_deref()))
                 .await
                 .map(PeerReply::Transferred),
-            PeerRequest::UpdateMember { id, member } if id == from => self
-                .update_here(id, member)
-                .await
-                .map(|()| PeerReply::Updated),
+            PeerRequest::UpdateMember { id, member } if id == from => {
+                Box::pin(self.update_here(id, member))
+                    .await
+                    .map(|()| PeerReply::Updated)
+            }
             PeerRequest::Change(request) => {
-                let plan = self.change_here(&request).await?;
+                let plan = Box::pin(self.change_here(&request)).await?;
                 serde_json::to_vec(&plan)
                     .map(PeerReply::Changed)
                     .map_err(|error| ServiceError::Internal(error.to_string()))
             }
-            PeerRequest::IdStatus { id } => self
-                .member_state_for_peer(from, id)
+            PeerRequest::IdStatus { id } => Box::pin(self.member_state_for_peer(from, id))
                 .await
                 .map(PeerReply::IdStatus),
             PeerRequest::UpdateMember { id, .. } => Err(ServiceError::InvalidArgument(format!(

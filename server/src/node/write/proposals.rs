@@ -118,6 +118,11 @@ async fn gather(
 ) {
     let mut gathered = Vec::new();
     while waiting.recv_many(&mut gathered, BATCH).await > 0 {
+        // Tasks that are ready run first: they answer the last batch, and add forwarded writes to
+        // this one.
+        runtime::yield_now().await;
+        let room = BATCH - gathered.len();
+        gathered.extend(std::iter::from_fn(|| waiting.try_recv().ok()).take(room));
         let (commands, writers): (Vec<_>, Vec<_>) = gathered
             .drain(..)
             .filter(|one| advance(&one.stage, SUBMITTED))

@@ -142,8 +142,8 @@ impl State {
         if wanted.keeps_value || wanted.keeps_lease {
             let current = self.get(&put.key).ok_or(Rejection::KeyNotFound)?;
             if wanted.keeps_value {
-                put.value = current.value.clone();
-                put.content_type = current.content_type.clone();
+                put.value = current.shared_value();
+                put.content_type = current.content_type().clone();
             }
             if wanted.keeps_lease {
                 put.lifetime = match current.expiry {
@@ -194,7 +194,7 @@ fn holds_for(comparison: &Comparison, record: Option<&Arc<Record>>) -> bool {
         Operand::ModRevision(wanted) => number(|it| it.mod_revision).cmp(wanted),
         Operand::Lease(wanted) => number(|it| it.lease().map_or(0, |id| id.0)).cmp(wanted),
         Operand::Value(wanted) => match record {
-            Some(record) => record.value.cmp(wanted),
+            Some(record) => (*record.value).cmp(wanted),
             None => return false,
         },
     };

@@ -31,7 +31,16 @@ impl State {
         changes
     }
 
-    /// Restores one key from a snapshot.
+    /// Restores ascending keys. Inserted in order, they would leave each leaf of the tree half
+    /// empty. So every second key goes first, and the others fill the leaves.
+    pub fn restore_keys(&mut self, keys: &[(Key, Arc<Record>)]) {
+        let (even, odd) = (keys.iter().step_by(2), keys.iter().skip(1).step_by(2));
+        for (key, record) in even.chain(odd) {
+            self.restore_key(key, record.clone());
+        }
+    }
+
+    /// Restores one key.
     pub fn restore_key(&mut self, key: &Key, record: Arc<Record>) {
         self.keys.insert(key, record);
     }

@@ -66,7 +66,7 @@ fn a_put_stamps_create_and_mod_revision_and_version() {
     };
     assert_eq!((stamps.create_revision, stamps.mod_revision), (3, 9));
     assert_eq!(stamps.version, 2);
-    assert_eq!(previous.unwrap().value, "1");
+    assert_eq!(previous.unwrap().shared_value(), "1");
     assert_eq!(state.revision(), 9);
 }
 
@@ -106,7 +106,7 @@ fn a_failed_condition_changes_nothing_and_returns_the_current_record() {
         assert_eq!(current.unwrap().mod_revision, 1);
     }
     assert_eq!(state.revision(), 1);
-    assert_eq!(state.get("a").unwrap().value, "1");
+    assert_eq!(state.get("a").unwrap().shared_value(), "1");
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn several_puts_share_one_revision_and_the_last_value_wins() {
             keys: 3
         }
     );
-    assert_eq!(state.get("a").unwrap().value, "3");
+    assert_eq!(state.get("a").unwrap().shared_value(), "3");
     assert_eq!(state.get("a").unwrap().version, 1);
     assert_eq!(state.get("b").unwrap().mod_revision, 4);
 }
@@ -354,7 +354,7 @@ fn a_transaction_is_done_whole_at_one_revision() {
         panic!("{outcome:?}");
     };
     assert!(succeeded && revision == 7 && done.len() == 2);
-    assert!(matches!(&results[1], TxnResult::Got(Some(record)) if record.value == "2"));
+    assert!(matches!(&results[1], TxnResult::Got(Some(record)) if record.shared_value() == "2"));
     assert!(matches!(&results[2], TxnResult::Deleted { keys: 1, .. }));
     assert!(matches!(&results[3], TxnResult::Got(None)));
 }
