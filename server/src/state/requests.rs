@@ -16,7 +16,6 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Command, Op, Outcome, Rejection, RequestId, StoredOutcome};
 use crate::mutants::{self, Mutant};
-use crate::util::encoding;
 
 /// Number of ids retained regardless of age.
 const KEPT: usize = 100_000;
@@ -248,10 +247,9 @@ fn size(entry: &SettledRequest) -> u64 {
 fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
     /// Room for the encoding of a put, beside its key, value and content type.
     const FRAMING_BYTES: usize = 64;
-    let mut encoded = Vec::with_capacity(op.bytes() + FRAMING_BYTES);
+    let buffer = Vec::with_capacity(op.bytes() + FRAMING_BYTES);
     // Serialisation cannot fail: the operation was already encoded in its log entry.
-    drop(encoding::append(&(op, guard), &mut encoded));
-    xxh3_64(&encoded)
+    xxh3_64(&postcard::to_io(&(op, guard), buffer).unwrap_or_default())
 }
 
 fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
