@@ -71,7 +71,7 @@ impl RingEntry {
     }
 }
 
-/// An entry with copies of what the ring searches by, so that a search stays within the ring's memory.
+/// An entry with its search keys. They are stored inline to avoid cache misses in a binary search.
 #[derive(Debug)]
 struct RingSlot {
     revision: u64,

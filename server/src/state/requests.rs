@@ -139,7 +139,7 @@ impl Requests {
             id_hash(&entries[offset(first, *number)].id)
         });
         if self.entries.len() == self.entries.capacity() {
-            // A queue in use touches all of its memory, so doubling would waste up to half.
+            // Grow by an eighth instead of doubling: a ring buffer makes its whole capacity resident.
             self.entries.reserve_exact(self.entries.len() / 8 + 1);
         }
         self.entries.push_back(entry);

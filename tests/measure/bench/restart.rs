@@ -8,7 +8,7 @@ use conclave_tests::wait_for;
 use crate::target::Target;
 
 const BACK_WITHIN: Duration = Duration::from_secs(300);
-/// Pause before memory is read, in which the allocator returns what the start has freed.
+/// Delay before measuring memory, so that the allocator can release the memory freed at startup.
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// Kills a follower, starts it, and prints the time until it has applied the leader's log.

@@ -51,8 +51,10 @@ pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Prepares request JSON for deserialising: renames fields to match the Rust structs, replaces the
-/// enum names listed in `names` with their numbers, and drops null fields.
+/// Converts request JSON to the form that the Rust structs expect. Field names become snake case,
+/// null fields are removed, and an enum value given as text, such as `"EQUAL"`, becomes its number.
+///
+/// `names` lists the enum's values in numeric order. It is empty if `value` is not an enum field.
 fn normalized(value: Value, names: &[&str]) -> Value {
     match value {
         Value::Object(fields) => {

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-/// Number of log entries that never call for a snapshot by their number alone.
+/// Lowest threshold for starting a snapshot by entry count.
 const LEAST_ENTRIES: u64 = 250_000;
 
 /// The log after the last snapshot, and what a new snapshot would cost.

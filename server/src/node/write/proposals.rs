@@ -118,8 +118,7 @@ async fn gather(
 ) {
     let mut gathered = Vec::new();
     while waiting.recv_many(&mut gathered, BATCH).await > 0 {
-        // Tasks that are ready run first: they answer the last batch, and add forwarded writes to
-        // this one.
+        // Yield, so that forwarded writes that have already arrived can join this batch.
         runtime::yield_now().await;
         let room = BATCH - gathered.len();
         gathered.extend(std::iter::from_fn(|| waiting.try_recv().ok()).take(room));
