@@ -17,7 +17,7 @@ pub(super) const FILE: &str = "THIRD-PARTY-LICENSES";
 /// How the names of licence files begin, in upper case.
 const LICENCE_FILES: [&str; 4] = ["LICENSE", "LICENCE", "COPYING", "NOTICE"];
 /// Licences of C code that a crate keeps below its top folder.
-const BUNDLED: [&str; 2] = ["c_src/mimalloc/v3/LICENSE", "c_src/mimalloc/v2/LICENSE"];
+const BUNDLED: [&str; 1] = ["mimalloc/LICENSE"];
 
 /// Returns a list of the crates with their licences, followed by each distinct licence text.
 ///
