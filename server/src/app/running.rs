@@ -5,9 +5,10 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use anyhow::{Context, anyhow};
+use anyhow::anyhow;
 use conclave_shared::api::cluster::DiskState;
 use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::parts::{NodeParts, member};
 use super::{disk, locate};
@@ -155,9 +156,8 @@ async fn start_node(
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = network(&local, &addresses, (&late, returned)).noting(full_disks.clone());
     let (id, log) = (identity.id, storage.log.clone());
-    let raft = Raft::build(id, Arc::new(raft_config), network, log, machine)
-        .await
-        .context("cannot recover the data directory")?;
+    let build = Raft::build(id, Arc::new(raft_config), network, log, machine);
+    let raft = recover(build).await?;
     outlast_lease(&storage.log, &published, id, began + options.lease()).await?;
     let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
         .on_disk(disk.clone(), full_disks)
@@ -209,6 +209,17 @@ async fn start_node(
         recorder,
         multi: multi.clone(),
     })
+}
+
+/// Loads the snapshot and replays the log on a consensus thread instead of the main thread. The
+/// allocator reuses memory best on the thread that allocated it.
+async fn recover(
+    build: impl Future<Output = Result<Raft, impl Into<anyhow::Error> + Send + 'static>>
+    + Send
+    + 'static,
+) -> anyhow::Result<Raft> {
+    let built = AbortOnDropHandle::new(tokio::spawn(build)).await?;
+    built.map_err(|error| error.into().context("cannot recover the data directory"))
 }
 
 /// Waits out any leader lease that this node may have granted before its restart. Such a lease is

@@ -39,6 +39,8 @@ use selection::Selections;
 pub(crate) const TAIL_BYTES: usize = 8 << 20;
 /// Longest time that the state machine waits for a slow archive before disabling it.
 const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
+/// Longest time that log replay waits to keep the ring within its usual limits.
+const ARCHIVE_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum concurrent archive reads; further readers wait.
 const ARCHIVE_READS: usize = 4;
 
@@ -172,20 +174,29 @@ impl Events {
 
     /// Waits until the archive has made room in the ring. Disables the archive on timeout.
     pub async fn wait_for_archive(&self) {
-        let room = async {
-            loop {
-                let archived = self.0.archived.notified();
-                if !self.0.ring.read().is_overfull(self.taken()) {
-                    return;
-                }
-                archived.await;
-            }
-        };
+        let room = self.wait_while(|ring| ring.is_overfull(self.taken()));
         if runtime::timeout(ARCHIVE_PATIENCE, room).await.is_err() {
             if let Some(archive) = self.0.archive.get() {
                 archive.give_up("it cannot keep up with the writes");
             }
             self.make_room();
+        }
+    }
+
+    /// Waits until the ring is within its usual limits. Returns false after [`ARCHIVE_PAUSE`].
+    pub async fn pause_for_archive(&self) -> bool {
+        let room = self.wait_while(Ring::is_above_limits);
+        runtime::timeout(ARCHIVE_PAUSE, room).await.is_ok()
+    }
+
+    /// Checks the ring each time that the archive has made progress.
+    async fn wait_while(&self, is_full: impl Fn(&Ring) -> bool + Send) {
+        loop {
+            let archived = self.0.archived.notified();
+            if !is_full(&self.0.ring.read()) {
+                return;
+            }
+            archived.await;
         }
     }
 

@@ -142,7 +142,7 @@ impl Ring {
         }
     }
 
-    fn is_above_limits(&self) -> bool {
+    pub(super) fn is_above_limits(&self) -> bool {
         // Renderings are not counted; each is at most a few times the size of its entry.
         self.entries.len() > 1 && (self.bytes > BYTES || self.entries.len() > self.most)
     }

@@ -192,6 +192,19 @@ async fn an_archive_that_stands_still_is_given_up() {
     assert!(events.oldest() > 1, "the oldest revision has advanced");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_pause_ends_when_the_archive_has_caught_up_and_never_disables_it() {
+    let events = Events::default();
+    let shelf = Arc::new(FakeArchive::default());
+    events.attach(shelf.clone());
+    events.publish((1..=9).map(|revision| set(revision, 1 << 20)).collect(), 9);
+    assert!(!events.pause_for_archive().await);
+    assert!(!shelf.given_up.load(Ordering::Relaxed));
+    let catch_up = async { shelf.take(&events, 9) };
+    let (has_room, ()) = futures::join!(events.pause_for_archive(), catch_up);
+    assert!(has_room);
+}
+
 /// A recursive delete of large values produces such a revision.
 #[tokio::test]
 async fn changes_of_one_revision_that_are_very_long_hold_up_nobody_once_they_are_taken() {

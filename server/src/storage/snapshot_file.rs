@@ -17,6 +17,7 @@ use super::codec;
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
 use crate::raft::{SnapshotMeta, encoded};
+use crate::runtime;
 use crate::state::{
     ChangeSet, FIRST_FORMAT, HIGHEST_FORMAT, Key, LEASE_FORMAT, Lease, LeaseId, Lock, LockName,
     Record, Requests, SettledRequest, State,
@@ -80,13 +81,29 @@ impl SnapshotFile {
 
     /// Reads and verifies the whole snapshot. Blocks.
     pub(super) fn read(&self) -> io::Result<(SnapshotMeta, Contents)> {
-        read(from_start(&self.file)).map_err(|error| match &self.path {
+        read(from_start(&self.file)).map_err(|error| self.with_name(error))
+    }
+
+    /// As [`Self::read`], but lets other tasks run between the keys. Each read of the file blocks.
+    pub(super) async fn read_yielding(&self) -> io::Result<(SnapshotMeta, Contents)> {
+        let read = async {
+            let mut reader = SnapshotReader::open(from_start(&self.file))?;
+            while reader.read_keys()? {
+                runtime::yield_now().await;
+            }
+            reader.finish()
+        };
+        read.await.map_err(|error| self.with_name(error))
+    }
+
+    fn with_name(&self, error: io::Error) -> io::Error {
+        match &self.path {
             None => error,
             Some(path) => io::Error::new(
                 error.kind(),
                 format!("snapshot `{}`: {error}", path.display()),
             ),
-        })
+        }
     }
 
     /// Reads up to `buffer.len()` bytes at a position; 0 means the end.
@@ -335,49 +352,80 @@ fn nothing_follows(input: &mut impl Read) -> io::Result<()> {
 
 /// Reads and verifies a whole snapshot.
 pub(super) fn read(input: impl Read) -> io::Result<(SnapshotMeta, Contents)> {
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
-    let mut buffer = Vec::new();
-    let header = SnapshotHeader::read(&mut input, &mut buffer)?;
-    let mut state = State::restore(header.revision, header.log_time_ms, header.wall_time_ms);
-    let mut run: Vec<(Key, Arc<Record>)> = Vec::new();
-    for left in (0..header.keys).rev() {
-        let (key, record) = take(&mut input, &mut buffer)?;
-        run.push((key, Arc::new(record)));
-        if run.len() == KEYS_AT_ONCE || left == 0 {
-            state.restore_keys(&run);
-            run.clear();
+    SnapshotReader::open(input)?.finish()
+}
+
+/// A snapshot that is being read, some keys at a time.
+struct SnapshotReader<R> {
+    input: BufReader<R>,
+    buffer: Vec<u8>,
+    header: SnapshotHeader,
+    state: State,
+    unread_keys: u64,
+}
+
+impl<R: Read> SnapshotReader<R> {
+    fn open(input: R) -> io::Result<Self> {
+        let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
+        let mut buffer = Vec::new();
+        let header = SnapshotHeader::read(&mut input, &mut buffer)?;
+        Ok(Self {
+            input,
+            buffer,
+            state: State::restore(header.revision, header.log_time_ms, header.wall_time_ms),
+            unread_keys: header.keys,
+            header,
+        })
+    }
+
+    /// Reads up to [`KEYS_AT_ONCE`] keys. Returns true if more keys follow.
+    fn read_keys(&mut self) -> io::Result<bool> {
+        let mut keys: Vec<(Key, Arc<Record>)> = Vec::with_capacity(KEYS_AT_ONCE);
+        while self.unread_keys > 0 && keys.len() < KEYS_AT_ONCE {
+            let (key, record) = take(&mut self.input, &mut self.buffer)?;
+            keys.push((key, Arc::new(record)));
+            self.unread_keys -= 1;
         }
+        self.state.restore_keys(&keys);
+        Ok(self.unread_keys > 0)
     }
-    let mut requests = Requests::restore(header.forgotten);
-    for _ in 0..header.requests {
-        let settled: SettledRequest = take(&mut input, &mut buffer)?;
-        requests.restore_entry(settled);
+
+    /// Reads the rest, and verifies the whole.
+    fn finish(mut self) -> io::Result<(SnapshotMeta, Contents)> {
+        while self.read_keys()? {}
+        let (mut input, mut buffer) = (self.input, self.buffer);
+        let (header, mut state) = (self.header, self.state);
+        let mut requests = Requests::restore(header.forgotten);
+        for _ in 0..header.requests {
+            let settled: SettledRequest = take(&mut input, &mut buffer)?;
+            requests.restore_entry(settled);
+        }
+        for _ in 0..header.locks {
+            let (name, lock): (LockName, Lock) = take(&mut input, &mut buffer)?;
+            state.restore_lock(&name, lock);
+        }
+        state.restore_format(header.extension.format, header.extension.compacted);
+        for _ in 0..header.extension.leases {
+            let (id, lease): (LeaseId, Lease) = take(&mut input, &mut buffer)?;
+            state.restore_lease(id, lease);
+        }
+        let mut tail = Vec::new();
+        for _ in 0..header.changes {
+            tail.push(take(&mut input, &mut buffer)?);
+        }
+        nothing_follows(&mut input)?;
+        let hash = state.hash().wrapping_add(requests.hash());
+        if (state.len() as u64, hash) != (header.keys, header.hash) {
+            return Err(codec::invalid(
+                "the records do not match the header's hash".to_owned(),
+            ));
+        }
+        let contents = Contents {
+            state,
+            requests,
+            floor: header.floor,
+            tail,
+        };
+        Ok((header.meta, contents))
     }
-    for _ in 0..header.locks {
-        let (name, lock): (LockName, Lock) = take(&mut input, &mut buffer)?;
-        state.restore_lock(&name, lock);
-    }
-    state.restore_format(header.extension.format, header.extension.compacted);
-    for _ in 0..header.extension.leases {
-        let (id, lease): (LeaseId, Lease) = take(&mut input, &mut buffer)?;
-        state.restore_lease(id, lease);
-    }
-    let mut tail = Vec::new();
-    for _ in 0..header.changes {
-        tail.push(take(&mut input, &mut buffer)?);
-    }
-    nothing_follows(&mut input)?;
-    let hash = state.hash().wrapping_add(requests.hash());
-    if (state.len() as u64, hash) != (header.keys, header.hash) {
-        return Err(codec::invalid(
-            "the records do not match the header's hash".to_owned(),
-        ));
-    }
-    let contents = Contents {
-        state,
-        requests,
-        floor: header.floor,
-        tail,
-    };
-    Ok((header.meta, contents))
 }

@@ -176,7 +176,16 @@ impl Snapshots {
 
     /// Verifies a whole snapshot and makes it the current one. Blocks.
     pub(super) fn install(&self, file: SnapshotFile) -> io::Result<(SnapshotMeta, Contents)> {
-        let (meta, contents) = file.read()?;
+        let read = file.read()?;
+        self.install_read(file, read)
+    }
+
+    /// Makes a snapshot the current one, after the caller has read and verified it. Blocks.
+    pub(super) fn install_read(
+        &self,
+        file: SnapshotFile,
+        (meta, contents): (SnapshotMeta, Contents),
+    ) -> io::Result<(SnapshotMeta, Contents)> {
         if let SnapshotStore::Directory(directory) = &*self.store
             && let Some(data) = directory.parent()
             && contents.state.format() > FIRST_FORMAT

@@ -42,6 +42,8 @@ pub struct StateMachine {
     snapshots: Snapshots,
     /// The log, if it is durable.
     wal: Option<Wal>,
+    /// Entries up to this index are replayed no faster than history stores their changes.
+    paced_until: u64,
     disk: DiskSpace,
     metrics: Metrics,
     /// Injected defect: added to the applied index that the view reports.
@@ -59,6 +61,7 @@ impl StateMachine {
             published: Arc::new(PublishedState::new(events)),
             snapshots,
             wal: None,
+            paced_until: 0,
             disk: DiskSpace::default(),
             metrics: Metrics::default(),
             #[cfg(feature = "simulation")]
@@ -78,6 +81,7 @@ impl StateMachine {
     pub fn following(mut self, log: &LogStore) -> Self {
         if let LogStore::Durable(wal) = log {
             self.wal = Some(wal.clone());
+            self.paced_until = wal.bounds().committed.map_or(0, |id| id.index());
         }
         self
     }
@@ -164,6 +168,10 @@ impl StateMachine {
         }
         if must_wait {
             published.events.wait_for_archive().await;
+        }
+        // A backlog of changes would leave the heap fragmented.
+        if applied <= self.paced_until && !published.events.pause_for_archive().await {
+            self.paced_until = 0;
         }
     }
 
@@ -354,14 +362,17 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         _meta: &SnapshotMeta,
         file: SnapshotFile,
     ) -> io::Result<()> {
-        // At startup openraft installs the current snapshot, which is durable already.
-        if file.is_unfinished() {
+        let (snapshots, bytes) = (self.snapshots.clone(), file.bytes);
+        let (meta, contents) = if file.is_unfinished() {
             sync_before_snapshot(self.wal.clone()).await?;
-        }
-        let snapshots = self.snapshots.clone();
-        let bytes = file.bytes;
-        let install = move || snapshots.install(file);
-        let (meta, contents) = runtime::blocking(install).await??;
+            runtime::blocking(move || snapshots.install(file)).await??
+        } else {
+            // At startup openraft installs the current snapshot, which is durable already. No
+            // heartbeats are due yet, so the thread that will replace the records allocates them.
+            // The allocator reuses another thread's page only once an eighth of it is free.
+            let read = file.read_yielding().await?;
+            runtime::blocking(move || snapshots.install_read(file, read)).await??
+        };
         self.load(meta, contents);
         self.published.note_snapshot(bytes);
         Ok(())

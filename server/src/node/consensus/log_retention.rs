@@ -23,7 +23,7 @@ impl SnapshotBacklog {
     /// take a bounded share of the work. Entries are limited too: each takes memory in the log's
     /// index, and replaying one at a restart costs several times as much as loading a key.
     pub(in crate::node) fn is_due(self, least_bytes: u64) -> bool {
-        let has_many_entries = self.entries > LEAST_ENTRIES.max(self.keys / 3);
+        let has_many_entries = self.entries > LEAST_ENTRIES.max(self.keys / 4);
         self.bytes > least_bytes && (self.bytes > 2 * self.snapshot_bytes || has_many_entries)
     }
 }
@@ -83,8 +83,8 @@ mod tests {
         assert!(is_due(17, 20, 10));
         assert!(!is_due(500, 500, 1_000_000));
         assert!(is_due(600, 600, 1_000_000));
-        assert!(!is_due(120, 330_000, 1_000_000));
-        assert!(is_due(120, 340_000, 1_000_000));
+        assert!(!is_due(120, 490_000, 2_000_000));
+        assert!(is_due(120, 510_000, 2_000_000));
         assert!(!is_due(90, 250_000, 300_000));
     }
 
