@@ -96,7 +96,7 @@ impl ConsulServers {
     }
 }
 
-/// Returns the first line of `consul version`.
+/// Returns the name and version, such as `Consul 1.7.3`.
 ///
 /// # Errors
 ///
@@ -108,5 +108,5 @@ pub(crate) fn version(binary: &Path) -> Result<String> {
     let line = text.lines().next().unwrap_or_default();
     let path = binary.display();
     ensure!(line.starts_with("Consul"), "{path} is not Consul: `{line}`");
-    Ok(line.to_owned())
+    Ok(line.replace(" v", " "))
 }

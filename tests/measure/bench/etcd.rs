@@ -15,7 +15,7 @@ const STATUS_LEADER: u64 = 4;
 const HEADER_MEMBER: u64 = 2;
 const KV_VALUE: u64 = 5;
 
-/// Returns the first line of `--version`.
+/// Returns the name and version, such as `etcd 3.5.30`.
 ///
 /// # Errors
 ///
@@ -33,7 +33,7 @@ pub(crate) fn version(binary: &Path) -> Result<String> {
         "{} is not an etcd server: `{line}`",
         binary.display()
     );
-    Ok(line.to_owned())
+    Ok(line.replace("Version: ", ""))
 }
 
 /// Returns whether the member is the leader.

@@ -133,6 +133,11 @@ impl StallRun<'_> {
             mib(with.most().saturating_sub(least)),
             mib(again.most().saturating_sub(with.most())),
         );
+        let p99 = |phase: &LoadPhase| phase.seen.since_sent.percentile(99).as_secs_f64();
+        println!(
+            "with stalled ones, p99 since sent rose {:.2} times",
+            p99(&with) / f64::midpoint(p99(&without), p99(&again))
+        );
         println!("how the first of them ended: {}", with.ends.join(", "));
         Ok(())
     }

@@ -1,6 +1,13 @@
-//! Runs the benchmarks, including the comparison with etcd, and writes their report.
+//! Runs the benchmarks, including the comparisons with etcd and Consul, and writes their report.
 
-use std::{fmt::Write as _, fs, num::NonZeroU64, path::PathBuf, process::Command};
+use std::{
+    ffi::OsString,
+    fmt::Write as _,
+    fs, io,
+    num::NonZeroU64,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use anyhow::{Context, Result, bail};
 use xtask::{
@@ -11,42 +18,66 @@ use xtask::{
 
 use crate::machine;
 
-/// One `conclave-bench` run: its report heading and extra arguments.
+const PUT: &str = "put, 64 clients, leader";
+const STALE: &str = "get stale, 64 clients, all nodes";
+const DEFAULT: &str = "get default, 64 clients, all nodes";
+const CONSISTENT: &str = "get consistent, 64 clients, all nodes";
+/// The rows beside the first etcd.
+const ROWS: [&str; 6] = [
+    "put, 1 client, leader",
+    PUT,
+    "put, 256 clients, leader",
+    "put, 64 clients, followers",
+    STALE,
+    CONSISTENT,
+];
+/// Duration of the puts that compare two sizes of the state: long enough to include snapshots.
+const SIZE_SECONDS: &str = "60";
+
+/// One `conclave-bench` run: its report heading and arguments.
 struct BenchSection {
     heading: &'static str,
-    arguments: &'static [&'static str],
-    is_beside_etcd: bool,
+    arguments: Vec<OsString>,
 }
 
-const PARTS: [BenchSection; 3] = [
-    BenchSection {
-        heading: "Puts and gets beside etcd",
-        arguments: &["--profile"],
-        is_beside_etcd: true,
-    },
-    BenchSection {
-        heading: "Change streams",
-        arguments: &["--watch", "--value", "64"],
-        is_beside_etcd: false,
-    },
-    BenchSection {
-        heading: "Watchers that never read",
-        arguments: &["--stalled", "200"],
-        is_beside_etcd: false,
-    },
-];
+impl BenchSection {
+    fn new(heading: &'static str, arguments: &[&str], rows: &[&str]) -> Self {
+        let rows = rows.iter().flat_map(|row| ["--only", row]);
+        let arguments = arguments.iter().copied().chain(rows);
+        Self {
+            heading,
+            arguments: arguments.map(OsString::from).collect(),
+        }
+    }
+
+    fn with(mut self, flag: &str, program: &Path) -> Self {
+        self.arguments.extend([flag.into(), program.into()]);
+        self
+    }
+}
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct BenchFlags {
     /// Write the results to this file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
-    /// Duration of each measurement. With 4, all take ten minutes.
+    /// The etcd server; may be repeated for fewer rows beside others [default: from PATH or Debian].
+    #[arg(long, value_name = "PATH", value_parser = existing)]
+    etcd: Vec<PathBuf>,
+    /// Also compare with this Consul.
+    #[arg(long, value_name = "PATH", value_parser = existing)]
+    consul: Option<PathBuf>,
+    /// Duration of each measurement beside a peer, and with watchers.
     #[arg(long, default_value = "10")]
     seconds: NonZeroU64,
-    /// Repetitions of each comparison with etcd.
-    #[arg(long, default_value = "3")]
+    /// Repetitions of each comparison.
+    #[arg(long, default_value = "5")]
     repeat: NonZeroU64,
+}
+
+/// Makes a path absolute, because the bench runs in the repository's root.
+fn existing(path: &str) -> io::Result<PathBuf> {
+    fs::canonicalize(path)
 }
 
 /// Builds server and bench in release, measures everything and writes the report.
@@ -55,34 +86,23 @@ pub(crate) struct BenchFlags {
 ///
 /// When a build, install or measurement fails, or the report cannot be written.
 pub(crate) fn measure(workspace: &Workspace, flags: &BenchFlags) -> Result<()> {
-    for arguments in [
-        ["--package", "conclave-server", "--bin", "conclave"],
-        ["--package", "conclave-measure", "--bin", "conclave-bench"],
-    ] {
-        let mut build = workspace.cargo(&["build", "--locked", "--release"]);
-        build.args(arguments);
-        run(build)?;
-    }
-    let etcd = etcd(workspace)?;
+    let mut build = workspace.cargo(&["build", "--locked", "--release"]);
+    build.args(["--package", "conclave-server", "--bin", "conclave"]);
+    build.args(["--package", "conclave-measure", "--bin", "conclave-bench"]);
+    run(build)?;
     let mut text = format!(
-        "# Benchmarks\n\nWritten by `cargo xtask bench --report FILE`. Three nodes, three members of \
-         etcd and the load share one machine; only one system works at a time. Everybody syncs its \
-         log. Beside etcd: medians of {} rounds, in brackets the lowest and the highest ratio of a \
-         round. The rest: one run of {} s each.\n\n{}\n",
+        "# Benchmarks\n\nWritten by `cargo xtask bench --report FILE`. Three nodes, three nodes of \
+         the peer and the load share one machine; only one system works at a time. Each syncs its \
+         log. Beside a peer: medians of {} rounds, in brackets the lowest and the highest ratio of a \
+         round. The rest: one run each.\n\n{}",
         flags.repeat,
-        flags.seconds,
         machine::describe(workspace)
     );
-    for part in &PARTS {
-        println!("\n==> {}", part.heading);
+    for section in sections(workspace, flags)? {
+        println!("\n==> {}", section.heading);
         let mut bench = bench(workspace);
-        bench.args(["--seconds", &flags.seconds.to_string()]);
-        bench.args(part.arguments);
-        if part.is_beside_etcd {
-            bench.args(["--repeat", &flags.repeat.to_string()]);
-            bench.arg("--etcd").arg(&etcd);
-        }
-        write!(text, "\n## {}\n\n", part.heading).context("a heading")?;
+        bench.args(section.arguments);
+        write!(text, "\n## {}\n\n", section.heading).context("a heading")?;
         run_reading(bench, |line| {
             text.push_str(line);
             // Keep Markdown from joining lines outside tables.
@@ -92,11 +112,41 @@ pub(crate) fn measure(workspace: &Workspace, flags: &BenchFlags) -> Result<()> {
                 "  \n"
             });
         })?;
-    }
-    if let Some(report) = &flags.report {
-        fs::write(report, text).with_context(|| report.display().to_string())?;
+        // Save now, in case the next section is interrupted.
+        if let Some(report) = &flags.report {
+            fs::write(report, &text).with_context(|| report.display().to_string())?;
+        }
     }
     Ok(())
+}
+
+fn sections(workspace: &Workspace, flags: &BenchFlags) -> Result<Vec<BenchSection>> {
+    let (seconds, repeat) = (flags.seconds.to_string(), flags.repeat.to_string());
+    let rounds = ["--seconds", &seconds, "--repeat", &repeat];
+    let native = |rows: &[&str]| BenchSection::new("HTTP API", &rounds, rows);
+    let etcd = match flags.etcd.first() {
+        Some(path) => path.clone(),
+        None => etcd(workspace)?,
+    };
+    let etcd_api = [&rounds[..], &["--etcd-api"]].concat();
+    let mut sections = vec![
+        native(&ROWS).with("--etcd", &etcd),
+        BenchSection::new("etcd API", &etcd_api, &[PUT, CONSISTENT]).with("--etcd", &etcd),
+    ];
+    for other in flags.etcd.iter().skip(1) {
+        sections.push(native(&[PUT, STALE, CONSISTENT]).with("--etcd", other));
+    }
+    if let Some(consul) = &flags.consul {
+        sections.push(native(&[PUT, STALE, DEFAULT, CONSISTENT]).with("--consul", consul));
+    }
+    let million = ["--seconds", SIZE_SECONDS, "--keys", "1000000", "--restart"];
+    let watch = ["--seconds", &seconds, "--watch", "--value", "64"];
+    sections.extend([
+        BenchSection::new("100,000 keys", &["--seconds", SIZE_SECONDS], &[PUT]),
+        BenchSection::new("1,000,000 keys", &million, &[PUT]),
+        BenchSection::new("Change streams", &watch, &[]),
+    ]);
+    Ok(sections)
 }
 
 fn bench(workspace: &Workspace) -> Command {

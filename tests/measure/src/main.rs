@@ -3,6 +3,7 @@
 #![expect(clippy::print_stdout, reason = "a command-line tool")]
 
 mod bench;
+mod chart;
 mod etcd;
 mod machine;
 mod mutants;
@@ -19,8 +20,10 @@ use xtask::workspace::Workspace;
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask measure")]
 enum Measurement {
-    /// Benchmark the server against etcd, and benchmark its change streams.
+    /// Benchmark the server beside etcd and Consul, with a million keys, and with watchers.
     Bench(bench::BenchFlags),
+    /// Draw the manual's chart from the recorded benchmark report.
+    Chart,
     /// Measure the guarantees at full length, and update the report after each check.
     Reliability(reliability::RunOptions),
     /// Check that the tests catch deliberate defects of the server.
@@ -43,6 +46,7 @@ fn main() -> Result<ExitCode> {
     let (measurement, workspace) = (Measurement::parse(), Workspace::here()?);
     let has_passed = match measurement {
         Measurement::Bench(flags) => bench::measure(&workspace, &flags).map(|()| true),
+        Measurement::Chart => chart::write(&workspace).map(|()| true),
         Measurement::Reliability(options) => reliability::measure(&workspace, &options),
         Measurement::Mutants { ids, report } => mutants::hunt(&workspace, &ids, report.as_deref()),
         Measurement::Rolling { commit } => rolling::from_commit(&workspace, &commit).map(|()| true),

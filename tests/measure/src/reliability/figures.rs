@@ -4,12 +4,29 @@ use super::table::Bar;
 
 /// Returns whether the numbers in the lines meet the threshold; false if there are none.
 pub(super) fn reaches(bar: Bar, lines: &[&str]) -> bool {
+    figure(bar, lines).is_some_and(|figure| match bar {
+        Bar::Least(least, ..) => figure >= least,
+        Bar::Most(most, ..) => figure <= most,
+    })
+}
+
+/// Returns the measured figure with its label, such as `1,002 kills`.
+pub(super) fn labelled(bar: Bar, lines: &[&str]) -> Option<String> {
+    let (Bar::Least(_, _, label) | Bar::Most(_, _, label)) = bar;
+    let mut digits = figure(bar, lines)?.to_string();
+    let whole = digits.find('.').unwrap_or(digits.len());
+    for at in (1..whole.saturating_sub(2)).rev().step_by(3) {
+        digits.insert(at, ',');
+    }
+    Some(label.replace("{}", &digits))
+}
+
+/// Returns the number that is compared with the threshold.
+fn figure(bar: Bar, lines: &[&str]) -> Option<f64> {
     let numbers = |pattern| lines.iter().flat_map(move |line| numbers(line, pattern));
     match bar {
-        Bar::Least(least, pattern) => numbers(pattern).sum::<f64>() >= least,
-        Bar::Most(most, pattern) => numbers(pattern)
-            .reduce(f64::max)
-            .is_some_and(|it| it <= most),
+        Bar::Least(_, pattern, _) => numbers(pattern).reduce(|sum, next| sum + next),
+        Bar::Most(_, pattern, _) => numbers(pattern).reduce(f64::max),
     }
 }
 
@@ -49,10 +66,18 @@ mod tests {
     #[test]
     fn a_bar_is_reached_by_all_together_or_by_the_worst() {
         let lines = ["3 grants, max 4 ms", "chaos: 4 grants, max 9 ms"];
-        assert!(reaches(Bar::Least(7.0, "{} grants"), &lines));
-        assert!(!reaches(Bar::Least(8.0, "{} grants"), &lines));
-        assert!(reaches(Bar::Most(9.0, "max {} ms"), &lines));
-        assert!(!reaches(Bar::Most(8.9, "max {} ms"), &lines));
-        assert!(!reaches(Bar::Most(9.0, "p99 {} ms"), &lines));
+        assert!(reaches(Bar::Least(7.0, "{} grants", ""), &lines));
+        assert!(!reaches(Bar::Least(8.0, "{} grants", ""), &lines));
+        assert!(reaches(Bar::Most(9.0, "max {} ms", ""), &lines));
+        assert!(!reaches(Bar::Most(8.9, "max {} ms", ""), &lines));
+        assert!(!reaches(Bar::Most(9.0, "p99 {} ms", ""), &lines));
+    }
+
+    #[test]
+    fn a_figure_is_shown_with_its_label() {
+        let shown = |line| labelled(Bar::Least(1.0, "{} cuts", "{} power cuts"), &[line]);
+        assert_eq!(shown("1234567 cuts").unwrap(), "1,234,567 power cuts");
+        assert_eq!(shown("123.5 cuts").unwrap(), "123.5 power cuts");
+        assert_eq!(shown("nothing"), None);
     }
 }

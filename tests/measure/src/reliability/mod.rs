@@ -5,6 +5,7 @@
 //! is missed, and "failed" when a test fails. The report keeps earlier results with their date and
 //! build, and lists what was not run.
 
+mod checks;
 mod figures;
 mod record;
 mod render;
@@ -29,9 +30,10 @@ use xtask::{
 
 use crate::machine;
 
+use checks::{CHAOS, CHECKS, Check, Program};
 use record::{CheckResult, Measurements, Provenance};
 use render::ReliabilityReport;
-use table::{CHAOS, CHECKS, Check, Program, ROWS, is_figure};
+use table::{ROWS, is_figure};
 
 /// Default duration of the chaos campaign, in minutes.
 const CAMPAIGN: u64 = 60;

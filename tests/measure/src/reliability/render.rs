@@ -2,7 +2,7 @@
 
 use super::{
     CheckVerdict,
-    figures::reaches,
+    figures::{labelled, reaches},
     record::{CheckResult, Measurements},
     table::{ELSEWHERE, PromiseRow, ROWS},
 };
@@ -44,10 +44,13 @@ impl<'a> ReliabilityReport<'a> {
             let run = oldest.map(|it| format!("{:.10}, {:.7}", it.date, it.commit));
             let (id, promise, aim) = (row.id, row.promise, row.aim);
             let (result, run) = (self.verdict(row).shown(), run.unwrap_or_default());
-            format!("| {id} | {promise} | {aim} | {result} | {run} |\n")
+            let lines = self.lines_of(row);
+            let figures = row.bars.iter().filter_map(|bar| labelled(*bar, &lines));
+            let figures = figures.collect::<Vec<_>>().join("; ");
+            format!("| {id} | {promise} | {aim} | {figures} | {result} | {run} |\n")
         };
-        let head =
-            "| N | Guarantee | Target | Result | Oldest run, commit |\n|---|---|---|---|---|\n";
+        let head = "| N | Guarantee | Target | Measured | Result | Oldest run, commit |\n\
+            |---|---|---|---|---|---|\n";
         head.to_owned() + &ROWS.iter().map(line).collect::<String>()
     }
 
@@ -58,11 +61,7 @@ impl<'a> ReliabilityReport<'a> {
         if self.measured(row).count() < row.figures.len() {
             return worst.max(CheckVerdict::Partly);
         }
-        let lines: Vec<_> = row
-            .figures
-            .iter()
-            .flat_map(|(name, words)| self.lines(name, words))
-            .collect();
+        let lines = self.lines_of(row);
         match worst {
             CheckVerdict::Met if row.bars.iter().all(|bar| reaches(*bar, &lines)) => {
                 CheckVerdict::Met
@@ -78,6 +77,14 @@ impl<'a> ReliabilityReport<'a> {
         row.figures
             .iter()
             .filter_map(move |(name, _)| checks.get(*name))
+    }
+
+    /// Returns the output lines that hold a row's figures.
+    fn lines_of(&self, row: &PromiseRow) -> Vec<&'a str> {
+        let figures = row.figures.iter();
+        figures
+            .flat_map(|(name, words)| self.lines(name, words))
+            .collect()
     }
 
     /// Returns the check's output lines that contain one of `words`, or all lines if it did not
@@ -169,8 +176,8 @@ mod tests {
     #[test]
     fn a_row_of_which_checks_are_missing_is_not_met() {
         let verdict = |record: &Measurements| ReliabilityReport::of(record).verdict(row("1"));
-        let said =
-            "300 kills of the leader, 300 of all at once, 0 of 1000000 acknowledged writes lost";
+        let said = "300 kills of the leader, 300 of another node and 300 of all at once, 0 of \
+                    1000000 acknowledged writes lost";
         let met = || measured(CheckVerdict::Met, said);
         assert_eq!(verdict(&Measurements::default()), CheckVerdict::Missing);
         assert_eq!(verdict(&record([("kills", met())])), CheckVerdict::Partly);
@@ -193,7 +200,7 @@ mod tests {
             text.lines().find(|line| line.starts_with(&start)).unwrap()
         };
         assert!(
-            of_row("15").ends_with("| met | 2026-02-03, 0123456 |"),
+            of_row("15").ends_with("| at most 1 s | met | 2026-02-03, 0123456 |"),
             "{text}"
         );
         assert!(of_row("9").ends_with("| not measured yet |  |"), "{text}");
