@@ -162,8 +162,8 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
     PromiseRow {
         id: "11",
         promise: "A watcher that stops reading costs little and is disconnected",
-        aim: "200 stalled watchers at full write load use at most 32 MiB and are disconnected \
-              within 35 s; p99 latency of other watchers at most doubles",
+        aim: "200 stalled watchers and full write load together add at most 32 MiB to an idle \
+              node; they are disconnected within 35 s; p99 latency of other watchers at most doubles",
         figures: &[("stalled", &["stalled", "lost to", "| 0 |", "| 200 |"])],
         bars: &[
             Bar::Most(0.0, "watchers that read: {}", "{} changes lost"),
