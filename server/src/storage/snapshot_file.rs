@@ -74,9 +74,10 @@ impl SnapshotFile {
         })
     }
 
-    /// Returns whether the file was written or received by this process, under a temporary name.
-    pub(super) const fn is_unfinished(&self) -> bool {
-        self.unfinished.is_some()
+    /// Returns whether this process has written or received the file: it has a temporary name, or
+    /// is in memory.
+    pub(super) const fn is_new(&self) -> bool {
+        self.unfinished.is_some() || self.path.is_none()
     }
 
     /// Reads and verifies the whole snapshot. Blocks.

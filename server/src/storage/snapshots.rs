@@ -292,3 +292,21 @@ fn complete(directory: &Path) -> io::Result<Vec<PathBuf>> {
 fn newest(directory: &Path) -> io::Result<Option<PathBuf>> {
     Ok(complete(directory)?.pop())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A new snapshot is loaded off the consensus thread, where it cannot delay heartbeats.
+    #[test]
+    fn a_received_snapshot_is_new_on_disk_and_in_memory() {
+        let directory = tempfile::tempdir().unwrap();
+        let on_disk = Snapshots::open(directory.path()).unwrap();
+        for snapshots in [on_disk, Snapshots::in_memory()] {
+            assert!(snapshots.begin().unwrap().finish(0).unwrap().is_new());
+        }
+        let stored = directory.path().join("1.snap");
+        fs::write(&stored, []).unwrap();
+        assert!(!SnapshotFile::open(&stored).unwrap().is_new());
+    }
+}

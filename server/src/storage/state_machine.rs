@@ -363,7 +363,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         file: SnapshotFile,
     ) -> io::Result<()> {
         let (snapshots, bytes) = (self.snapshots.clone(), file.bytes);
-        let (meta, contents) = if file.is_unfinished() {
+        let (meta, contents) = if file.is_new() {
             sync_before_snapshot(self.wal.clone()).await?;
             runtime::blocking(move || snapshots.install(file)).await??
         } else {
