@@ -183,7 +183,7 @@ impl Events {
         }
     }
 
-    /// Waits until the ring is within its usual limits. Returns false after [`ARCHIVE_PAUSE`].
+    /// Waits until the ring is within its usual limits. Returns false after a short timeout.
     pub async fn pause_for_archive(&self) -> bool {
         let room = self.wait_while(Ring::is_above_limits);
         runtime::timeout(ARCHIVE_PAUSE, room).await.is_ok()

@@ -192,7 +192,7 @@ async fn an_archive_that_stands_still_is_given_up() {
     assert!(events.oldest() > 1, "the oldest revision has advanced");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_pause_ends_when_the_archive_has_caught_up_and_never_disables_it() {
     let events = Events::default();
     let shelf = Arc::new(FakeArchive::default());
