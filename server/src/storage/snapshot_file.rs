@@ -391,7 +391,7 @@ impl<R: Read> SnapshotReader<R> {
         Ok(self.unread_keys > 0)
     }
 
-    /// Reads the rest, and verifies the whole.
+    /// Reads the remaining records, and checks the state against the header's hash.
     fn finish(mut self) -> io::Result<(SnapshotMeta, Contents)> {
         while self.read_keys()? {}
         let (mut input, mut buffer) = (self.input, self.buffer);

@@ -42,7 +42,8 @@ pub struct StateMachine {
     snapshots: Snapshots,
     /// The log, if it is durable.
     wal: Option<Wal>,
-    /// Entries up to this index are replayed no faster than history stores their changes.
+    /// Last log index of the replay at startup. Up to this index, applying pauses whenever the
+    /// history writer falls behind. 0 turns the pauses off.
     paced_until: u64,
     disk: DiskSpace,
     metrics: Metrics,
@@ -169,7 +170,8 @@ impl StateMachine {
         if must_wait {
             published.events.wait_for_archive().await;
         }
-        // A backlog of changes would leave the heap fragmented.
+        // Replay is faster than the history writer. Without a pause, the waiting changes would take
+        // memory that the allocator cannot release afterwards.
         if applied <= self.paced_until && !published.events.pause_for_archive().await {
             self.paced_until = 0;
         }
@@ -367,9 +369,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             sync_before_snapshot(self.wal.clone()).await?;
             runtime::blocking(move || snapshots.install(file)).await??
         } else {
-            // At startup openraft installs the current snapshot, which is durable already. No
-            // heartbeats are due yet, so the thread that will replace the records allocates them.
-            // The allocator reuses another thread's page only once an eighth of it is free.
+            // At startup openraft installs the current snapshot, which is durable already.
+            // Read it on the consensus thread, which has no heartbeats to send yet. That saves
+            // memory: later writes run on this thread, and the allocator is slow to reuse blocks
+            // that another thread allocated.
             let read = file.read_yielding().await?;
             runtime::blocking(move || snapshots.install_read(file, read)).await??
         };

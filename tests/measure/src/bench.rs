@@ -22,7 +22,7 @@ const PUT: &str = "put, 64 clients, leader";
 const STALE: &str = "get stale, 64 clients, all nodes";
 const DEFAULT: &str = "get default, 64 clients, all nodes";
 const CONSISTENT: &str = "get consistent, 64 clients, all nodes";
-/// The rows beside the first etcd.
+/// The rows that are compared with the first `--etcd`.
 const ROWS: [&str; 6] = [
     "put, 1 client, leader",
     PUT,
@@ -61,7 +61,7 @@ pub(crate) struct BenchFlags {
     /// Write the results to this file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
-    /// The etcd server; may be repeated for fewer rows beside others [default: from PATH or Debian].
+    /// The etcd server [default: from PATH or Debian]. Each further --etcd gets three of the rows.
     #[arg(long, value_name = "PATH", value_parser = existing)]
     etcd: Vec<PathBuf>,
     /// Also compare with this Consul.

@@ -32,7 +32,7 @@ struct Comparison {
     rows: Vec<RatioRow>,
 }
 
-/// Conclave's rate divided by the peer's: of the medians, and in the worst and the best round.
+/// Conclave's rate divided by the peer's. `low` and `high` are the extremes of single rounds.
 #[derive(Debug, PartialEq)]
 struct RatioRow {
     name: String,
