@@ -10,6 +10,9 @@ use parking_lot::RwLock;
 use crate::node::RoundTrips;
 use crate::raft::{Member, NodeId};
 
+/// Maximum number of reported addresses that a node records before it knows the membership.
+const REPORTS_BEFORE_MEMBERSHIP: usize = 64;
+
 /// Current addresses, from the membership and from handshakes. openraft keeps the client that it
 /// created when a node was added, so every new connection looks up the address here. Clones share
 /// the data.
@@ -76,7 +79,7 @@ impl Addresses {
         reported.retain(|id, _| match (before.get(id), members.get(id)) {
             (Some(before), Some(now)) => before.raft == now.raft,
             (None, Some(_)) => true,
-            (_, None) => false,
+            (_, None) => members.is_empty(),
         });
         *before = members;
     }
@@ -119,7 +122,11 @@ impl Addresses {
         }
         let mut inner = self.inner.write();
         // Without a secret anyone can send a handshake, so record addresses only for member ids.
-        if inner.members.contains_key(&id) {
+        // A joining node is the exception: the leader connects before it sends a membership, and
+        // the first one, from a snapshot, may list the leader at an old address.
+        let is_joining =
+            inner.members.is_empty() && inner.reported.len() < REPORTS_BEFORE_MEMBERSHIP;
+        if is_joining || inner.members.contains_key(&id) {
             inner.reported.insert(id, reported);
         }
     }
@@ -161,6 +168,7 @@ mod tests {
     fn a_member_is_dialled_where_it_says_it_is_before_the_membership_knows() {
         let addresses = Addresses::default();
         let from = Some("10.0.0.9:40000".parse().unwrap());
+        addresses.set([(1, member("own:5"))].into());
         addresses.note(2, "new:5", from);
         assert_eq!(
             addresses.candidates(2, None),
@@ -184,5 +192,19 @@ mod tests {
             ["added:5"]
         );
         assert_eq!(addresses.id_of("n"), Some(2));
+    }
+
+    #[test]
+    fn a_joining_node_prefers_the_leaders_reported_address_to_the_one_in_its_snapshot() {
+        let addresses = Addresses::default();
+        for id in 1..1_000 {
+            addresses.note(id, "new:5", None);
+        }
+        let reports = addresses.inner.read().reported.len();
+        assert_eq!(reports, REPORTS_BEFORE_MEMBERSHIP);
+        addresses.set(BTreeMap::new());
+        addresses.set([(1, member("old:5"))].into());
+        assert_eq!(addresses.candidates(1, None), ["new:5", "old:5"]);
+        assert!(addresses.candidates(2, None).is_empty(), "not a member");
     }
 }
