@@ -40,7 +40,7 @@ pub(super) async fn watch(node: Node, gateway: Gateway, config: Config) {
             .filter(|member| member.id != status.id && member.voter)
             .map(|member| ask(&config, &member.node, &member.raft, &status.cluster_id))
             .collect();
-        let voters = others.len() + 1;
+        let voters = status.members.iter().filter(|member| member.voter).count();
         let away: Vec<String> = join_all(others).await.into_iter().flatten().collect();
         if away.is_empty() {
             gateway.set_waiting(None);

@@ -78,6 +78,15 @@ async fn with_learner() -> (Cluster, usize) {
 }
 
 #[tokio::test]
+async fn a_learner_without_a_leader_does_not_count_itself_as_a_voter() {
+    let (mut cluster, learner) = with_learner().await;
+    let leader = cluster.leader().await;
+    cluster[leader].kill();
+    let report = "no leader: 1 of 3 voters are reachable, 2 are needed";
+    cluster[learner].wait_logs(&[report]).await;
+}
+
+#[tokio::test]
 async fn a_join_that_was_never_finished_is_made_anew_under_another_id() {
     let (mut cluster, index) = with_learner().await;
     let leader = cluster.leader().await;
