@@ -17,6 +17,9 @@ use crate::wait::{self, before_retry};
 pub(super) const KEEPERS: usize = 2;
 /// Timeout for a membership change. The quorum may be lost and regained meanwhile.
 const CHANGED_WITHIN: Duration = Duration::from_secs(120);
+/// A join that takes longer holds back new faults. The spare node becomes a voter only while all
+/// voters are healthy, and overlapping faults can prevent that indefinitely.
+const OVERDUE_AFTER: Duration = Duration::from_secs(60);
 /// Timeout for one membership request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Timeout for a leadership transfer.
@@ -151,8 +154,10 @@ impl ChaosRig<'_> {
         let began = Instant::now();
         while !self.is_voter(node).await {
             assert_in_time(began, "a node joins", || self.node(node).log_tail());
+            self.is_on_hold.set(began.elapsed() > OVERDUE_AFTER);
             before_retry().await;
         }
+        self.is_on_hold.set(false);
         self.set_back(node);
     }
 

@@ -60,6 +60,8 @@ pub(super) struct ChaosRig<'a> {
     happened: RefCell<Vec<FaultPeriod>>,
     /// Restarts of joining nodes that exited because the leader could not reach them.
     pub(super) gave_up: Cell<usize>,
+    /// Set while a join is overdue. No new fault begins meanwhile.
+    pub(super) is_on_hold: Cell<bool>,
     /// The node that joins only temporarily.
     pub(super) spare: usize,
 }
@@ -82,6 +84,7 @@ impl<'a> ChaosRig<'a> {
             away: RefCell::new([spare].into()),
             happened: RefCell::default(),
             gave_up: Cell::new(0),
+            is_on_hold: Cell::new(false),
             spare,
         }
     }
@@ -112,6 +115,9 @@ impl<'a> ChaosRig<'a> {
     async fn stream(&self, stream: &FaultTrack) {
         for event in &stream.events {
             wait::pass(event.gap).await;
+            while self.is_on_hold.get() {
+                before_retry().await;
+            }
             let began = Instant::now();
             if self.event(event).await {
                 let ended = Instant::now();
