@@ -12,7 +12,8 @@ const OPENING: &str = "\
 # Reliability
 
 `cargo xtask reliability N` runs row N at full length, and writes this page. A guarantee is *met* when its tests pass and their
-figures reach the target. [The results](../tests/measure/results/reliability.json) have each check's figures, command, random seed and machine.
+figures reach the target. [The results](../tests/measure/results/reliability.json) have each check's figures, command, random seed, date and machine.
+Checks that overlap in time shared the machine, which lengthens the times that they measure.
 
 ";
 
