@@ -36,7 +36,7 @@ pub(crate) const CHECKS: [Check; 23] = [
         program: Program::Test(
             "guarantees::chaos::no_promise_breaks_while_faults_of_all_kinds_overlap",
         ),
-        settings: &[(CHAOS, "3600")],
+        settings: &[(CHAOS, "4500")],
         minutes: 30,
     },
     Check {

@@ -35,8 +35,9 @@ use record::{CheckResult, Measurements, Provenance};
 use render::ReliabilityReport;
 use table::{ROWS, is_figure};
 
-/// Default duration of the chaos campaign, in minutes.
-const CAMPAIGN: u64 = 60;
+/// Default duration of the chaos campaign, in minutes. On two cores, an hour delivers fewer events
+/// than row 10 asks for.
+const CAMPAIGN: u64 = 75;
 /// Maximum length of a failure message in the report.
 const REASON: usize = 400;
 /// The test that runs the simulation with many random seeds.
