@@ -23,6 +23,9 @@ const TTL_SECONDS: (u64, usize) = (1, 5);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Polling interval for a key that is about to expire.
 const LOOK: Duration = Duration::from_millis(150);
+/// Pause after a failed read. It is short, because the time until the next answer counts as delay
+/// of the expiry, and one node in three may be down.
+const RETRY: Duration = Duration::from_millis(20);
 /// How long after a key's TTL the client gives up waiting for a conclusive read.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);
 /// Maximum number of violations kept.
@@ -301,7 +304,7 @@ impl TtlClient {
             let (sent, found) = self.read().await;
             let outage = self.shared.outages.between(put.acknowledged, sent);
             let late = sent.saturating_duration_since(over).saturating_sub(outage);
-            match found {
+            let pause = match found {
                 KeyPresence::Present if late > LATE => {
                     let what = format!("{} is there {late:?} after its expiry: {put:?}", self.key);
                     return self.shared.complain(what);
@@ -312,13 +315,14 @@ impl TtlClient {
                     lives.late.push(late);
                     return;
                 }
-                KeyPresence::Present | KeyPresence::Nothing => {}
-            }
+                KeyPresence::Present => LOOK,
+                KeyPresence::Nothing => RETRY,
+            };
             if over.elapsed() > GIVEN_UP_AFTER {
                 let what = format!("no read showed whether {} expired: {put:?}", self.key);
                 return self.shared.complain(what);
             }
-            wait::pass(LOOK).await;
+            wait::pass(pause).await;
         }
     }
 
