@@ -14,6 +14,8 @@ mod checks;
 mod cluster;
 mod disk;
 mod faults;
+#[cfg(test)]
+mod late_votes;
 mod lease_checks;
 mod leasers;
 mod ledger;
@@ -54,7 +56,16 @@ use workload::{Notes, SimClient};
 /// Default number of runs; `CONCLAVE_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 200;
 /// Random seeds that once failed. Every run repeats them.
-const ONCE_FAILED: [u64; 6] = [83, 708, 715, 3_548, 5_129, 5_512];
+const ONCE_FAILED: [u64; 8] = [
+    83,
+    708,
+    715,
+    3_548,
+    5_129,
+    5_512,
+    2_657_752_665,
+    2_657_755_135,
+];
 /// Each deliberate defect must be detected within this many runs.
 const SABOTAGED: u64 = 300;
 /// Random seeds that reveal the rarest defects. Trying them first saves hundreds of runs.

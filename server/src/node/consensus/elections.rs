@@ -104,9 +104,11 @@ impl Consensus {
         let (this, (pass_on, passed_on)) = (self.clone(), oneshot::channel());
         runtime::detach(async move {
             let reply = reply.await;
+            // A refusal can name this candidate too: a deposed leader stores the vote that deposed
+            // it, without comparing logs.
             let is_granted = reply
                 .as_ref()
-                .is_ok_and(|it| it.is_granted_to(&request.vote));
+                .is_ok_and(|it| it.vote_granted && it.vote == request.vote);
             let granted = this.election.lock().of(term).map(|election| {
                 election.granted.extend(is_granted.then_some(voter));
                 election.granted.clone()

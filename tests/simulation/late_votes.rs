@@ -1,0 +1,66 @@
+//! Replies that reach a candidate after openraft has stopped waiting for them. Random runs rarely
+//! produce a late refusal, so these tests hand one to the candidate.
+
+use std::io;
+use std::time::Duration;
+
+use conclave_server::raft::RaftOptions;
+use conclave_server::runtime;
+use futures::FutureExt;
+use openraft::raft::{VoteRequest, VoteResponse};
+use openraft_rt::{AsyncRuntime, WatchReceiver};
+
+use crate::cluster::{Sabotage, SimCluster, SimPlan};
+use crate::faults;
+
+/// Makes an isolated follower a candidate, and gives it one late reply that names its own vote.
+/// Returns whether it becomes the leader.
+async fn wins_with_late_reply(is_granted: bool) -> bool {
+    let cluster = SimCluster::start(SimPlan {
+        size: 3,
+        kept: None,
+        round_trip: RaftOptions::ROUND_TRIP,
+        sabotage: Sabotage::Nothing,
+    })
+    .await;
+    runtime::sleep(Duration::from_secs(2)).await;
+    let leader = cluster.leader().expect("a leader");
+    let follower = leader % 3 + 1;
+    faults::isolate(&cluster, follower);
+    runtime::sleep(Duration::from_secs(2)).await;
+
+    let candidate = cluster.network.process(follower).expect("a running node");
+    let raft = &candidate.raft;
+    raft.trigger().elect(false).await.expect("raft runs");
+    runtime::sleep(Duration::from_millis(100)).await;
+    let vote = raft.with_raft_state(|state| *state.vote_ref()).await;
+    let vote = vote.expect("raft runs");
+    assert!(!vote.committed && vote.leader_id.voted_for == follower);
+    let last = raft.data_metrics().borrow_watched().last_log;
+
+    let reply = async move {
+        runtime::sleep(Duration::from_millis(10)).await;
+        Ok::<_, io::Error>(VoteResponse::new(vote, last, is_granted))
+    };
+    let request = VoteRequest::new(vote, last);
+    let waiting = candidate.consensus.collect_vote(leader, request, reply);
+    assert!(waiting.now_or_never().is_none(), "the reply is not late");
+    runtime::sleep(Duration::from_millis(100)).await;
+    let has_won = raft.is_leader();
+    cluster.end();
+    has_won
+}
+
+#[test]
+fn a_late_grant_elects_the_candidate() {
+    let mut runtime = openraft_rt_sim::SimRuntime::with_seed(0);
+    assert!(runtime.block_on(wins_with_late_reply(true)));
+}
+
+/// A deposed leader stores the vote of the candidate that deposed it, and may still refuse that
+/// candidate for its shorter log. Counting the refusal would lose acknowledged writes.
+#[test]
+fn a_late_refusal_that_names_the_candidate_does_not_elect_it() {
+    let mut runtime = openraft_rt_sim::SimRuntime::with_seed(0);
+    assert!(!runtime.block_on(wins_with_late_reply(false)));
+}
