@@ -1,5 +1,5 @@
-//! Replies that reach a candidate after openraft has stopped waiting for them. Random runs rarely
-//! produce a late refusal, so these tests hand one to the candidate.
+//! Tests of vote responses that arrive after openraft's timeout. Random runs rarely produce a late
+//! refusal, so these tests inject the response.
 
 use std::io;
 use std::time::Duration;
@@ -13,8 +13,9 @@ use openraft_rt::{AsyncRuntime, WatchReceiver};
 use crate::cluster::{Sabotage, SimCluster, SimPlan};
 use crate::faults;
 
-/// Makes an isolated follower a candidate, and gives it one late reply that names its own vote.
-/// Returns whether it becomes the leader.
+/// Starts an election on an isolated follower, and injects one late vote response. The response's
+/// `vote` field equals the request's, whether it is a grant or a refusal. Returns whether the
+/// follower becomes the leader.
 async fn wins_with_late_reply(is_granted: bool) -> bool {
     let cluster = SimCluster::start(SimPlan {
         size: 3,
@@ -57,10 +58,9 @@ fn a_late_grant_elects_the_candidate() {
     assert!(runtime.block_on(wins_with_late_reply(true)));
 }
 
-/// A deposed leader stores the vote of the candidate that deposed it, and may still refuse that
-/// candidate for its shorter log. Counting the refusal would lose acknowledged writes.
+/// Counting a refusal as a vote could elect a node that lacks acknowledged writes.
 #[test]
-fn a_late_refusal_that_names_the_candidate_does_not_elect_it() {
+fn a_late_refusal_does_not_elect_the_candidate() {
     let mut runtime = openraft_rt_sim::SimRuntime::with_seed(0);
     assert!(!runtime.block_on(wins_with_late_reply(false)));
 }

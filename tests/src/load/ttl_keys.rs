@@ -23,8 +23,8 @@ const TTL_SECONDS: (u64, usize) = (1, 5);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Polling interval for a key that is about to expire.
 const LOOK: Duration = Duration::from_millis(150);
-/// Pause after a failed read. It is short, because the time until the next answer counts as delay
-/// of the expiry, and one node in three may be down.
+/// Pause after a failed read, such as one sent to a killed node. It is short because it adds to the
+/// measured expiry delay.
 const RETRY: Duration = Duration::from_millis(20);
 /// How long after a key's TTL the client gives up waiting for a conclusive read.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(60);

@@ -104,8 +104,8 @@ impl Consensus {
         let (this, (pass_on, passed_on)) = (self.clone(), oneshot::channel());
         runtime::detach(async move {
             let reply = reply.await;
-            // A refusal can name this candidate too: a deposed leader stores the vote that deposed
-            // it, without comparing logs.
+            // Equal votes do not prove a grant. A leader that sees a higher term stores the
+            // candidate's vote, but still refuses the request if the candidate's log is behind.
             let is_granted = reply
                 .as_ref()
                 .is_ok_and(|it| it.vote_granted && it.vote == request.vote);

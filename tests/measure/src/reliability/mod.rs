@@ -35,8 +35,8 @@ use record::{CheckResult, Measurements, Provenance};
 use render::ReliabilityReport;
 use table::{ROWS, is_figure};
 
-/// Default duration of the chaos campaign, in minutes. On two cores, an hour delivers fewer events
-/// than row 10 asks for.
+/// Default duration of the chaos campaign, in minutes. On two cores, 60 minutes produce fewer watch
+/// events than the target in row 10 of the report.
 const CAMPAIGN: u64 = 75;
 /// Maximum length of a failure message in the report.
 const REASON: usize = 400;
