@@ -79,6 +79,19 @@ pub enum Mutant {
     FormatGateSkipped = 29,
     /// M30: a progress request of the etcd API is answered before the events up to its revision.
     EarlyProgress = 30,
+    /// M31: a late refusal counts as a vote if it names the candidate. The simulation detects M31
+    /// to M36.
+    LateRefusalCounts = 31,
+    /// M32: a `default` read does not wait for entries that followers may already have applied.
+    ReadBehindFollowers = 32,
+    /// M33: the age of a state ignores entries that followers may already have applied.
+    AgeBehindFollowers = 33,
+    /// M34: a leader whose sync does not end stays the leader.
+    StalledSyncIgnored = 34,
+    /// M35: a leader that applies nothing stays the leader.
+    StalledApplyIgnored = 35,
+    /// M36: a candidate waits for every voter before it takes part in the next election.
+    WaitForSilentVoter = 36,
 }
 
 /// Returns whether this process has the defect.

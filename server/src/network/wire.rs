@@ -27,6 +27,7 @@ use crate::raft::{
 use crate::security::{MaybeTls, NodeSecurity};
 use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
 use crate::storage::PublishedState;
+use crate::storage::SyncReport;
 use crate::util::encoding;
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
@@ -313,23 +314,26 @@ pub(super) fn decode<T: DeserializeOwned>(frame: &BytesMut) -> io::Result<T> {
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
 }
 
-/// Encodes a control message, followed by the duration of a slow sync in milliseconds unless that
-/// is zero. Earlier versions neither send nor read the duration.
-pub(super) fn encode_control<T: Serialize>(message: &T, slow_sync: Duration) -> io::Result<Bytes> {
-    match crate::clock::millis(slow_sync) {
-        0 => encode(message),
-        ms => encode(&(message, ms)),
+/// Encodes a control message, followed by the report's two durations in milliseconds. Trailing
+/// zeros are left out. Version 0.3.0 reads only the first duration, and earlier versions none.
+pub(super) fn encode_control<T: Serialize>(message: &T, syncs: SyncReport) -> io::Result<Bytes> {
+    match [syncs.slowest, syncs.running].map(crate::clock::millis) {
+        [0, 0] => encode(message),
+        [slowest, 0] => encode(&(message, slowest)),
+        [slowest, running] => encode(&(message, slowest, running)),
     }
 }
 
-/// Receives a control message and the duration after it; see [`encode_control`].
+/// Receives a control message and the report after it; see [`encode_control`].
 pub(super) async fn receive_control<T: DeserializeOwned>(
     connection: &mut Connection,
-) -> io::Result<(T, Duration)> {
+) -> io::Result<(T, SyncReport)> {
     let frame = receive_frame(connection).await?;
     let (message, rest) = split(&frame)?;
-    let ms = postcard::from_bytes(rest).ok();
-    Ok((message, Duration::from_millis(ms.unwrap_or(0))))
+    let (slowest, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let running = postcard::from_bytes(rest).unwrap_or_default();
+    let [slowest, running] = [slowest, running].map(Duration::from_millis);
+    Ok((message, SyncReport { slowest, running }))
 }
 
 async fn receive_frame(connection: &mut Connection) -> io::Result<BytesMut> {

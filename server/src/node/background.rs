@@ -62,6 +62,7 @@ async fn keep_beating(node: Node) {
     loop {
         runtime::sleep(node.0.options.raft.heartbeat).await;
         node.note_applied();
+        node.notice_later_term();
         let facts = consensus.facts();
         if node.is_leader(&facts) {
             node.attend(&facts);
@@ -192,6 +193,16 @@ async fn duties(node: Node) {
 }
 
 impl Node {
+    /// Stops acting as the leader while Raft's task is still syncing the vote of a later term.
+    fn notice_later_term(&self) {
+        let consensus = &self.0.consensus;
+        let facts = consensus.facts();
+        if self.is_leader(&facts) && consensus.has_left_term(facts.term) {
+            consensus.refresh_facts();
+            self.note_election(&consensus.facts());
+        }
+    }
+
     fn report_quorum(&self, logged: &mut LoggedStatus) {
         (logged.leader, logged.caught_up) = (true, true);
         let lease = self.0.options.raft.lease();

@@ -196,8 +196,7 @@ impl raft_log::Callback for CommitGroup {
         if let Some(syncs) = self.syncs.take() {
             let duration = clock::since(self.began);
             syncs.metrics.synced(duration);
-            syncs.monitor.record(duration);
-            syncs.monitor.ended();
+            syncs.monitor.ended(duration);
             // Start the next sync first, so that it overlaps with notifying these waiters.
             match &result {
                 Ok(()) => syncs.go_on(),

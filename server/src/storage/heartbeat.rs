@@ -2,8 +2,8 @@
 //!
 //! openraft answers a heartbeat only once all earlier entries are on disk, so slow syncs would cost
 //! the leader its quorum. But the response promises only that this node votes for no other
-//! candidate during the lease. That holds as soon as openraft has extended the lease and the vote
-//! for this leader is on disk. A restarted node honours any lease that it may have granted
+//! candidate during the lease. That holds as soon as openraft has extended the lease and the
+//! leader's term is on disk. A restarted node honours any lease that it may have granted
 //! ([`super::may_be_bound`]).
 
 use openraft::errors::RaftError;

@@ -1,6 +1,6 @@
 //! What the durable and the in-memory log have in common.
 
-use crate::raft::{LogId, Payload, Vote};
+use crate::raft::{Entry, LogId, Payload, Vote};
 
 /// The ids of a log's last purged, last appended and last committed entries.
 #[derive(Debug, Clone, Copy, Default)]
@@ -30,6 +30,17 @@ impl LogBounds {
 #[must_use]
 pub fn must_sync_vote(stored: Option<Vote>, vote: &Vote) -> bool {
     !vote.committed || stored.is_none_or(|stored| stored.leader_id.term != vote.leader_id.term)
+}
+
+/// Returns the entries that replication may send, of those read from index `start` on. A former
+/// leader may purge entries that its replication task still wants. Later entries would be sent as
+/// if they followed the entry before `start`.
+#[must_use]
+pub fn replicable(start: u64, mut entries: Vec<Entry>) -> Vec<Entry> {
+    if entries.first().is_some_and(|it| it.log_id.index() != start) {
+        entries.clear();
+    }
+    entries
 }
 
 /// Estimates the size of an entry's payload in bytes, without encoding it.

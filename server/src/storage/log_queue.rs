@@ -3,10 +3,11 @@
 //! raft-log creates the next file, and syncs the directory, inside the write that fills a file.
 //! Such a write is therefore queued for the log's own thread, and so are all later writes until the
 //! queue is empty. Every other write goes straight into raft-log's buffer. Readers see queued
-//! writes as if they were in the log.
+//! writes as if they were in the log: see [`super::log_tail`].
 
 use std::collections::VecDeque;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -15,16 +16,19 @@ use parking_lot::{Mutex, RwLock};
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
+use super::DataDirectory;
 use super::codec::WalField;
 use super::group_commit::{SyncWaiter, Syncs};
 use super::log_facts::LogBounds;
+use super::log_tail::{LogTail, TailAmount};
+use super::sync_monitor::SyncMonitor;
 use super::wal::{CHUNK_BYTES, CHUNK_RECORDS, WalTypes};
 use crate::clock;
 use crate::raft::encoded::Encodable as _;
 use crate::raft::{Entry, LogId, Vote};
 
 /// Longest wait of an async task for the log's lock. A longer holder is waiting for the disk.
-pub(super) const LOCK_WAIT: Duration = Duration::from_micros(500);
+const LOCK_WAIT: Duration = Duration::from_micros(500);
 /// Upper bound of a record's size without its payload.
 const RECORD_OVERHEAD: usize = 96;
 
@@ -37,6 +41,9 @@ pub(super) enum LogWrite {
     /// Removes the entries after this one.
     TruncateAfter(Option<LogId>),
     Purge(LogId),
+    /// Raises the data format in this data directory's `node.json`, before any later write reaches
+    /// the log (invariant 24). Always queued.
+    RaiseFormat(PathBuf, u8),
     /// Changes nothing; its waiter learns when all earlier writes are durable.
     Nothing,
 }
@@ -73,7 +80,7 @@ impl LogWrite {
     /// Returns at least the space that this write takes.
     fn space(&self) -> FileSpace {
         let (records, payloads) = match self {
-            Self::Nothing => (0, 0),
+            Self::Nothing | Self::RaiseFormat(..) => (0, 0),
             Self::Append(entries) => {
                 let size = |entry: &Entry| {
                     let counter = postcard::ser_flavors::Size::default();
@@ -90,6 +97,24 @@ impl LogWrite {
         }
     }
 
+    fn entries(&self) -> &[Entry] {
+        match self {
+            Self::Append(entries) => entries,
+            _ => &[],
+        }
+    }
+
+    /// Splits an append into single entries, so that each part fills at most one file.
+    fn into_parts(self) -> Vec<Self> {
+        match self {
+            Self::Append(entries) => {
+                let single = |entry| Self::Append(vec![entry]);
+                entries.into_iter().map(single).collect()
+            }
+            other => vec![other],
+        }
+    }
+
     fn write_to(self, log: &mut RaftLog<WalTypes>) -> io::Result<()> {
         let written = match self {
             Self::Vote(vote) => log.save_vote(WalField(vote)),
@@ -100,6 +125,7 @@ impl LogWrite {
             }
             Self::TruncateAfter(last) => log.truncate(next_index(last)),
             Self::Purge(upto) => log.purge(WalField(upto)),
+            Self::RaiseFormat(data, format) => return DataDirectory::raise_format(&data, format),
             Self::Nothing => return Ok(()),
         };
         written.map(drop)
@@ -137,17 +163,30 @@ impl LogSummary {
                 bounds.last = bounds.last.max(Some(*upto));
                 self.rewrites += 1;
             }
-            LogWrite::Nothing => {}
+            LogWrite::Nothing | LogWrite::RaiseFormat(..) => {}
         }
     }
 }
 
 struct QueueState {
     summary: LogSummary,
+    tail: LogTail,
     /// Writes for the log's thread, oldest first. A write stays here until it is in the log.
     queued: VecDeque<(LogWrite, Option<SyncWaiter>)>,
     /// The id of the open file, and at most the space that is left in it.
     file: (u64, FileSpace),
+}
+
+impl QueueState {
+    /// Makes a write visible to readers.
+    fn note(&mut self, write: &LogWrite) {
+        self.summary.note(write);
+        self.tail.append(write.entries());
+        if matches!(write, LogWrite::TruncateAfter(_) | LogWrite::Purge(_)) {
+            let bounds = self.summary.bounds;
+            self.tail.retain(bounds.first()..bounds.next());
+        }
+    }
 }
 
 /// The log and the writes that are queued for it.
@@ -178,6 +217,7 @@ impl LogQueue {
         };
         let state = QueueState {
             summary,
+            tail: LogTail::default(),
             queued: VecDeque::new(),
             file: FileSpace::left_in(&log),
         };
@@ -205,12 +245,14 @@ impl LogQueue {
         syncs.check()?;
         let space = write.space();
         let mut state = self.state.lock();
-        state.summary.note(&write);
+        state.note(&write);
         if state.queued.is_empty()
+            && !matches!(write, LogWrite::RaiseFormat(..))
             && let Some(left) = state.file.1.without(space)
             && let Some(mut log) = self.log.try_write_for(LOCK_WAIT)
         {
             state.file.1 = left;
+            state.tail.written(TailAmount::of(write.entries()));
             let written = write.write_to(&mut log);
             return syncs.follow(written, &mut log, waiter);
         }
@@ -218,26 +260,15 @@ impl LogQueue {
         syncs.ask_for(LogJob::Write)
     }
 
-    /// Returns the summary, the index from which entries come from the queue instead of the log,
-    /// and the queued entries within `low..high`.
-    pub(super) fn queued(&self, low: u64, high: u64) -> (LogSummary, u64, Vec<Entry>) {
+    /// Returns the summary, the index from which entries come from memory instead of the log, and
+    /// these entries within `low..high`.
+    pub(super) fn tail(&self, low: u64, high: u64) -> (LogSummary, u64, Vec<Entry>) {
         let state = self.state.lock();
-        let wanted = low.max(state.summary.bounds.first())..high;
-        let (mut from, mut found) = (state.summary.bounds.next(), Vec::<Entry>::new());
-        for (write, _) in &state.queued {
-            match write {
-                LogWrite::Append(entries) => {
-                    from = from.min(entries.first().map_or(from, |first| first.log_id.index()));
-                    let is_wanted = |entry: &&Entry| wanted.contains(&entry.log_id.index());
-                    found.extend(entries.iter().filter(is_wanted).cloned());
-                }
-                LogWrite::TruncateAfter(last) => {
-                    found.retain(|entry| entry.log_id.index() < next_index(*last));
-                }
-                _ => {}
-            }
-        }
-        (state.summary, from, found)
+        let from = state
+            .tail
+            .first_index()
+            .unwrap_or(state.summary.bounds.next());
+        (state.summary, from, state.tail.read(low..high))
     }
 
     /// The log's thread. Ends when the last handle to the log is dropped.
@@ -251,7 +282,7 @@ impl LogQueue {
     }
 
     fn write_oldest(&self, syncs: &Arc<Syncs>) {
-        let (write, waiter, (mut file, left)) = {
+        let (write, waiter, mut file) = {
             let mut state = self.state.lock();
             let file = state.file;
             let Some((write, waiter)) = state.queued.front_mut() else {
@@ -259,25 +290,42 @@ impl LogQueue {
             };
             (write.clone(), waiter.take(), file)
         };
-        let mut left = left.without(write.space());
+        let amount = TailAmount::of(write.entries());
         let mut log = self.log.write();
-        let began = clock::now();
-        let mut written = syncs.check().and_then(|()| write.write_to(&mut log));
-        if left.is_none() {
-            let (open, space) = FileSpace::left_in(&log);
-            if open != file {
-                syncs.monitor().record(clock::since(began));
-                // Without this wait, each group would span more files than the one before it, and
-                // commits would become ever rarer on a slow disk.
-                written = written.and_then(|()| log.wait_worker_idle());
-            }
-            (file, left) = (open, Some(space));
-        }
+        let written = syncs.check().and_then(|()| {
+            let mut parts = write.into_parts().into_iter();
+            parts.try_for_each(|part| write_blocking(part, &mut log, &mut file, syncs.monitor()))
+        });
         // The waiter gets the error, and the log takes no more writes.
         drop(syncs.follow(written, &mut log, waiter));
         drop(log);
         let mut state = self.state.lock();
         state.queued.pop_front();
-        state.file = (file, left.unwrap_or_default());
+        state.tail.written(amount);
+        state.file = file;
     }
+}
+
+/// Makes a write that may wait for the disk, and updates the open file's id and free space.
+fn write_blocking(
+    write: LogWrite,
+    log: &mut RaftLog<WalTypes>,
+    (file, left): &mut (u64, FileSpace),
+    monitor: &SyncMonitor,
+) -> io::Result<()> {
+    let (estimate, began) = (left.without(write.space()), clock::now());
+    let raises_format = matches!(write, LogWrite::RaiseFormat(..));
+    monitor.blocked_by(|| write.write_to(log))?;
+    let (open, space) = estimate.map_or_else(|| FileSpace::left_in(log), |space| (*file, space));
+    let is_new_file = open != *file;
+    (*file, *left) = (open, space);
+    if is_new_file || raises_format {
+        monitor.record(clock::since(began));
+    }
+    if is_new_file {
+        // Without this wait, each group would span more files than the one before it, and commits
+        // would become ever rarer on a slow disk.
+        monitor.blocked_by(|| log.wait_worker_idle())?;
+    }
+    Ok(())
 }

@@ -7,13 +7,11 @@ use std::ops::{Bound, RangeBounds};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
-use super::DataDirectory;
-use super::log_facts::LogBounds;
+use super::log_facts::{LogBounds, replicable};
 use super::memory_log::MemoryLog;
 use super::sync_monitor::SyncMonitor;
 use super::wal::Wal;
 use crate::raft::{Entry, LogId, NodeId, Payload, TypeConfig, Vote};
-use crate::runtime;
 use crate::state::Op;
 
 /// Size limits of one `AppendEntries` request.
@@ -144,13 +142,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = end.min(start + REPLICATE_ENTRIES);
-        let mut entries = self.read(start, end, REPLICATE_BYTES).await?;
-        // A former leader may purge entries that its replication task still wants. Later entries
-        // would be sent as if they followed the entry before `start`.
-        if entries.first().is_some_and(|it| it.log_id.index() != start) {
-            entries.clear();
-        }
-        Ok(entries)
+        Ok(replicable(
+            start,
+            self.read(start, end, REPLICATE_BYTES).await?,
+        ))
     }
 }
 
@@ -205,8 +200,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         match self {
             Self::Durable(wal) => {
                 if let Some(format) = entries.iter().filter_map(raised_format).max() {
-                    let data = wal.data_directory();
-                    runtime::blocking(move || DataDirectory::raise_format(&data, format)).await??;
+                    wal.raise_format(format)?;
                 }
                 wal.append(entries, callback)
             }

@@ -28,6 +28,7 @@ mod layout;
 mod log_facts;
 mod log_queue;
 mod log_store;
+mod log_tail;
 mod memory_log;
 mod moving;
 #[cfg(not(feature = "simulation"))]
@@ -58,7 +59,7 @@ pub use directory::{
 pub use disk_space::{DiskSpace, Reservation, WriterRole};
 pub use heartbeat::take_heartbeat;
 pub use layout::{SYSTEM_ENTRIES, UNFINISHED_RESTORE};
-pub use log_facts::{approximate_size, must_sync_vote};
+pub use log_facts::{approximate_size, must_sync_vote, replicable};
 pub use log_store::LogStore;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use offline::copy_with_holes;
@@ -69,7 +70,7 @@ pub use snapshot_file::SnapshotFile;
 pub use snapshot_install::take_snapshot;
 pub use snapshots::{IncomingSnapshot, Snapshots};
 pub use state_machine::StateMachine;
-pub use sync_monitor::SyncMonitor;
+pub use sync_monitor::{SyncMonitor, SyncReport, UnsyncedBytes};
 
 use memory_log::MemoryLog;
 use wal::Wal;

@@ -1,8 +1,9 @@
-//! Tracks the log's syncs: how many bytes wait for one, and how slow they are on each member.
+//! Tracks the log's syncs: how many bytes wait for one, how slow they are on each member, and
+//! whether one hangs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -23,6 +24,19 @@ const LONGEST_ALLOWANCE: Duration = Duration::from_secs(10);
 const SYNCS_PER_WRITE: u32 = 4;
 /// New entries wait while more than this is written but not synced.
 const UNSYNCED_BYTES: usize = 64 << 20;
+/// Bounds of the time without progress after which a disk counts as stalled. The log shows progress
+/// at least every second sync. The upper bound leaves time for an election within 10 s.
+const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// A member's slow syncs, as heartbeats and their replies carry them. Zero means none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SyncReport {
+    /// The longest recent sync that has ended.
+    pub slowest: Duration,
+    /// The age of a sync that has not ended.
+    pub running: Duration,
+}
 
 /// Handle to the figures; clones share them.
 #[derive(Debug, Clone, Default)]
@@ -33,24 +47,29 @@ struct MonitorInner {
     times: Mutex<SyncTimes>,
     unsynced: AtomicUsize,
     has_room: Notify,
+    /// The term of the newest vote whose sync has begun.
+    vote_term: AtomicU64,
 }
 
 #[derive(Debug, Default)]
 struct SyncTimes {
     /// End and duration of this node's recent slow syncs, oldest first.
     slow: VecDeque<(Instant, Duration)>,
-    /// The duration of the latest sync, if it was slow. An idle node has no newer information.
+    /// The duration of the latest sync. An idle node has no newer information.
     latest: Duration,
+    /// Start of the running group commit.
     running_since: Option<Instant>,
+    /// Start of the disk operation on the log's own thread, or the end of a later group commit:
+    /// the operation may have waited for that commit.
+    blocked_since: Option<Instant>,
     /// Arrival and value of each member's latest report.
-    members: BTreeMap<NodeId, (Instant, Duration)>,
+    members: BTreeMap<NodeId, (Instant, SyncReport)>,
 }
 
 impl SyncTimes {
     fn record(&mut self, duration: Duration, now: Instant) {
-        self.latest = Duration::ZERO;
+        self.latest = duration;
         if duration >= SLOW {
-            self.latest = duration;
             self.slow.retain(|(at, _)| now - *at < REMEMBERED);
             self.slow.push_back((now, duration));
         }
@@ -58,13 +77,33 @@ impl SyncTimes {
 
     fn slowest(&self, now: Instant) -> Duration {
         let recent = self.slow.iter().filter(|(at, _)| now - *at < REMEMBERED);
-        recent.fold(self.latest, |most, (_, duration)| most.max(*duration))
+        recent.fold(if_slow(self.latest), |most, (_, duration)| {
+            most.max(*duration)
+        })
     }
+
+    fn running(&self, now: Instant) -> Duration {
+        let oldest = self
+            .running_since
+            .into_iter()
+            .chain(self.blocked_since)
+            .min();
+        oldest.map_or(Duration::ZERO, |since| if_slow(now - since))
+    }
+
+    fn stalled_for(&self, now: Instant) -> Option<Duration> {
+        let timeout = (self.slowest(now) * 5 / 2).clamp(MIN_STALL_TIMEOUT, MAX_STALL_TIMEOUT);
+        Some(self.running(now)).filter(|running| *running >= timeout)
+    }
+}
+
+fn if_slow(sync: Duration) -> Duration {
+    if sync >= SLOW { sync } else { Duration::ZERO }
 }
 
 /// Bytes that count as unsynced until this value is dropped.
 #[derive(Debug)]
-pub(super) struct UnsyncedBytes(SyncMonitor, usize);
+pub struct UnsyncedBytes(SyncMonitor, usize);
 
 impl Drop for UnsyncedBytes {
     fn drop(&mut self) {
@@ -76,40 +115,108 @@ impl Drop for UnsyncedBytes {
 }
 
 impl SyncMonitor {
-    pub(super) fn began(&self) {
+    /// Records the start of a group commit.
+    pub fn began(&self) {
         self.0.times.lock().running_since = Some(clock::now());
     }
 
-    pub(super) fn ended(&self) {
-        self.0.times.lock().running_since = None;
+    /// Records the end of a group commit.
+    pub fn ended(&self, duration: Duration) {
+        let (mut times, now) = (self.0.times.lock(), clock::now());
+        times.record(duration, now);
+        times.running_since = None;
+        times.blocked_since = times.blocked_since.map(|_| now);
     }
 
-    /// Records the duration of a finished sync.
-    pub fn record(&self, duration: Duration) {
+    /// Runs a blocking disk operation of the log's thread, which counts as a running sync.
+    pub(super) fn blocked_by<T>(&self, operation: impl FnOnce() -> T) -> T {
+        self.0.times.lock().blocked_since = Some(clock::now());
+        let result = operation();
+        self.0.times.lock().blocked_since = None;
+        result
+    }
+
+    /// Records the duration of a sync outside a group commit.
+    pub(super) fn record(&self, duration: Duration) {
         self.0.times.lock().record(duration, clock::now());
     }
 
-    /// Records the slow sync that a member reports; zero for none.
-    pub fn note_member(&self, id: NodeId, slowest: Duration) {
-        let members = &mut self.0.times.lock().members;
-        match slowest.is_zero() {
-            true => members.remove(&id),
-            false => members.insert(id, (clock::now(), slowest)),
-        };
-    }
-
-    /// Returns the longest of this node's recent slow syncs, or zero.
+    /// Records that Raft's task waits for the sync of a vote. New entries wait until the result is
+    /// dropped: on a hung disk they would pile up in Raft's queue.
     #[must_use]
-    pub fn slowest(&self) -> Duration {
-        self.0.times.lock().slowest(clock::now())
+    pub fn syncing_vote(&self, term: u64) -> UnsyncedBytes {
+        self.0.vote_term.store(term, Ordering::Release);
+        self.hold(UNSYNCED_BYTES + 1)
     }
 
-    /// As [`Self::slowest`], but including a sync that has not ended.
+    /// Returns the term of the newest vote whose sync has begun in this process, or 0.
+    #[must_use]
+    pub fn vote_term(&self) -> u64 {
+        self.0.vote_term.load(Ordering::Acquire)
+    }
+
+    /// Records a member's report.
+    pub fn note_member(&self, id: NodeId, report: SyncReport) {
+        let members = &mut self.0.times.lock().members;
+        if report == SyncReport::default() {
+            members.remove(&id);
+        } else {
+            members.insert(id, (clock::now(), report));
+        }
+    }
+
+    /// Returns this node's report, for a reply to the leader.
+    #[must_use]
+    pub fn own_report(&self) -> SyncReport {
+        let (times, now) = (self.0.times.lock(), clock::now());
+        SyncReport {
+            slowest: times.slowest(now),
+            running: times.running(now),
+        }
+    }
+
+    /// Returns the report for a heartbeat, which covers all members.
+    #[must_use]
+    pub fn cluster_report(&self) -> SyncReport {
+        SyncReport {
+            slowest: self.slowest_in_cluster(),
+            running: Duration::ZERO,
+        }
+    }
+
+    /// Returns the age of the running sync in a member's latest report.
+    #[must_use]
+    pub fn running_on(&self, id: NodeId) -> Duration {
+        let times = self.0.times.lock();
+        times
+            .members
+            .get(&id)
+            .map_or(Duration::ZERO, |(_, report)| report.running)
+    }
+
+    /// Returns the duration of this node's latest sync, slow or not.
+    #[must_use]
+    pub fn latest(&self) -> Duration {
+        self.0.times.lock().latest
+    }
+
+    /// Returns when this node's latest slow sync ended.
+    #[must_use]
+    pub fn last_slow_end(&self) -> Option<Instant> {
+        self.0.times.lock().slow.back().map(|(at, _)| *at)
+    }
+
+    /// Returns the longest of this node's recent or running slow syncs, or zero.
     #[must_use]
     pub fn slowest_or_running(&self) -> Duration {
-        let running = self.0.times.lock().running_since.map(clock::since);
-        let running = running.filter(|time| *time >= SLOW).unwrap_or_default();
-        self.slowest().max(running)
+        let report = self.own_report();
+        report.slowest.max(report.running)
+    }
+
+    /// Returns the age of a sync that has run for so long that the disk counts as stalled.
+    #[must_use]
+    pub fn stalled_for(&self) -> Option<Duration> {
+        self.0.times.lock().stalled_for(clock::now())
     }
 
     /// Returns the longest recent slow sync of any member, or zero.
@@ -118,7 +225,7 @@ impl SyncMonitor {
         let (times, now) = (self.0.times.lock(), clock::now());
         let reports = times.members.values();
         let valid = reports.filter(|(at, _)| now - *at < REPORT_VALID);
-        valid.fold(times.slowest(now), |most, (_, it)| most.max(*it))
+        valid.fold(times.slowest(now), |most, (_, it)| most.max(it.slowest))
     }
 
     /// Returns the time to add to a timeout that covers a commit. Zero while all disks are fast.
@@ -172,15 +279,33 @@ mod tests {
     #[test]
     fn timeouts_grow_with_the_slowest_member_up_to_a_limit() {
         let monitor = SyncMonitor::default();
-        monitor.note_member(2, SECOND);
+        let report = |slowest| SyncReport {
+            slowest,
+            running: 9 * SECOND,
+        };
+        monitor.note_member(2, report(SECOND));
         assert_eq!(monitor.allowance(), 4 * SECOND);
-        assert_eq!(monitor.slowest(), Duration::ZERO);
-        monitor.note_member(3, Duration::MAX);
+        assert_eq!(monitor.slowest_or_running(), Duration::ZERO);
+        monitor.note_member(3, report(Duration::MAX));
         assert_eq!(monitor.allowance(), LONGEST_ALLOWANCE);
         for member in [2, 3] {
-            monitor.note_member(member, Duration::ZERO);
+            monitor.note_member(member, report(Duration::ZERO));
         }
         assert_eq!(monitor.allowance(), Duration::ZERO);
+    }
+
+    #[test]
+    fn a_disk_is_stalled_after_5_s_and_a_slow_disk_after_at_most_7_s() {
+        let (mut times, start) = (SyncTimes::default(), clock::now());
+        let first_stalled = |times: &SyncTimes| {
+            (0..20).find(|seconds| times.stalled_for(start + *seconds * SECOND).is_some())
+        };
+        assert_eq!(first_stalled(&times), None, "idle");
+        times.blocked_since = Some(start);
+        times.running_since = Some(start + SECOND);
+        assert_eq!(first_stalled(&times), Some(5));
+        times.record(60 * SECOND, start);
+        assert_eq!(first_stalled(&times), Some(7));
     }
 
     #[test]

@@ -221,13 +221,11 @@ async fn writes_do_not_wait_for_a_busy_log_and_are_readable_at_once() {
         ids(log.try_get_log_entries(8..).await.unwrap()),
         wanted[5..]
     );
-    let mut reader = log.clone();
-    let mut whole = Box::pin(reader.try_get_log_entries(..));
-    assert!(futures::poll!(whole.as_mut()).is_pending());
+    let whole = futures::FutureExt::now_or_never(log.try_get_log_entries(..));
+    assert_eq!(ids(whole.expect("no wait for the lock").unwrap()), wanted);
     drop(release);
-    assert_eq!(ids(whole.await.unwrap()), wanted);
     wal.sync().await.unwrap();
-    drop((wal, log, reader));
+    drop((wal, log));
 
     let mut log = reopen(directory.path()).unwrap();
     assert_eq!(ids(log.try_get_log_entries(..).await.unwrap()), wanted);

@@ -24,7 +24,7 @@ use super::codec::WalField;
 use super::disk_space::UNDER_WAY_BYTES;
 use super::group_commit::{CommitGroup, Notify, SyncWaiter, Syncs, stopped};
 use super::log_facts::{LogBounds, approximate_size, must_sync_vote};
-use super::log_queue::{LOCK_WAIT, LogQueue, LogWrite};
+use super::log_queue::{LogQueue, LogWrite};
 use super::sync_monitor::SyncMonitor;
 use super::torn_tail;
 use crate::metrics::Metrics;
@@ -43,9 +43,6 @@ const RECORD_BYTES: usize = 8 << 20;
 /// one record prevents that.
 const CACHE_BYTES: usize = 2 * CHUNK_BYTES + RECORD_BYTES;
 const CACHE_ITEMS: usize = 2 * CHUNK_RECORDS;
-/// This many of the newest entries are assumed to be cached, and are read on the calling task.
-/// Older entries may need the disk, and are read on a blocking thread.
-const HOT_ENTRIES: u64 = 512;
 /// Space that [`Wal::secure`] preallocates after the newest file's end. It covers in-flight entries
 /// and elections if another process suddenly fills the disk.
 const SECURED_BYTES: u64 = 2 * UNDER_WAY_BYTES;
@@ -91,11 +88,6 @@ impl std::fmt::Debug for Wal {
 }
 
 impl Wal {
-    /// Returns the directory that contains the log's folder.
-    pub(super) fn data_directory(&self) -> PathBuf {
-        self.directory.with_file_name("")
-    }
-
     /// Opens or creates the log; syncs are counted in `metrics`. Blocks while it replays every
     /// file.
     ///
@@ -207,32 +199,21 @@ impl Wal {
         max_bytes: usize,
     ) -> io::Result<Vec<Entry>> {
         loop {
-            let (before, queued_from, queued) = self.queue.queued(start, end);
-            let stored = start.max(before.bounds.first())..end.min(queued_from);
+            let (before, tail_from, tail) = self.queue.tail(start, end);
+            let stored = start.max(before.bounds.first())..end.min(tail_from);
             let mut read = ReadEntries {
                 entries: Vec::new(),
                 bytes_left: max_bytes,
             };
-            let is_hot = stored.start + HOT_ENTRIES >= before.bounds.next();
-            let is_read = stored.is_empty() || is_hot && self.read_at_once(&stored, &mut read)?;
-            if !is_read {
+            if !stored.is_empty() {
                 let this = self.clone();
                 let slowly = move || this.read_sliced(&stored, &mut read).map(|()| read);
                 read = tokio::task::spawn_blocking(slowly).await??;
             }
-            read.extend(queued.into_iter().map(Ok))?;
+            read.extend(tail.into_iter().map(Ok))?;
             if self.queue.summary().rewrites == before.rewrites {
                 return Ok(read.entries);
             }
-        }
-    }
-
-    /// Reads cached entries. Returns false if the log's lock is held by a thread that waits for the
-    /// disk.
-    fn read_at_once(&self, range: &Range<u64>, read: &mut ReadEntries) -> io::Result<bool> {
-        match self.queue.log.try_read_for(LOCK_WAIT) {
-            Some(log) => read.extend_from(&log, range).map(|()| true),
-            None => Ok(false),
         }
     }
 
@@ -251,6 +232,7 @@ impl Wal {
         if !must_sync_vote(self.vote(), &vote) {
             return self.submit(LogWrite::Vote(vote), None);
         }
+        let _no_room = self.monitor().syncing_vote(vote.leader_id.term);
         let saved = self.durably(LogWrite::Vote(vote));
         match mutants::is(Mutant::VoteUnsynced) {
             true => saved.now_or_never().unwrap_or(Ok(())),
@@ -283,6 +265,12 @@ impl Wal {
             true => Ok(()),
             false => self.sync().await,
         }
+    }
+
+    /// Raises the data format in `node.json` ahead of all later writes, without waiting for the disk.
+    pub(super) fn raise_format(&self, format: u8) -> io::Result<()> {
+        let data = self.directory.with_file_name("");
+        self.submit(LogWrite::RaiseFormat(data, format), None)
     }
 
     pub(super) fn append(

@@ -83,6 +83,12 @@ impl NetworkFactory {
         self
     }
 
+    fn before_sending(&self, request: &AppendEntriesRequest<TypeConfig>) {
+        if let Some(consensus) = self.consensus.get() {
+            consensus.announce_commit(request.leader_commit);
+        }
+    }
+
     fn client(&self, to: NodeId, member: &Member, purpose: Purpose) -> PeerLink {
         PeerLink {
             network: self.clone(),
@@ -244,6 +250,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             let reason = "heartbeats are paused so that the other voters can elect a leader";
             return Err(broken(io::Error::other(reason)));
         }
+        self.network.before_sending(&rpc);
         // `prev_log_id` is the newest entry that openraft has recorded as replicated to the member.
         let (vote, known) = (rpc.vote, rpc.prev_log_id);
         let confirmed = self.network.confirmed.clone();
@@ -283,6 +290,8 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
             };
             let vote = first.vote;
             let input = futures::stream::iter([first]).chain(input);
+            let network = self.network.clone();
+            let input = input.inspect(move |request| network.before_sending(request));
             let connection = self
                 .connect(Purpose::Append, option.soft_ttl())
                 .await

@@ -17,6 +17,7 @@ use crate::network::wire::{
 };
 use crate::node::{BeatSender, Consensus};
 use crate::raft::TypeConfig;
+use crate::storage::SyncReport;
 
 /// Maximum outstanding replies. Further requests wait.
 const UNDER_WAY: usize = 64;
@@ -68,7 +69,7 @@ impl ControlLink {
         &mut self,
         request: Control,
         consensus: Option<&Consensus>,
-    ) -> io::Result<(ControlReply, Duration)> {
+    ) -> io::Result<(ControlReply, SyncReport)> {
         let freshness = || consensus?.freshness();
         while self.unanswered >= UNDER_WAY {
             self.answer().await?;
@@ -85,7 +86,8 @@ impl ControlLink {
                 },
             }),
         };
-        let slow_sync = consensus.map_or(Duration::ZERO, |it| it.syncs().slowest_in_cluster());
+        let slow_sync =
+            consensus.map_or_else(SyncReport::default, |it| it.syncs().cluster_report());
         let frame = encode_control(&request, slow_sync)?;
         self.connection.feed(frame).await?;
         // No await between buffering and counting the request, for cancel safety.
@@ -102,7 +104,7 @@ impl ControlLink {
         }
     }
 
-    async fn answer(&mut self) -> io::Result<(ControlReply, Duration)> {
+    async fn answer(&mut self) -> io::Result<(ControlReply, SyncReport)> {
         let (reply, slow_sync) = receive_control(&mut self.connection).await?;
         self.unanswered -= 1;
         self.last_contact = clock::now();

@@ -138,7 +138,7 @@ async fn answer_control(
             }
             other => control(other, raft, consensus).await,
         };
-        let frame = encode_control(&reply, consensus.syncs().slowest())?;
+        let frame = encode_control(&reply, consensus.syncs().own_report())?;
         connection.send(frame).await?;
     }
 }

@@ -3,6 +3,7 @@
 //! openraft drops a vote that arrives after the shortest election timeout, and its timer runs while
 //! a vote is synced. Longer timeouts would lengthen the lease and every failover. Instead, late
 //! votes are counted here, and a node takes no part in a pre-vote while its election is open.
+//! `docs/internals/elections.md` has the safety argument.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -17,12 +18,18 @@ use crate::mutants::{self, Mutant};
 use crate::raft::{NodeId, TypeConfig, Vote};
 use crate::runtime;
 
+/// Most time that a round allows for a voter's sync. After a hung disk has recovered, the duration
+/// of its last sync says nothing about the voters.
+const MAX_SYNC_ALLOWANCE: Duration = Duration::from_secs(2);
+
 /// The election of the newest term that this node has synced.
 #[derive(Debug, Default)]
 pub(super) struct Election {
     term: u64,
     /// When the term was first seen, which is after its sync. `None` once it has a leader.
     open_since: Option<Instant>,
+    /// Number of elections since this node last knew a leader, without this one.
+    failed_rounds: u32,
     /// Voters whose reply to this candidate is outstanding.
     awaited: BTreeSet<NodeId>,
     /// Voters that have voted for this candidate.
@@ -36,6 +43,9 @@ impl Election {
             *self = Self {
                 term,
                 open_since: Some(clock::now()),
+                failed_rounds: self
+                    .open_since
+                    .map_or(0, |_| self.failed_rounds.saturating_add(1)),
                 ..Self::default()
             };
         }
@@ -56,21 +66,41 @@ impl Consensus {
     /// Longest wait for the vote of a voter that has accepted the connection.
     pub const VOTE_WAIT: Duration = Duration::from_secs(10);
 
-    /// Returns whether the election of `term` may still succeed: votes are outstanding, or the
-    /// winner's first heartbeat may be on its way.
+    /// Returns how long a candidate waits for outstanding votes before it takes part in the next
+    /// round. The time grows, because a voter that the candidate needs may have a slower disk.
+    fn round_timeout(&self, failed_rounds: u32) -> Duration {
+        if mutants::is(Mutant::WaitForSilentVoter) {
+            return Self::VOTE_WAIT;
+        }
+        let first = self.election_timeout + self.syncs.latest().min(MAX_SYNC_ALLOWANCE);
+        first.saturating_mul(failed_rounds.saturating_add(1))
+    }
+
+    /// Returns whether the election of `term` is likely to succeed yet: votes are expected, or the
+    /// winner may be connecting to send its first heartbeat.
     fn is_electing(&self, term: u64) -> bool {
         let mut election = self.election.lock();
         election.of(term).is_some_and(|election| {
-            let is_recent = |since| clock::since(since) < self.first_heartbeat;
-            let is_open = |since| !election.awaited.is_empty() || is_recent(since);
+            let timeout = if election.awaited.is_empty() {
+                self.election_timeout / 2
+            } else {
+                self.round_timeout(election.failed_rounds)
+            };
+            let is_open = |since| clock::since(since) < timeout;
             election.open_since.is_some_and(is_open) && !mutants::is(Mutant::NoWaitForVotes)
         })
+    }
+
+    /// Returns whether this node takes part in a pre-vote for the term after `term`. A node with a
+    /// stalled disk could not store the vote that would follow.
+    fn joins_pre_vote(&self, term: u64) -> bool {
+        !self.is_electing(term) && self.syncs.stalled_for().is_none()
     }
 
     /// Returns whether this node may send a pre-vote request, which names the next term.
     #[must_use]
     pub fn may_ask_pre_vote(&self, request: &VoteRequest<TypeConfig>) -> bool {
-        !self.is_electing(request.vote.leader_id.term.saturating_sub(1))
+        self.joins_pre_vote(request.vote.leader_id.term.saturating_sub(1))
     }
 
     /// Answers a pre-vote request.
@@ -83,7 +113,7 @@ impl Consensus {
         request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
         let mut reply = self.raft.pre_vote(request).await?;
-        reply.vote_granted &= !self.is_electing(reply.vote.leader_id.term);
+        reply.vote_granted &= self.joins_pre_vote(reply.vote.leader_id.term);
         Ok(reply)
     }
 
@@ -106,9 +136,10 @@ impl Consensus {
             let reply = reply.await;
             // Equal votes do not prove a grant. A leader that sees a higher term stores the
             // candidate's vote, but still refuses the request if the candidate's log is behind.
-            let is_granted = reply
-                .as_ref()
-                .is_ok_and(|it| it.vote_granted && it.vote == request.vote);
+            let is_granted = reply.as_ref().is_ok_and(|it| {
+                (it.vote_granted || mutants::is(Mutant::LateRefusalCounts))
+                    && it.vote == request.vote
+            });
             let granted = this.election.lock().of(term).map(|election| {
                 election.granted.extend(is_granted.then_some(voter));
                 election.granted.clone()
@@ -144,6 +175,8 @@ impl Consensus {
             *state.vote_ref() == vote && sides.iter().all(has_majority)
         });
         if has_won.await? && !mutants::is(Mutant::LateVotesIgnored) {
+            #[cfg(feature = "simulation")]
+            runtime::sleep((self.win_delay)()).await;
             // A committed vote is openraft's record of a won election. It is refused if a later
             // term has begun meanwhile.
             let won = Vote::new_committed(vote.leader_id.term, self.id);

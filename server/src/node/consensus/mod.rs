@@ -12,7 +12,7 @@ mod transfer;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use super::read::staleness::Freshness;
 use super::write::disk::FullDisks;
 use crate::mutants::{self, Mutant};
-use crate::raft::{Member, NodeId, RaftOptions, TypeConfig};
+use crate::raft::{LogId, Member, NodeId, RaftOptions, TypeConfig};
 use crate::runtime;
 use crate::state::Outcome;
 use crate::storage::{DiskSpace, PublishedState, Raft, SyncMonitor};
@@ -94,9 +94,14 @@ pub struct Consensus {
     raft: Raft,
     id: NodeId,
     lease: Duration,
-    /// Time that the winner of an election may need to connect and send its first heartbeat.
-    first_heartbeat: Duration,
+    /// The shortest election timeout.
+    election_timeout: Duration,
     election: Arc<Mutex<elections::Election>>,
+    /// Returns a delay that the simulation injects between counting late votes and winning.
+    #[cfg(feature = "simulation")]
+    pub win_delay: Arc<dyn Fn() -> Duration + Send + Sync>,
+    /// The highest commit index that this process has sent to any member.
+    announced: Arc<AtomicU64>,
     /// Number of transfers that are waiting for their target to catch up.
     pauses: Arc<AtomicUsize>,
     syncs: SyncMonitor,
@@ -133,8 +138,11 @@ impl Consensus {
             raft,
             id,
             lease: options.lease(),
-            first_heartbeat: options.election_min / 2,
+            election_timeout: options.election_min,
             election: Arc::default(),
+            #[cfg(feature = "simulation")]
+            win_delay: Arc::new(Duration::default),
+            announced: Arc::default(),
             pauses: Arc::default(),
             syncs: SyncMonitor::default(),
             round_trips: RoundTrips::default(),
@@ -267,21 +275,27 @@ impl Consensus {
             .nodes()
             .map(|(id, member)| (*id, member.clone()))
             .collect();
+        let is_deposed =
+            metrics.state == ServerState::Leader && self.has_left_term(metrics.vote.leader_id.term);
         let role = match metrics.state {
+            ServerState::Leader if is_deposed => Role::Follower,
             ServerState::Leader => Role::Leader,
             ServerState::Candidate => Role::Candidate,
             ServerState::Follower => Role::Follower,
             // Removal is detected by querying the peers: see `node::id_status`.
             ServerState::Learner | ServerState::Shutdown => Role::Learner,
         };
-        let leader = metrics.current_leader.and_then(|id| {
-            let member = members.get(&id)?.clone();
-            Some(Leader {
-                id,
-                name: member.name.as_str().into(),
-                member,
-            })
-        });
+        let leader = metrics
+            .current_leader
+            .filter(|_| !is_deposed)
+            .and_then(|id| {
+                let member = members.get(&id)?.clone();
+                Some(Leader {
+                    id,
+                    name: member.name.as_str().into(),
+                    member,
+                })
+            });
         self.facts.store(Arc::new(Facts {
             role,
             term: metrics.vote.leader_id.term,
@@ -291,6 +305,24 @@ impl Consensus {
             version: MembershipVersion(*metrics.membership_config.log_id()),
             members,
         }));
+    }
+
+    /// Returns whether Raft has moved on to a later term. Its metrics show that only after the
+    /// vote's sync, and so never on a hung disk.
+    pub(super) fn has_left_term(&self, term: u64) -> bool {
+        self.syncs.vote_term() > term
+    }
+
+    /// Records the commit index of a heartbeat or an append. Call it before the request is sent.
+    pub fn announce_commit(&self, committed: Option<LogId>) {
+        let index = committed.map_or(0, |id| id.index());
+        self.announced.fetch_max(index, Ordering::SeqCst);
+    }
+
+    /// Returns the log index up to which this leader's followers may have applied entries and shown
+    /// them to clients. They can be ahead of the leader's state, and of Raft's metrics.
+    pub(super) fn announced_commit(&self) -> u64 {
+        self.announced.load(Ordering::SeqCst)
     }
 
     /// Returns whether the committed membership contains this node.
@@ -358,12 +390,17 @@ impl Consensus {
     /// Returns the freshness guarantee that this node can give as leader.
     #[must_use]
     pub fn freshness(&self) -> Option<Freshness> {
-        // Read the age first, so that the state includes every write acknowledged before the round.
+        // Read the age first, so that the index covers all that was visible before the round.
         let (term, quorum_age) = self.quorum()?;
         let position = self.published.position();
+        let announced = if mutants::is(Mutant::AgeBehindFollowers) {
+            0
+        } else {
+            self.announced_commit()
+        };
         (position.applied_term == term).then_some(Freshness {
             quorum_age,
-            covers: position.applied_index,
+            covers: position.applied_index.max(announced),
         })
     }
 

@@ -52,7 +52,7 @@ impl Consensus {
     /// Ends this node's leadership of `term` by voting for the target of its transfer, as the
     /// target would have asked. This node then campaigns after an election timeout, like any
     /// follower. Does nothing if it has voted in a later term.
-    pub(in crate::node) async fn step_down(&self, term: u64, target: NodeId) {
+    pub async fn step_down(&self, term: u64, target: NodeId) {
         // The log check that this skips still applies when the target asks for the vote.
         let request = VoteRequest {
             vote: Vote::new(term + 1, target),

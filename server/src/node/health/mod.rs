@@ -2,6 +2,7 @@
 
 mod lag;
 pub(super) mod quorum;
+mod stalled_apply;
 mod stalled_commits;
 mod stalled_followers;
 mod status;

@@ -1,10 +1,10 @@
-//! Detects a leader that cannot commit although a majority responds to heartbeats. This happens
-//! when the leader's links drop large packets, for example in a tunnel.
+//! Makes a leader give way that cannot commit, sync or apply although a majority responds to
+//! heartbeats. Its links may drop large packets, for example in a tunnel, or its disk may hang.
 //!
 //! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats,
 //! and refuses writes and reads that need a leader. When its lease expires, the other voters elect
 //! a new leader. A leadership transfer would not work, because openraft requires the successor to
-//! have the whole log. The leader resumes if no voter takes over or an entry commits.
+//! have the whole log. The leader resumes if no voter takes over or the stall ends.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -13,15 +13,18 @@ use conclave_shared::MarkKind;
 use parking_lot::Mutex;
 
 use super::quorum::{has_majority, quorum};
+use super::stalled_apply::ApplyWatch;
 use crate::clock;
+use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
+use crate::raft::NodeId;
 
 /// Commits count as stalled after this long without progress, while entries are pending and a
 /// majority responds.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 /// Minimum time between the starts of two heartbeat pauses; raised to four times the length of a
-/// pause if that is longer.
+/// pause if that is longer. Does not apply to a stalled disk, which is certainly the leader's fault.
 const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// Length of a heartbeat pause, in election timeouts. Allows for two elections, in case the first
 /// fails.
@@ -30,6 +33,9 @@ const SILENT_FOR: u32 = 6;
 const ANSWERS_AFTER: Duration = Duration::from_secs(3);
 /// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
 const LOOKED_AWAY: Duration = Duration::from_secs(1);
+/// A voter whose sync has run for this long may hang too, and does not count as a successor. Below
+/// [`STALLED_AFTER`], so that the leader stays when all disks hang at once.
+const MAX_SUCCESSOR_SYNC: Duration = Duration::from_millis(2_500);
 
 /// A sample of the leader's replication progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,6 +73,9 @@ struct CommitWatch {
     is_reported: bool,
     /// Extra time that commits may take because disks are slow.
     allowance: Duration,
+    apply: ApplyWatch,
+    /// The leader cannot sync or apply.
+    is_disk_stalled: bool,
 }
 
 impl CommitWatch {
@@ -75,6 +84,9 @@ impl CommitWatch {
     fn look(&mut self, log: LeadersLog, last: u64, has_quorum_contact: bool, now: Instant) {
         let looked = self.looked.replace(now);
         let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
+        if !has_looked {
+            self.apply = ApplyWatch::default();
+        }
         let is_same = self.log.replace(log) == Some(log);
         // Missing responses are expected while heartbeats are paused.
         let has_quorum_contact = has_quorum_contact || self.was_silent(now);
@@ -101,6 +113,9 @@ impl CommitWatch {
 
     /// Returns whether a new heartbeat pause of length `most` may begin.
     fn may_fall_silent(&self, most: Duration, now: Instant) -> bool {
+        if self.is_disk_stalled {
+            return !self.was_silent(now);
+        }
         let pause = SILENT_AGAIN_AFTER.max(4 * most);
         self.silence
             .is_none_or(|silence| now.saturating_duration_since(silence.began) >= pause)
@@ -116,7 +131,8 @@ impl CommitWatch {
     /// Returns whether heartbeats must resume: the pause has lasted `most`, or the stall is over.
     fn must_speak(&self, most: Duration, now: Instant) -> bool {
         let lasted = |silence: SilentPeriod| now.saturating_duration_since(silence.began) >= most;
-        self.is_silent() && (self.waits_since.is_none() || self.silence.is_some_and(lasted))
+        let is_over = self.waits_since.is_none() && !self.is_disk_stalled;
+        self.is_silent() && (is_over || self.silence.is_some_and(lasted))
     }
 
     fn speak(&mut self, now: Instant) {
@@ -127,7 +143,7 @@ impl CommitWatch {
 }
 
 impl Node {
-    /// Checks for stalled commits and returns whether this node should send heartbeats. Call
+    /// Checks for a stall and returns whether this node should send heartbeats. Call
     /// frequently.
     pub(in crate::node) fn mind_commits(&self, facts: &Facts) -> bool {
         let now = clock::now();
@@ -138,6 +154,7 @@ impl Node {
                 self.set_silent(false);
             }
             (watch.waits_since, watch.is_reported) = (None, false);
+            (watch.apply, watch.is_disk_stalled) = (ApplyWatch::default(), false);
             return false;
         }
         let (log, last) = self.leaders_log(facts);
@@ -145,33 +162,67 @@ impl Node {
         let lease = self.0.options.raft.lease();
         let answered = self.0.consensus.last_quorum_answer();
         watch.look(log, last, answered.is_some_and(|age| age <= lease), now);
+        self.sample_disk(&mut watch, log.committed, now);
         let most = SILENT_FOR * self.0.consensus.longest_lease();
         if watch.must_speak(most, now) {
             watch.speak(now);
             self.set_silent(false);
             tracing::warn!("no other voter has taken over: this node remains the leader");
         }
-        match watch.stalled_for(now) {
-            None if watch.is_reported => {
-                watch.is_reported = false;
-                tracing::info!("log entries are committed again");
+        let stalled = watch.stalled_for(now);
+        if std::mem::replace(&mut watch.is_reported, stalled.is_some()) != stalled.is_some() {
+            match stalled {
+                Some(time) => self.report_stall(facts, last - log.committed, time),
+                None => tracing::info!("log entries are committed again"),
             }
-            Some(time) => {
-                if !watch.is_reported {
-                    watch.is_reported = true;
-                    self.report_stall(last - log.committed, time);
-                }
-                if watch.may_fall_silent(most, now) && self.can_be_followed(facts) {
-                    tracing::warn!(
-                        "pausing heartbeats so that a voter with better links can take over"
-                    );
-                    watch.fall_silent(now);
-                    self.set_silent(true);
-                }
-            }
-            None => {}
+        }
+        if (stalled.is_some() || watch.is_disk_stalled)
+            && watch.may_fall_silent(most, now)
+            && self.can_be_followed(facts)
+        {
+            let advantage = if watch.is_disk_stalled {
+                "a working disk"
+            } else {
+                "better links"
+            };
+            tracing::warn!("pausing heartbeats so that a voter with {advantage} can take over");
+            watch.fall_silent(now);
+            self.set_silent(true);
         }
         !watch.is_silent()
+    }
+
+    /// Checks whether this leader can sync and apply, and logs the start of a stall.
+    fn sample_disk(&self, watch: &mut CommitWatch, committed: u64, now: Instant) {
+        let syncs = self.0.consensus.syncs();
+        let applied = self.0.consensus.published().position().applied_index;
+        watch.apply.sample(applied, committed, now);
+        let sync = syncs
+            .stalled_for()
+            .filter(|_| !mutants::is(Mutant::StalledSyncIgnored));
+        let apply = watch.apply.stalled_for(syncs.last_slow_end(), now);
+        let stalled = sync.or(apply.filter(|_| !mutants::is(Mutant::StalledApplyIgnored)));
+        let was_stalled = std::mem::replace(&mut watch.is_disk_stalled, stalled.is_some());
+        if let Some(time) = stalled.filter(|_| !was_stalled) {
+            let work = if sync.is_some() { "sync" } else { "apply" };
+            tracing::warn!(
+                "this leader could not {work} its log for {time:.0?}, and makes way if the other \
+                 voters can form a majority. Check its disk"
+            );
+            let text = format!("{} cannot {work} its log", self.name());
+            self.0.options.metrics.mark(MarkKind::Leader, text);
+        }
+    }
+
+    /// Returns how long a sync of the log has made no progress, or on the leader also applying.
+    /// `None` for the first 5 s, and while a slow disk makes progress.
+    #[must_use]
+    pub fn disk_stalled_for(&self) -> Option<Duration> {
+        let syncs = self.0.consensus.syncs();
+        syncs.stalled_for().or_else(|| {
+            let watch = self.0.health.commits.watch.lock();
+            watch.apply.stalled_for(syncs.last_slow_end(), clock::now())
+        })
     }
 
     fn set_silent(&self, is_silent: bool) {
@@ -217,20 +268,33 @@ impl Node {
         (log, progress.last_log)
     }
 
-    /// Returns whether enough other voters are reachable and have disk space to form a majority
-    /// without this leader.
+    /// Returns whether enough other voters are reachable and have a working disk with space, to
+    /// form a majority without this leader.
     fn can_be_followed(&self, facts: &Facts) -> bool {
         let consensus = &self.0.consensus;
         let others = facts.voters.iter().filter(|id| **id != consensus.id());
-        let able = others.filter(|id| self.answers(**id) && consensus.has_room(**id));
+        let able = others.filter(|id| {
+            self.answers(**id) && consensus.has_room(**id) && !self.waits_for_sync(**id)
+        });
         has_majority(&quorum(facts.voters.len() as u64, able.count() as u64))
     }
 
-    fn report_stall(&self, entries: u64, time: Duration) {
+    fn waits_for_sync(&self, id: NodeId) -> bool {
+        self.0.consensus.syncs().running_on(id) >= MAX_SUCCESSOR_SYNC
+    }
+
+    fn report_stall(&self, facts: &Facts, entries: u64, time: Duration) {
+        let advice = match facts.voters.iter().find(|id| self.waits_for_sync(**id)) {
+            Some(id) => format!(
+                "A sync of `{}` does not end: check the disks",
+                facts.name_of(*id)
+            ),
+            None => "The network may be dropping large packets: check the MTU between the nodes"
+                .to_owned(),
+        };
         tracing::warn!(
             "nothing was committed for {time:.0?}: {entries} log entries are pending although a \
-             majority responds to heartbeats. The network may be dropping large packets: check \
-             the MTU between the nodes"
+             majority responds to heartbeats. {advice}"
         );
         let text = format!("{} cannot commit", self.name());
         self.0.options.metrics.mark(MarkKind::Leader, text);

@@ -15,7 +15,8 @@ use crate::node::Node;
 use crate::raft::NodeId;
 use crate::runtime;
 
-/// Time allotted to each voter's campaign: a vote round trip, including a disk sync on each side.
+/// Time allotted to each voter's campaign: a vote round trip. The sync of the candidate's own vote
+/// is added, up to an election timeout.
 const TURN: Duration = Duration::from_millis(50);
 
 impl Node {
@@ -28,7 +29,8 @@ impl Node {
         let Some(position) = position(consensus.id(), leader, &consensus.facts().voters) else {
             return;
         };
-        let first = raft.lease() + TURN * position.before;
+        let turn_length = TURN + consensus.syncs().latest().min(raft.election_min);
+        let first = raft.lease() + turn_length * position.before;
         let mut turn = first;
         while turn < raft.lease() + 2 * raft.election_max {
             runtime::sleep(turn.saturating_sub(clock::since(ended))).await;
@@ -48,7 +50,7 @@ impl Node {
                 Ok(false) => return,
                 Err(error) => return tracing::debug!(%error, "raft has stopped"),
             }
-            turn += TURN * position.of;
+            turn += turn_length * position.of;
         }
     }
 }

@@ -7,6 +7,7 @@ use smol_str::SmolStr;
 
 use super::staleness::Contact;
 use crate::clock;
+use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{AnswerMeta, Node, Timing};
 use crate::state::{Position, StateView};
@@ -25,8 +26,8 @@ impl Node {
         &self.0.reads.contact
     }
 
-    /// Reads this node's state with a bound on its age. A leader uses its latest quorum round;
-    /// other nodes use the last recorded freshness guarantee.
+    /// Reads this node's state with a bound on its age. A leader that no follower can be ahead of
+    /// uses its latest quorum round. Otherwise the bound comes from the recorded guarantees.
     pub(in crate::node) fn read_with_age<T>(
         &self,
         read: impl FnOnce(&StateView) -> T,
@@ -37,6 +38,7 @@ impl Node {
         let asked = clock::now();
         let leads = self.0.consensus.last_known_role() == Role::Leader;
         let round = leads.then(|| self.0.consensus.quorum()).flatten();
+        let announced = self.0.consensus.announced_commit();
         let published = self.0.consensus.published();
         // The state stays locked until its age is known. Otherwise a reader of a newer state could
         // advance the bound in between, and this older state would get the newer state's age.
@@ -44,6 +46,9 @@ impl Node {
             let (value, position) = (read(view), view.position());
             let led = round
                 .filter(|(term, _)| *term == position.applied_term)
+                .filter(|_| {
+                    position.applied_index >= announced || mutants::is(Mutant::AgeBehindFollowers)
+                })
                 .map(|(_, age)| age + clock::since(asked));
             DatedRead {
                 value,
@@ -53,12 +58,12 @@ impl Node {
         })
     }
 
-    /// Records the latest quorum round, to bound staleness after losing leadership. Call
-    /// frequently.
+    /// Records the latest quorum round, to bound staleness while applying lags and after losing
+    /// leadership. Call frequently.
     pub(in crate::node) fn note_own_round(&self) {
         let asked = clock::now();
         if let Some(freshness) = self.0.consensus.freshness() {
-            self.contact().led(asked, freshness);
+            self.contact().note_freshness(asked, freshness);
         }
     }
 

@@ -275,24 +275,33 @@ impl Node {
         Ok(answer)
     }
 
-    /// Reads the leader's own state under its lease.
+    /// Reads the leader's own state under its lease, once it has applied every entry that a
+    /// follower may have shown (invariant 25).
     async fn read_under_lease<T: Send>(
         &self,
         options: &ReadOptions,
         facts: &Facts,
         read: impl Fn(&StateView) -> T + Send + Sync,
     ) -> Result<Answer<T>, ServiceError> {
+        let announced = self.0.consensus.announced_commit();
         if let Some(requested) = options.min_revision {
             self.wait_applied(requested, options.wait).await?;
         }
-        // Read first, then check the lease: if the lease is still valid, the state was current when
-        // read.
+        // Read first, then check the lease: if the lease is still valid, no other leader had
+        // committed anything when the state was read.
         let dated = self.read_with_age(&read);
-        if self.lease_holds(facts, dated.position.applied_term) {
+        let has_lease = self.lease_holds(facts, dated.position.applied_term);
+        let is_applied =
+            dated.position.applied_index >= announced || mutants::is(Mutant::ReadBehindFollowers);
+        if has_lease && is_applied {
             return Ok(self.answer(ReadLevel::Default, dated));
         }
         let began = clock::now();
-        let index = self.next_round(ReadLevel::Default).await?;
+        let index = if has_lease {
+            announced
+        } else {
+            self.next_round(ReadLevel::Default).await?
+        };
         self.wait_applied(index, self.leader_wait()).await?;
         let mut answer = self.answer(ReadLevel::Default, self.read_with_age(&read));
         answer.meta.timing.read_index = Some(clock::since(began));
@@ -307,7 +316,11 @@ impl Node {
             && applied_term == facts.term
             && facts.voters.contains(&self.0.consensus.id())
             && !self.has_begun_transfer(facts.term)
-            && self.0.consensus.quorum_age().is_some_and(|age| age < half)
+            && self
+                .0
+                .consensus
+                .quorum()
+                .is_some_and(|(term, age)| term == facts.term && age < half)
     }
 
     fn answer<T>(&self, level: ReadLevel, dated: DatedRead<T>) -> Answer<T> {

@@ -1,9 +1,9 @@
 //! Bounds the staleness of a follower's state (`Conclave-Last-Contact`).
 //!
-//! Each heartbeat carries the age of the leader's latest quorum round and the leader's applied
-//! index. A state that includes this index was current when the round began, because no newer
-//! leader can have committed anything by then. The newest heartbeat whose index is applied
-//! therefore bounds the staleness.
+//! Each heartbeat carries the age of the leader's latest quorum round and the highest index that
+//! any member may have applied. A state that includes this index was current when the round began,
+//! because no newer leader can have committed anything by then. The newest heartbeat whose index is
+//! applied therefore bounds the staleness.
 //!
 //! A frozen process or a partition can delay a heartbeat indefinitely, so its arrival time proves
 //! nothing. Instead, the heartbeat carries the time since the leader received the previous reply.
@@ -30,7 +30,7 @@ const REMEMBERED: usize = 128;
 pub struct Freshness {
     /// Time since the start of the last round that a quorum answered.
     pub quorum_age: Duration,
-    /// Every write acknowledged before that round began is at or below this log index.
+    /// Every write that a client could see before that round began is at or below this log index.
     pub covers: u64,
 }
 
@@ -121,8 +121,9 @@ impl Contact {
         inner.commit_index = commit_index;
     }
 
-    /// Records the freshness guarantee of a heartbeat sent no earlier than `sent`.
-    fn note_freshness(&self, sent: Instant, freshness: Freshness) {
+    /// Records the freshness guarantee of a heartbeat, or of this node as the leader. The guarantee
+    /// was made no earlier than `sent`.
+    pub(super) fn note_freshness(&self, sent: Instant, freshness: Freshness) {
         let mut inner = self.0.lock();
         let Some(round_began) = sent.checked_sub(freshness.quorum_age) else {
             return;
@@ -137,16 +138,6 @@ impl Contact {
             round_began,
             covers: freshness.covers,
         });
-    }
-
-    /// Records this leader's last quorum round, whose age was read at `asked` or later. After a
-    /// leader change, the round bounds this node's staleness until the first contact with the new
-    /// leader.
-    pub(super) fn led(&self, asked: Instant, freshness: Freshness) {
-        // The covered index came from this node's state, so it is already applied.
-        let round_began = asked.checked_sub(freshness.quorum_age);
-        let mut inner = self.0.lock();
-        inner.covered = inner.covered.max(round_began);
     }
 
     /// Returns the upper bound on the age of the node's state, which has applied `applied_index`.
@@ -241,9 +232,9 @@ mod tests {
     #[test]
     fn a_leader_that_was_followed_counts_from_its_own_last_round() {
         let contact = Contact::default();
-        contact.led(clock::now(), freshness(9, 10));
+        contact.note_freshness(clock::now(), freshness(9, 10));
         assert!(contact.age(10).unwrap() >= Duration::from_secs(9));
-        contact.led(clock::now(), freshness(3, 12));
+        contact.note_freshness(clock::now(), freshness(3, 12));
         let age = contact.age(12).unwrap();
         let bounds = Duration::from_secs(3)..Duration::from_secs(9);
         assert!(bounds.contains(&age), "{age:?}");
