@@ -11,6 +11,9 @@ use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
 use crate::{lease_checks, lock_checks, watch_checks};
 
+/// The violation of a read whose value is older than a value that was seen before.
+pub(crate) const OLD_REGISTER: &str = "a register went back";
+
 /// Checks the clients' records against the final states and the committed log. Returns the
 /// violations.
 pub(crate) fn check(
@@ -22,6 +25,8 @@ pub(crate) fn check(
     let Some(view) = views.values().next() else {
         return vec!["no node runs in the end".to_owned()];
     };
+    wrong.extend_from_slice(&notes.visibility.wrong);
+    wrong.extend_from_slice(&notes.transactions.wrong);
     wrong.extend(nothing_lost(notes, view));
     wrong.extend(counted_once(notes, view));
     for key in REGISTERS {
@@ -31,7 +36,6 @@ pub(crate) fn check(
             .filter(|event| event.key == key)
             .collect();
         wrong.extend(fresh_reads(&events));
-        wrong.extend(honest_ages(&events));
         wrong.extend(newest_kept(&events, key, view));
     }
     wrong.extend(as_the_log_says(view, history));
@@ -113,51 +117,19 @@ fn known_at(events: &[&RegisterOp], moment: Instant) -> u64 {
 /// revision older than one observed before the read began.
 fn fresh_reads(events: &[&RegisterOp]) -> Vec<String> {
     let judge = |event: &&&RegisterOp| {
-        let Observation::Read {
-            level, revision, ..
-        } = event.saw
-        else {
+        let Observation::Read { level, revision } = event.saw else {
             return None;
         };
         let known = known_at(events, event.began);
         let stale = level != ReadLevel::Stale && revision < known;
         stale.then(|| {
             format!(
-                "stale {level} read of `{}` on node {}: revision {revision} after {known} was seen",
+                "{OLD_REGISTER}: {level} read of `{}` on node {}: revision {revision} after {known} was seen",
                 event.key, event.node
             )
         })
     };
     events.iter().filter_map(|event| judge(&event)).collect()
-}
-
-/// A stale read must include every write acknowledged longer ago than its reported age.
-fn honest_ages(events: &[&RegisterOp]) -> Vec<String> {
-    let judge = |event: &&RegisterOp| {
-        let Observation::Read {
-            revision,
-            age: Some(age),
-            ..
-        } = event.saw
-        else {
-            return None;
-        };
-        let moment = event.began.checked_sub(age)?;
-        let acknowledged = events
-            .iter()
-            .filter(|event| matches!(event.saw, Observation::Wrote { .. }) && event.ended < moment)
-            .map(|event| proves(event.saw))
-            .max()
-            .unwrap_or(0);
-        (revision < acknowledged).then(|| {
-            format!(
-                "node {} said that `{}` at {revision} was at most {age:?} old, and {acknowledged} \
-                 was acknowledged before that",
-                event.node, event.key
-            )
-        })
-    };
-    events.iter().filter_map(judge).collect()
 }
 
 fn newest_kept(events: &[&RegisterOp], key: &str, view: &StateView) -> Vec<String> {

@@ -2,91 +2,27 @@
 //! network, started and crashed as processes are.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use conclave_server::events::Events;
 use conclave_server::metrics::Metrics;
-use conclave_server::mutants::Mutant;
 use conclave_server::node::{BackgroundTasks, Consensus, Contact, Node, NodeOptions, RoundTrips};
 use conclave_server::raft::{ClusterId, Member, NodeId, RaftOptions, openraft_config};
 use conclave_server::runtime;
 use conclave_server::storage::{Raft, Snapshots, StateMachine, Storage, may_be_bound};
 use parking_lot::Mutex;
 
-use crate::disk::SimDisk;
-use crate::lease_checks::{ENDED_EARLY, OUTLIVED};
-use crate::ledger::Ledger;
-use crate::liveness::{FAILED_TRANSFER, ONE_LINK, SLOW_DISKS};
+use crate::defects::Sabotage;
+use crate::delays::{DelayPoint, Delays};
+use crate::disk::{DiskCondition, RunContext, SimDisk};
 use crate::network::{Endpoint, Network, Rtts, SimNode, WeakNet};
 use crate::raft_links::SimLinks;
 
-/// A deliberate defect that the checks must detect.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sabotage {
-    Nothing,
-    /// A restarted leader resumes leadership without an election.
-    LeaderRestore,
-    /// A restarted voter votes before the leader lease that it may have granted has expired.
-    NoSilence,
-    /// The view reports an applied index that is too high by one.
-    AppliedAhead,
-    /// The disk reports buffered writes as synced.
-    EarlySync,
-    /// A leader uses its own lease even when a voter grants a shorter one.
-    OwnLease,
-    /// A leader without a quorum never stops sending heartbeats.
-    NeverSilent,
-    /// A mutant is enabled in the server code.
-    Mutant(Mutant),
-}
-
-impl Sabotage {
-    /// All deliberate defects.
-    pub(crate) const ALL: [Self; 15] = [
-        Self::LeaderRestore,
-        Self::NoSilence,
-        Self::AppliedAhead,
-        Self::EarlySync,
-        Self::OwnLease,
-        Self::NeverSilent,
-        Self::Mutant(Mutant::TokenPerLock),
-        Self::Mutant(Mutant::ReleaseByAnybody),
-        Self::Mutant(Mutant::ResumeOffByOne),
-        Self::Mutant(Mutant::SilentLag),
-        Self::Mutant(Mutant::LateVotesIgnored),
-        Self::Mutant(Mutant::NoWaitForVotes),
-        Self::Mutant(Mutant::TransferWithoutEnd),
-        Self::Mutant(Mutant::RenewalIgnored),
-        Self::Mutant(Mutant::KeyOutlivesLease),
-    ];
-
-    /// Returns the mutant to enable in the server code.
-    pub(crate) const fn mutant(self) -> Option<Mutant> {
-        match self {
-            Self::Mutant(mutant) => Some(mutant),
-            _ => None,
-        }
-    }
-
-    /// Returns the prefix of the expected violation. Other checks may fail too.
-    pub(crate) const fn shows_as(self) -> &'static str {
-        match self.mutant() {
-            Some(Mutant::TokenPerLock | Mutant::ReleaseByAnybody) => "locks",
-            Some(Mutant::ResumeOffByOne | Mutant::SilentLag) => "watcher",
-            Some(Mutant::LateVotesIgnored | Mutant::NoWaitForVotes) => SLOW_DISKS,
-            Some(Mutant::TransferWithoutEnd) => FAILED_TRANSFER,
-            Some(Mutant::RenewalIgnored) => ENDED_EARLY,
-            Some(Mutant::KeyOutlivesLease) => OUTLIVED,
-            None if matches!(self, Self::NeverSilent) => ONE_LINK,
-            _ => "",
-        }
-    }
-}
-
 /// The parts of a node that survive a restart.
 struct SimMachine {
+    member: Member,
     disk: SimDisk,
     round_trip: Duration,
     snapshots: Snapshots,
@@ -98,13 +34,11 @@ struct SimMachine {
 #[derive(Clone)]
 pub(crate) struct SimCluster {
     pub(crate) network: Network,
-    pub(crate) ids: Vec<NodeId>,
     machines: Arc<Mutex<BTreeMap<NodeId, SimMachine>>>,
     next_number: Arc<Mutex<u64>>,
     /// While this flag is set, clients only read.
     pub(crate) quiet: Arc<AtomicBool>,
-    calm: Arc<AtomicBool>,
-    pub(crate) ledger: Ledger,
+    pub(crate) context: RunContext,
     plan: SimPlan,
 }
 
@@ -120,7 +54,7 @@ pub(crate) struct SimPlan {
     pub(crate) sabotage: Sabotage,
 }
 
-pub(crate) fn member(id: NodeId) -> Member {
+fn founder(id: NodeId) -> Member {
     Member {
         name: format!("node{id}"),
         http: format!("host{id}:1"),
@@ -139,38 +73,62 @@ fn options(round_trip: Duration) -> RaftOptions {
 
 impl SimCluster {
     /// Starts all nodes and initialises the cluster with them as voters.
-    pub(crate) async fn start(plan: SimPlan) -> Self {
+    pub(crate) async fn start(plan: SimPlan, delays: Delays) -> Self {
         let cluster = Self {
             network: Network::default(),
-            ids: (1..=plan.size).collect(),
             machines: Arc::default(),
             next_number: Arc::default(),
             quiet: Arc::default(),
-            calm: Arc::default(),
-            ledger: Ledger::default(),
+            context: RunContext {
+                delays,
+                ..RunContext::default()
+            },
             plan,
         };
-        for id in &cluster.ids {
-            let lies = plan.sabotage == Sabotage::EarlySync;
-            let machine = SimMachine {
-                disk: SimDisk::new(lies, cluster.ledger.clone(), cluster.calm.clone()),
-                snapshots: Storage::in_memory().snapshots,
-                round_trip: match id {
-                    1 => plan.round_trip,
-                    _ => RaftOptions::ROUND_TRIP,
-                },
-                background_tasks: None,
-            };
-            cluster.machines.lock().insert(*id, machine);
-            cluster.boot(*id).await;
+        let members: BTreeMap<_, _> = (1..=plan.size).map(|id| (id, founder(id))).collect();
+        for (id, member) in &members {
+            cluster.add_machine(*id, member.clone()).await;
         }
-        let members: BTreeMap<_, _> = cluster.ids.iter().map(|id| (*id, member(*id))).collect();
-        let first = cluster
-            .network
-            .process(cluster.ids[0])
-            .expect("node 1 runs");
+        let first = cluster.network.process(1).expect("node 1 runs");
         first.raft.initialize(members).await.expect("an empty log");
         cluster
+    }
+
+    /// Starts a node with an empty disk.
+    pub(crate) async fn add_machine(&self, id: NodeId, member: Member) {
+        let lies = self.plan.sabotage == Sabotage::EarlySync;
+        let machine = SimMachine {
+            member,
+            disk: SimDisk::new(id, lies, self.context.clone()),
+            snapshots: Storage::in_memory().snapshots,
+            round_trip: match id {
+                1 => self.plan.round_trip,
+                _ => RaftOptions::ROUND_TRIP,
+            },
+            background_tasks: None,
+        };
+        self.machines.lock().insert(id, machine);
+        self.boot(id).await;
+    }
+
+    /// Stops a node for good.
+    pub(crate) async fn remove_machine(&self, id: NodeId) {
+        self.crash(id).await;
+        self.machines.lock().remove(&id);
+    }
+
+    /// Returns all nodes, whether they run and are members or not.
+    pub(crate) fn ids(&self) -> Vec<NodeId> {
+        self.machines.lock().keys().copied().collect()
+    }
+
+    pub(crate) fn member(&self, id: NodeId) -> Member {
+        self.machines.lock()[&id].member.clone()
+    }
+
+    /// Returns the longest election timeout of any node.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        options(self.plan.round_trip).election_max
     }
 
     /// Starts a node's process, as `app::start` does.
@@ -189,6 +147,7 @@ impl SimCluster {
         self.network.connect(id, number);
         let endpoint = Endpoint {
             network: self.network.clone(),
+            context: self.context.clone(),
             id,
             number,
         };
@@ -223,11 +182,12 @@ impl SimCluster {
         if self.plan.sabotage != Sabotage::OwnLease {
             consensus = consensus.among(reported.others.clone());
         }
+        consensus.win_delay = self.win_delay();
         drop(links.consensus.set(consensus.clone()));
         raft.run();
         let peers = Arc::new(endpoint.clone());
         let node = Node::new(
-            node_options(id, options),
+            node_options(self.member(id), options),
             consensus.clone(),
             peers,
             Contact::default(),
@@ -239,6 +199,14 @@ impl SimCluster {
             let process = SimNode::new(number, node, (raft, consensus), snapshots, reported);
             self.network.start(id, process);
         }
+    }
+
+    fn win_delay(&self) -> Arc<dyn Fn() -> Duration + Send + Sync> {
+        let context = self.context.clone();
+        Arc::new(move || {
+            context.checks.lock().counts.late_wins += 1;
+            context.delays.draw(DelayPoint::BeforeWin)
+        })
     }
 
     fn config(&self, options: &RaftOptions) -> openraft::Config {
@@ -260,7 +228,7 @@ impl SimCluster {
                 machine.round_trip = self.plan.round_trip;
             }
         }
-        self.network.end_connections(id, &self.ids);
+        self.network.end_connections(id, &self.ids());
         if let Some(process) = process {
             // The process is already cut off from disk and network; this only stops its tasks.
             drop(process.raft.shutdown().await);
@@ -270,46 +238,64 @@ impl SimCluster {
     /// Drops all processes and returns a handle to check that they were freed. The network and the
     /// processes form a reference cycle, which would otherwise leak.
     pub(crate) fn end(&self) -> WeakNet {
-        for id in &self.ids {
+        for id in &self.ids() {
             drop(self.network.stop(*id));
         }
         self.network.remains()
     }
 
-    /// Makes every sync of these nodes take this much longer.
-    pub(crate) fn slow_down_disks(&self, ids: &[NodeId], by: Duration) {
+    pub(crate) fn set_disks(&self, ids: &[NodeId], condition: DiskCondition) {
         let machines = self.machines.lock();
-        ids.iter().for_each(|id| machines[id].disk.slow_down(by));
+        ids.iter().for_each(|id| machines[id].disk.set(condition));
     }
 
     /// Heals all faults and stops injecting new ones.
     pub(crate) fn calm_down(&self) {
         self.network.heal();
-        self.slow_down_disks(&self.ids, Duration::ZERO);
-        self.calm.store(true, Ordering::SeqCst);
+        self.set_disks(&self.ids(), DiskCondition::Healthy);
+        self.context.delays.calm_down();
     }
 
     /// Returns whether fault injection has ended.
     pub(crate) fn is_calm(&self) -> bool {
-        self.calm.load(Ordering::SeqCst)
+        self.context.delays.is_calm()
     }
 
-    /// Returns a node that considers itself the leader, if any.
+    /// Returns the node that considers itself the leader, or of several the one with the newest term.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        let leads = |id: &NodeId| {
-            let process = self.network.process(*id);
-            process.is_some_and(|process| process.raft.is_leader())
+        let led_term = |id| {
+            let process = self.network.process(id)?;
+            process
+                .raft
+                .is_leader()
+                .then(|| (process.consensus.facts().term, id))
         };
-        self.ids.iter().copied().find(leads)
+        self.ids()
+            .into_iter()
+            .filter_map(led_term)
+            .max()
+            .map(|(_, id)| id)
+    }
+
+    /// Returns the newest term that a running node has synced.
+    pub(crate) fn term(&self) -> u64 {
+        let running = self
+            .ids()
+            .into_iter()
+            .filter_map(|id| self.network.process(id));
+        running
+            .map(|process| process.consensus.facts().term)
+            .max()
+            .unwrap_or(0)
     }
 }
 
-fn node_options(id: NodeId, raft: RaftOptions) -> NodeOptions {
+fn node_options(member: Member, raft: RaftOptions) -> NodeOptions {
     NodeOptions {
         etcd: None,
         cluster: ClusterId([7; 16]),
         env: "sim".to_owned(),
-        member: member(id),
+        member,
         raft,
         ui_build: "",
         secret_id: None,

@@ -8,26 +8,28 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conclave_server::raft::{Entry, LogId, TypeConfig, Vote};
-use conclave_server::runtime;
-use conclave_server::storage::{SyncMonitor, must_sync_vote};
+use conclave_server::raft::{Entry, LogId, NodeId, TypeConfig, Vote};
+use conclave_server::storage::{SyncMonitor, must_sync_vote, replicable};
+use conclave_server::{clock, runtime};
+use futures::{Stream, stream};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 
+use crate::delays::{DelayPoint, Delays};
 use crate::ledger::Ledger;
+use crate::raft_checks::RaftChecks;
 use crate::random;
 
 /// The contents of a log.
 #[derive(Debug, Default, Clone)]
-struct Image {
-    vote: Option<Vote>,
+pub(crate) struct Image {
+    pub(crate) vote: Option<Vote>,
     committed: Option<LogId>,
-    purged: Option<LogId>,
-    entries: BTreeMap<u64, Entry>,
+    pub(crate) purged: Option<LogId>,
+    pub(crate) entries: BTreeMap<u64, Entry>,
 }
 
 #[derive(Debug, Clone)]
@@ -37,11 +39,23 @@ enum DiskWrite {
     Append(Vec<Entry>),
     TruncateFrom(u64),
     Purge(LogId),
+    Nothing,
 }
 
 impl Image {
+    /// Returns whether the log has this entry, or has purged its index.
+    pub(crate) fn has(&self, id: LogId) -> bool {
+        self.purged
+            .is_some_and(|purged| purged.index() >= id.index())
+            || self
+                .entries
+                .get(&id.index())
+                .is_some_and(|entry| entry.log_id == id)
+    }
+
     fn make(&mut self, change: DiskWrite) {
         match change {
+            DiskWrite::Nothing => {}
             DiskWrite::Vote(vote) => self.vote = Some(vote),
             DiskWrite::Committed(committed) => self.committed = Some(committed),
             DiskWrite::Append(entries) => self.entries.extend(
@@ -58,12 +72,33 @@ impl Image {
     }
 }
 
+/// The condition of a disk.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DiskCondition {
+    #[default]
+    Healthy,
+    /// Every sync takes this much longer.
+    Slow(Duration),
+    /// No sync ends.
+    Hung,
+    /// Syncs work, but the state machine gets no entries.
+    ApplyHung,
+}
+
+/// What the disks and the network of one run share.
+#[derive(Clone, Default)]
+pub(crate) struct RunContext {
+    pub(crate) ledger: Ledger,
+    pub(crate) checks: Arc<Mutex<RaftChecks>>,
+    pub(crate) delays: Delays,
+}
+
 #[derive(Default)]
 struct SimDiskInner {
     /// What the running process reads.
     cache: Image,
     /// The contents guaranteed to survive a crash.
-    durable: Image,
+    durable: Arc<Mutex<Image>>,
     /// Written and not synced, oldest first.
     pending: Vec<DiskWrite>,
     waiting: Vec<(usize, SyncCallback)>,
@@ -72,17 +107,12 @@ struct SimDiskInner {
     life: u64,
     /// Deliberate defect: reports every write as synced immediately.
     lies: bool,
-    /// The shared record of committed entries.
-    ledger: Ledger,
-    /// Fault injection has ended.
-    calm: Arc<AtomicBool>,
-    /// Extra time that every sync takes.
-    slow: Duration,
+    condition: DiskCondition,
 }
 
 enum SyncCallback {
     Append(IOFlushed<TypeConfig>),
-    Vote(tokio::sync::oneshot::Sender<()>),
+    Waiter(tokio::sync::oneshot::Sender<()>),
 }
 
 impl SyncCallback {
@@ -90,52 +120,63 @@ impl SyncCallback {
         match self {
             Self::Append(callback) => callback.io_completed(Ok(())),
             // A caller that gave up needs no answer.
-            Self::Vote(done) => drop(done.send(())),
+            Self::Waiter(done) => drop(done.send(())),
         }
     }
 }
 
 /// On average, one in this many syncs finds the disk busy.
 const BUSY_ONE_OF: u64 = 200;
+/// Interval between checks whether a hung disk has recovered.
+const RECOVERY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The disk of one node, which outlives its processes.
-#[derive(Clone, Default)]
-pub(crate) struct SimDisk(Arc<Mutex<SimDiskInner>>);
+#[derive(Clone)]
+pub(crate) struct SimDisk {
+    id: NodeId,
+    inner: Arc<Mutex<SimDiskInner>>,
+    context: RunContext,
+}
 
 impl SimDisk {
-    pub(crate) fn new(lies: bool, ledger: Ledger, calm: Arc<AtomicBool>) -> Self {
-        Self(Arc::new(Mutex::new(SimDiskInner {
+    pub(crate) fn new(id: NodeId, lies: bool, context: RunContext) -> Self {
+        let inner = SimDiskInner {
             lies,
-            ledger,
-            calm,
             ..SimDiskInner::default()
-        })))
+        };
+        context
+            .checks
+            .lock()
+            .durable
+            .insert(id, inner.durable.clone());
+        let inner = Arc::new(Mutex::new(inner));
+        Self { id, inner, context }
     }
 
     /// Invalidates the running process's handle. Keeps the synced writes and a prefix of the
     /// unsynced ones.
     pub(crate) fn crash(&self) {
-        let mut inner = self.0.lock();
+        let mut inner = self.inner.lock();
         let survives = random::below(inner.pending.len() as u64 + 1) as usize;
         let pending = std::mem::take(&mut inner.pending);
         for change in pending.into_iter().take(survives) {
-            inner.durable.make(change);
+            inner.durable.lock().make(change);
         }
         inner.waiting.clear();
         inner.is_syncing = false;
-        inner.cache = inner.durable.clone();
+        let durable = inner.durable.lock().clone();
+        inner.cache = durable;
         inner.life += 1;
     }
 
-    /// Makes every later sync take this much longer.
-    pub(crate) fn slow_down(&self, by: Duration) {
-        self.0.lock().slow = by;
+    pub(crate) fn set(&self, condition: DiskCondition) {
+        self.inner.lock().condition = condition;
     }
 
     /// Opens the log for a new process.
     pub(crate) fn open(&self) -> DiskLog {
         DiskLog {
-            life: self.0.lock().life,
+            life: self.inner.lock().life,
             disk: self.clone(),
             monitor: SyncMonitor::default(),
         }
@@ -151,8 +192,39 @@ pub(crate) struct DiskLog {
 }
 
 impl DiskLog {
+    /// Waits until the disk has left `condition`, or this process has crashed.
+    async fn outlast(&self, condition: DiskCondition) {
+        let lasts = || {
+            let inner = self.disk.inner.lock();
+            inner.condition == condition && inner.life == self.life
+        };
+        while lasts() {
+            runtime::sleep(RECOVERY_INTERVAL).await;
+        }
+    }
+
+    async fn write_durably(&self, change: DiskWrite) -> io::Result<()> {
+        let (done, synced) = tokio::sync::oneshot::channel();
+        self.write(change, Some(SyncCallback::Waiter(done)))?;
+        synced.await.map_err(io::Error::other)
+    }
+
+    async fn read_to_apply(
+        &mut self,
+        range: impl RangeBounds<u64> + Clone + Debug + Send,
+    ) -> io::Result<Vec<Entry>> {
+        let entries = self.try_get_log_entries(range).await?;
+        let delays = &self.disk.context.delays;
+        delays.pass(DelayPoint::BeforeApply).await;
+        if delays.strikes(DelayPoint::SyncBeforeApply) {
+            self.write_durably(DiskWrite::Nothing).await?;
+        }
+        self.outlast(DiskCondition::ApplyHung).await;
+        Ok(entries)
+    }
+
     fn write(&self, change: DiskWrite, done: Option<SyncCallback>) -> io::Result<()> {
-        let mut inner = self.disk.0.lock();
+        let mut inner = self.disk.inner.lock();
         if inner.life != self.life {
             return Err(io::Error::other("this process has crashed"));
         }
@@ -185,19 +257,25 @@ fn sync_micros(is_calm: bool) -> u64 {
 async fn sync(log: DiskLog) {
     loop {
         let (taken, duration) = {
-            let inner = log.disk.0.lock();
-            let usual = Duration::from_micros(sync_micros(inner.calm.load(Ordering::SeqCst)));
-            (inner.pending.len(), usual + inner.slow)
+            let inner = log.disk.inner.lock();
+            let usual = Duration::from_micros(sync_micros(log.disk.context.delays.is_calm()));
+            match inner.condition {
+                DiskCondition::Slow(by) => (inner.pending.len(), usual + by),
+                _ => (inner.pending.len(), usual),
+            }
         };
+        let began = clock::now();
+        log.monitor.began();
         runtime::sleep(duration).await;
-        log.monitor.record(duration);
-        let mut inner = log.disk.0.lock();
+        log.outlast(DiskCondition::Hung).await;
+        log.monitor.ended(clock::since(began));
+        let mut inner = log.disk.inner.lock();
         if inner.life != log.life {
             return;
         }
         let synced: Vec<_> = inner.pending.drain(..taken).collect();
         for change in synced {
-            inner.durable.make(change);
+            inner.durable.lock().make(change);
         }
         let waiting = std::mem::take(&mut inner.waiting);
         for (behind, done) in waiting {
@@ -218,13 +296,32 @@ impl RaftLogReader<TypeConfig> for DiskLog {
         &mut self,
         range: RB,
     ) -> io::Result<Vec<Entry>> {
-        let inner = self.disk.0.lock();
+        let inner = self.disk.inner.lock();
+        if inner.life != self.life {
+            return Err(io::Error::other("this process has crashed"));
+        }
         let entries = inner.cache.entries.range(range);
         Ok(entries.map(|(_, entry)| entry.clone()).collect())
     }
 
+    async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = io::Result<Entry>> + OptionalSend {
+        stream::iter(match self.read_to_apply(range).await {
+            Ok(entries) => entries.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        })
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        self.disk.context.delays.pass(DelayPoint::LogRead).await;
+        let entries = self.try_get_log_entries(start..end).await?;
+        Ok(replicable(start, entries))
+    }
+
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.disk.0.lock().cache.vote)
+        Ok(self.disk.inner.lock().cache.vote)
     }
 }
 
@@ -232,7 +329,7 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let inner = self.disk.0.lock();
+        let inner = self.disk.inner.lock();
         let last = inner.cache.entries.last_key_value();
         Ok(LogState {
             last_purged_log_id: inner.cache.purged,
@@ -245,33 +342,44 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let stored = self.disk.0.lock().cache.vote;
-        if !must_sync_vote(stored, vote) {
-            return self.write(DiskWrite::Vote(*vote), None);
+        let stored = self.disk.inner.lock().cache.vote;
+        let (id, term) = (self.disk.id, vote.leader_id.term);
+        if must_sync_vote(stored, vote) {
+            let _no_room = self.monitor.syncing_vote(term);
+            self.write_durably(DiskWrite::Vote(*vote)).await?;
+        } else {
+            self.write(DiskWrite::Vote(*vote), None)?;
         }
-        let (done, synced) = tokio::sync::oneshot::channel();
-        self.write(DiskWrite::Vote(*vote), Some(SyncCallback::Vote(done)))?;
-        synced.await.map_err(io::Error::other)
+        if *vote == Vote::new_committed(term, id) {
+            let log = &self.disk.inner.lock().cache;
+            self.disk.context.checks.lock().elected(id, term, log);
+        }
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(committed) = committed else {
             return Ok(());
         };
-        let before = self.disk.0.lock().cache.committed;
+        let before = self.disk.inner.lock().cache.committed;
         self.write(DiskWrite::Committed(committed), None)?;
-        let inner = self.disk.0.lock();
+        let inner = self.disk.inner.lock();
         let new = inner
             .cache
             .entries
             .range(before.map_or(0, |id| id.index() + 1)..)
             .take_while(|(index, _)| **index <= committed.index());
-        inner.ledger.enter(new.map(|(_, entry)| entry));
+        let RunContext { ledger, checks, .. } = &self.disk.context;
+        for (_, entry) in new {
+            if ledger.enter(entry) {
+                checks.lock().committed(entry, &inner.cache);
+            }
+        }
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.disk.0.lock().cache.committed)
+        Ok(self.disk.inner.lock().cache.committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>

@@ -1,55 +1,153 @@
-//! The faults of a run, chosen at random.
+//! The faults of a run. Each run draws its own mix: with all kinds at once, the frequent ones would
+//! hide the effects of the others.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use conclave_server::runtime;
+use conclave_server::{clock, runtime};
 
-use crate::cluster::{SimCluster, member};
-use crate::random;
+use crate::cluster::SimCluster;
+use crate::disk::DiskCondition;
+use crate::{members, random};
 
 /// The slowest sync that elections must survive.
 pub(crate) const SLOWEST_SYNC: Duration = Duration::from_secs(2);
 
-/// Injects or heals one fault.
-pub(crate) async fn trouble(cluster: &SimCluster, has_slow_disks: bool) {
-    let node = random::pick(&cluster.ids);
-    let other = random::pick(&cluster.ids);
-    match random::below(if has_slow_disks { 23 } else { 19 }) {
-        0 => isolate(cluster, node),
-        1 => isolate(cluster, cluster.leader().unwrap_or(node)),
-        2 => cluster.network.cut(node, other),
-        3 => cluster.network.slow_down(node),
-        4..=7 => cluster.network.heal(),
-        8 => crash(cluster, &[node], random::below(1_500)).await,
-        9 => {
-            let leader = cluster.leader().unwrap_or(node);
-            crash(cluster, &[leader], random::below(20)).await;
+#[derive(Debug, Clone, Copy)]
+enum SimFault {
+    Isolate,
+    CutLink,
+    SlowLinks,
+    Crash,
+    RestartLeader,
+    CrashAll,
+    CutOffAndForget,
+    CloseConnections,
+    LeaveOneLink,
+    LimitRate,
+    LoseLargeMessages,
+    ForgetMessages,
+    Transfer,
+    ReturnDuringElection,
+    SlowDisks,
+    HungDisks,
+    HungApply,
+    ChangeMembers,
+}
+
+const FAULTS: [SimFault; 18] = [
+    SimFault::Isolate,
+    SimFault::CutLink,
+    SimFault::SlowLinks,
+    SimFault::Crash,
+    SimFault::RestartLeader,
+    SimFault::CrashAll,
+    SimFault::CutOffAndForget,
+    SimFault::CloseConnections,
+    SimFault::LeaveOneLink,
+    SimFault::LimitRate,
+    SimFault::LoseLargeMessages,
+    SimFault::ForgetMessages,
+    SimFault::Transfer,
+    SimFault::ReturnDuringElection,
+    SimFault::SlowDisks,
+    SimFault::HungDisks,
+    SimFault::HungApply,
+    SimFault::ChangeMembers,
+];
+
+/// The kinds of faults in one run, and how fast they heal.
+#[derive(Debug)]
+pub(crate) struct FaultMix {
+    /// Each kind appears as often as its weight says.
+    faults: Vec<SimFault>,
+    /// Mean number of steps per fault, per healing of the network and per healing of the disks.
+    fault_steps: u64,
+    network_steps: u64,
+    disk_steps: u64,
+    pub(crate) length: Duration,
+}
+
+impl FaultMix {
+    /// Switches on about half of the kinds, and at least one.
+    pub(crate) fn random() -> Self {
+        let kinds = FAULTS.into_iter().filter(|_| random::once_in(2));
+        let weighted = kinds.flat_map(|kind| (0..=random::below(4)).map(move |_| kind));
+        Self {
+            faults: weighted.chain([random::pick(&FAULTS)]).collect(),
+            fault_steps: 1 + random::below(4),
+            network_steps: 2 + random::below(8),
+            disk_steps: random::pick(&[3, 6, 12, 30]),
+            length: Duration::from_secs(6 + random::below(13)),
         }
-        10 if random::once_in(3) => crash(cluster, &cluster.ids.clone(), random::below(500)).await,
-        11 => cut_off_and_forget(cluster).await,
-        // Connections can also close without a crash.
-        12 => {
-            let leader = cluster.leader().unwrap_or(node);
-            cluster.network.end_connections(leader, &cluster.ids);
+    }
+
+    /// Waits a moment, then may heal faults and may inject one.
+    pub(crate) async fn step(&self, cluster: &SimCluster) {
+        runtime::sleep(Duration::from_millis(20 + random::below(400))).await;
+        if random::once_in(self.network_steps) {
+            cluster.network.heal();
         }
-        13 => leave_one_link(cluster, cluster.leader().unwrap_or(node)),
-        14 => cluster.network.limit_rate(node, 1 + random::below(200)),
-        15 => {
-            let leader = cluster.leader().unwrap_or(node);
-            cluster.network.lose_larger(leader, random::below(3));
+        if random::once_in(self.disk_steps) {
+            cluster.set_disks(&cluster.ids(), DiskCondition::Healthy);
         }
-        16 => cluster.network.forget(),
-        17 => transfer(cluster, node),
-        19 => cluster.slow_down_disks(&[node], slow_sync()),
-        20 => cluster.slow_down_disks(&cluster.ids, slow_sync()),
-        21 | 22 => cluster.slow_down_disks(&cluster.ids, Duration::ZERO),
-        _ => {}
+        if random::once_in(self.fault_steps) {
+            inject(cluster, random::pick(&self.faults)).await;
+        }
     }
 }
 
+async fn inject(cluster: &SimCluster, fault: SimFault) {
+    let (ids, network) = (cluster.ids(), &cluster.network);
+    let node = random::pick(&ids);
+    let leader = cluster.leader().unwrap_or(node);
+    let one = random::pick(&[node, leader]);
+    let some = if random::once_in(3) {
+        ids.clone()
+    } else {
+        vec![one]
+    };
+    match fault {
+        SimFault::Isolate => isolate(cluster, one),
+        SimFault::CutLink => network.cut(node, random::pick(&ids)),
+        SimFault::SlowLinks => network.slow_down(node),
+        SimFault::Crash => crash(cluster, &[node], random::below(1_500)).await,
+        SimFault::RestartLeader => crash(cluster, &[leader], random::below(20)).await,
+        SimFault::CrashAll => crash(cluster, &ids, random::below(500)).await,
+        SimFault::CutOffAndForget => cut_off_and_forget(cluster).await,
+        SimFault::CloseConnections => network.end_connections(leader, &ids),
+        SimFault::LeaveOneLink => leave_one_link(cluster, leader),
+        SimFault::LimitRate => network.limit_rate(node, 1 + random::below(200)),
+        SimFault::LoseLargeMessages => network.lose_larger(leader, random::below(3)),
+        SimFault::ForgetMessages => network.forget(),
+        SimFault::Transfer => transfer(cluster, node),
+        SimFault::ReturnDuringElection => return_during_election(cluster, leader).await,
+        SimFault::SlowDisks => cluster.set_disks(&some, DiskCondition::Slow(slow_sync())),
+        SimFault::HungDisks => cluster.set_disks(&some, DiskCondition::Hung),
+        SimFault::HungApply => cluster.set_disks(&[one], DiskCondition::ApplyHung),
+        SimFault::ChangeMembers => members::change(cluster, leader).await,
+    }
+}
+
+/// Holds back the leader's messages until a new term begins. The leader then takes part in the
+/// election with entries that the candidate lacks.
+async fn return_during_election(cluster: &SimCluster, leader: u64) {
+    let (term, deadline) = (
+        cluster.term(),
+        clock::now() + 3 * cluster.election_timeout(),
+    );
+    cluster.network.heal();
+    for other in cluster.ids() {
+        cluster.network.cut(leader, other);
+    }
+    while cluster.term() == term && clock::now() < deadline {
+        runtime::sleep(Duration::from_millis(2)).await;
+    }
+    cluster.network.heal();
+}
+
 pub(crate) fn isolate(cluster: &SimCluster, node: u64) {
-    for other in cluster.ids.iter().filter(|other| **other != node) {
+    for other in cluster.ids().iter().filter(|other| **other != node) {
         cluster.network.cut(node, *other);
         cluster.network.cut(*other, node);
     }
@@ -57,7 +155,8 @@ pub(crate) fn isolate(cluster: &SimCluster, node: u64) {
 
 /// Cuts a node off from all others but one.
 pub(crate) fn leave_one_link(cluster: &SimCluster, node: u64) {
-    let others = cluster.ids.iter().filter(|other| **other != node);
+    let ids = cluster.ids();
+    let others = ids.iter().filter(|other| **other != node);
     for other in others.skip(1) {
         cluster.network.cut(node, *other);
         cluster.network.cut(*other, node);
@@ -83,9 +182,8 @@ async fn cut_off_and_forget(cluster: &SimCluster) {
         return;
     };
     let followers: Vec<_> = cluster
-        .ids
-        .iter()
-        .copied()
+        .ids()
+        .into_iter()
         .filter(|id| *id != leader)
         .collect();
     let (forgetful, away) = (followers[0], followers[1]);
@@ -109,8 +207,7 @@ pub(crate) fn slow_sync() -> Duration {
 /// Asks the leader to hand over to a node, which may be unreachable. Does not wait.
 fn transfer(cluster: &SimCluster, to: u64) {
     if let Some(leader) = cluster.leader().and_then(|id| cluster.network.process(id)) {
-        runtime::detach(
-            async move { drop(leader.node.transfer_leader(Some(member(to).name)).await) },
-        );
+        let name = cluster.member(to).name;
+        runtime::detach(async move { drop(leader.node.transfer_leader(Some(name)).await) });
     }
 }

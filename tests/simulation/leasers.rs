@@ -199,7 +199,7 @@ impl Leaser {
     /// Makes a node build a snapshot, so that restarts and lagging followers load live leases.
     async fn snapshot(&self) {
         let cluster = &self.client.cluster;
-        if let Some(process) = cluster.network.process(random::pick(&cluster.ids)) {
+        if let Some(process) = cluster.network.process(random::pick(&cluster.ids())) {
             // The node may have crashed meanwhile.
             drop(process.consensus.build_snapshot().await);
         }

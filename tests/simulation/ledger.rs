@@ -32,20 +32,19 @@ struct LedgerInner {
 }
 
 impl Ledger {
-    /// Records entries that one node reports as committed.
-    pub(crate) fn enter<'a>(&self, committed: impl Iterator<Item = &'a Entry>) {
+    /// Records an entry that a node reports as committed. Returns true if no node has done so before.
+    pub(crate) fn enter(&self, entry: &Entry) -> bool {
         let mut inner = self.0.lock();
-        for entry in committed {
-            let index = entry.log_id.index();
-            let Some(known) = inner.entries.get(&index) else {
-                inner.entries.insert(index, entry.clone());
-                continue;
-            };
-            if known.log_id != entry.log_id {
-                let what = format!("conflicting commits: {} and {}", known.log_id, entry.log_id);
-                inner.wrong.push(what);
-            }
+        let index = entry.log_id.index();
+        let Some(known) = inner.entries.get(&index) else {
+            inner.entries.insert(index, entry.clone());
+            return true;
+        };
+        if known.log_id != entry.log_id || known.payload != entry.payload {
+            let what = format!("conflicting commits: {known:?} and {entry:?}");
+            inner.wrong.push(what);
         }
+        false
     }
 
     /// Replays the log on an empty state machine.

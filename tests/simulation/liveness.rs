@@ -1,41 +1,163 @@
-//! Outages that must end by themselves. Each check begins and ends with a healthy cluster.
+//! Outages that must end by themselves, while their cause lasts.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_server::node::WriteRequest;
 use conclave_server::raft::NodeId;
 use conclave_server::state::Op;
 use conclave_server::{clock, runtime};
+use openraft_rt::WatchReceiver;
 
-use crate::cluster::{SimCluster, member};
-use crate::{LOOK, faults, random};
+use crate::cluster::SimCluster;
+use crate::disk::DiskCondition;
+use crate::raft_checks::is_majority;
+use crate::workload::SimClient;
+use crate::{faults, random};
 
 /// The violations that these checks report.
 pub(crate) const ONE_LINK: &str = "a leader with one link left stops all writes";
 pub(crate) const SLOW_DISKS: &str = "slow disks elect no leader";
 pub(crate) const FAILED_TRANSFER: &str = "a failed transfer stops all writes";
+pub(crate) const HUNG_LEADER: &str = "a leader with a hung disk does not make way";
+pub(crate) const SILENT_VOTER: &str = "a silent voter holds up the election";
 
 /// Time for a majority to resume writes after a fault on fast disks.
 const RESUMED_WITHIN: Duration = Duration::from_secs(15);
 /// The same on slow disks. It allows for several split votes and lost messages.
 const SLOWLY_RESUMED_WITHIN: Duration = Duration::from_secs(60);
-/// Time for all nodes to follow the leader again after a check.
-const SETTLED: Duration = Duration::from_secs(3);
+/// Longest time until a leader notices that its disk hangs.
+const STALL_TIMEOUT: Duration = Duration::from_secs(7);
+/// Election timeouts that a failover may take. Allows for split votes and lost messages.
+const FAILOVER_TIMEOUTS: u32 = 10;
+/// Interval between the writes that test whether the cluster works.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs the check that belongs to a run, and returns the violation.
-pub(crate) async fn check(cluster: &SimCluster, seed: u64) -> Option<String> {
-    let leader = cluster.leader()?;
-    let others = cluster.ids.iter().copied();
-    let others: Vec<_> = others.filter(|id| *id != leader).collect();
-    let wrong = match seed % 3 {
-        _ if cluster.ids.len() == 4 => one_link(cluster, leader, &others).await,
-        0 => failed_transfer(cluster, leader, &others).await,
-        _ => slow_election(cluster, leader, &others).await,
-    };
+/// Ends the random faults for one majority only. The other nodes hang or are cut off, and writes
+/// must resume without them. Returns the violation.
+pub(crate) async fn heal_one_majority(cluster: &SimCluster) -> Option<String> {
     cluster.calm_down();
-    // A killed node returns, and a slow sync that has begun ends.
-    runtime::sleep(SETTLED + faults::SLOWEST_SYNC).await;
-    wrong
+    let mut healthy = cluster.ids();
+    for _ in 0..healthy.len() {
+        let id = random::pick(&healthy);
+        let rest: Vec<_> = healthy
+            .iter()
+            .copied()
+            .filter(|other| *other != id)
+            .collect();
+        if 2 * rest.len() > cluster.ids().len() && can_commit(cluster, &rest) {
+            healthy = rest;
+            match random::below(3) {
+                0 => faults::isolate(cluster, id),
+                1 => cluster.set_disks(&[id], DiskCondition::Hung),
+                _ => cluster.set_disks(&[id], DiskCondition::ApplyHung),
+            }
+        }
+    }
+    let within = STALL_TIMEOUT + FAILOVER_TIMEOUTS * cluster.election_timeout();
+    let resumes = writes_resume(cluster, &healthy, within).await;
+    // A membership change that had already begun may have taken the majority away.
+    (!resumes && can_commit(cluster, &healthy))
+        .then(|| format!("the healthy majority {healthy:?} took no write for {within:?}"))
+}
+
+/// Returns whether these nodes are a majority of each membership that one of them has.
+fn can_commit(cluster: &SimCluster, ids: &[NodeId]) -> bool {
+    ids.iter()
+        .filter_map(|id| cluster.network.process(*id))
+        .all(|process| {
+            let membership = process
+                .raft
+                .server_metrics()
+                .borrow_watched()
+                .membership_config
+                .clone();
+            is_majority(membership.get_joint_config(), |id| ids.contains(&id))
+        })
+}
+
+/// Causes one outage in a healthy cluster while `writer` works, and heals it. Returns the violation.
+pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<String> {
+    let leader = cluster.leader()?;
+    let mut others = cluster
+        .network
+        .process(leader)?
+        .consensus
+        .facts()
+        .voters
+        .clone();
+    others.retain(|id| *id != leader);
+    // The outages need a majority without the leader, and no learner that a new leader promotes.
+    if others.len() < 2 || others.len() + 1 != cluster.ids().len() {
+        return None;
+    }
+    let is_over = AtomicBool::new(false);
+    let outage = async {
+        let wrong = match random::below(9) {
+            _ if others.len() == 3 && random::once_in(2) => {
+                one_link(cluster, leader, &others).await
+            }
+            _ if others.len() >= 4 && !random::once_in(3) => {
+                silent_voter(cluster, leader, &others).await
+            }
+            0 | 1 => failed_transfer(cluster, leader, &others).await,
+            2 => hung_leader(cluster, leader, &others, DiskCondition::Hung).await,
+            3 => hung_leader(cluster, leader, &others, DiskCondition::ApplyHung).await,
+            4 => leader_stays(cluster, leader).await,
+            _ => slow_election(cluster, leader, &others).await,
+        };
+        cluster.calm_down();
+        is_over.store(true, Ordering::SeqCst);
+        wrong
+    };
+    let writing = writer.run(|| !is_over.load(Ordering::SeqCst));
+    futures::future::join(outage, writing).await.0
+}
+
+/// The leader cannot sync or apply. Another voter must take over, even while writes still succeed.
+async fn hung_leader(
+    cluster: &SimCluster,
+    leader: NodeId,
+    others: &[NodeId],
+    condition: DiskCondition,
+) -> Option<String> {
+    cluster.set_disks(&[leader], condition);
+    let deadline = clock::now() + STALL_TIMEOUT + FAILOVER_TIMEOUTS * cluster.election_timeout();
+    while cluster.leader() == Some(leader) && clock::now() < deadline {
+        runtime::sleep(PROBE_INTERVAL).await;
+    }
+    let resumes = writes_resume(cluster, others, deadline - clock::now()).await;
+    (!resumes).then(|| format!("{HUNG_LEADER}: {condition:?}"))
+}
+
+/// The leader's disk is slow, or all disks hang and recover. Neither is a reason for an election.
+async fn leader_stays(cluster: &SimCluster, leader: NodeId) -> Option<String> {
+    let term = cluster.term();
+    let (ids, condition) = if random::once_in(2) {
+        (vec![leader], DiskCondition::Slow(faults::SLOWEST_SYNC))
+    } else {
+        (cluster.ids(), DiskCondition::Hung)
+    };
+    cluster.set_disks(&ids, condition);
+    runtime::sleep(STALL_TIMEOUT + 3 * cluster.election_timeout()).await;
+    cluster.calm_down();
+    let resumes = writes_resume(cluster, &[leader], RESUMED_WITHIN).await;
+    (!resumes || cluster.term() != term)
+        .then(|| format!("the leader was lost with disks {ids:?} in the condition {condition:?}"))
+}
+
+/// One voter's disk hangs and the leader is killed. The other syncs are slow enough for split votes.
+async fn silent_voter(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) -> Option<String> {
+    let (hung, working) = others.split_last()?;
+    let sync = Duration::from_millis(100 + random::below(100));
+    cluster.set_disks(working, DiskCondition::Slow(sync));
+    cluster.set_disks(&[*hung], DiskCondition::Hung);
+    cluster.crash(leader).await;
+    let within = FAILOVER_TIMEOUTS * (cluster.election_timeout() + sync);
+    let resumes = writes_resume(cluster, working, within).await;
+    cluster.boot(leader).await;
+    (!resumes).then(|| format!("{SILENT_VOTER}: no write for {within:?}"))
 }
 
 /// The leader reaches only one follower. With four voters, the other three need each other's votes,
@@ -49,13 +171,15 @@ async fn one_link(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) -> Op
 /// Some or all disks are slow, and the leader is killed or all nodes start at once.
 async fn slow_election(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) -> Option<String> {
     let same = random::once_in(2).then(faults::slow_sync);
-    for id in &cluster.ids {
+    for id in &cluster.ids() {
         let sync = same.or_else(|| (!random::once_in(3)).then(faults::slow_sync));
-        cluster.slow_down_disks(&[*id], sync.unwrap_or_default());
+        cluster.set_disks(&[*id], DiskCondition::Slow(sync.unwrap_or_default()));
     }
+    // Writes make the logs differ meanwhile.
+    runtime::sleep(Duration::from_millis(random::below(1_000))).await;
     let is_cold_start = random::once_in(2);
     match is_cold_start {
-        true => faults::crash(cluster, &cluster.ids, 0).await,
+        true => faults::crash(cluster, &cluster.ids(), 0).await,
         false => cluster.crash(leader).await,
     }
     let resumes = writes_resume(cluster, others, SLOWLY_RESUMED_WITHIN).await;
@@ -77,39 +201,35 @@ async fn failed_transfer(
         true => faults::isolate(cluster, target),
         false => others.iter().for_each(|id| cluster.network.wall_in(*id)),
     }
-    let (node, name) = (cluster.network.process(leader)?.node, member(target).name);
+    let (node, name) = (
+        cluster.network.process(leader)?.node,
+        cluster.member(target).name,
+    );
     let answer = node.transfer_leader(Some(name.clone())).await;
     let is_right = match &answer {
         Ok(successor) => can_others_win && *successor != name,
         Err(error) => error.to_string().contains(&name),
     };
-    if !writes_resume(cluster, &cluster.ids, RESUMED_WITHIN).await {
+    if !writes_resume(cluster, &cluster.ids(), RESUMED_WITHIN).await {
         return Some(FAILED_TRANSFER.to_owned());
     }
     (!is_right).then(|| format!("a transfer to the unreachable `{name}` gave {answer:?}"))
 }
 
-async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: Duration) -> bool {
-    let began = clock::now();
-    while clock::since(began) < within {
-        runtime::sleep(LOOK).await;
-        if takes_writes(cluster, ids).await {
-            return true;
+/// Returns whether one of these nodes accepts a write in time. The checks ignore these writes.
+pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: Duration) -> bool {
+    let (began, is_written) = (clock::now(), Arc::new(AtomicBool::new(false)));
+    while clock::since(began) < within && !is_written.load(Ordering::SeqCst) {
+        if let Some(process) = cluster.network.process(random::pick(ids)) {
+            let is_written = is_written.clone();
+            runtime::detach(async move {
+                let request = WriteRequest::own(Op::AllocateNode {
+                    name: "nobody".into(),
+                });
+                is_written.fetch_or(process.node.write(request).await.is_ok(), Ordering::SeqCst);
+            });
         }
+        runtime::sleep(PROBE_INTERVAL).await;
     }
-    false
-}
-
-/// Returns whether one of these nodes accepts a write. The checks ignore that write.
-pub(crate) async fn takes_writes(cluster: &SimCluster, ids: &[NodeId]) -> bool {
-    for id in ids {
-        if let Some(process) = cluster.network.process(*id) {
-            let name = "nobody".into();
-            let request = WriteRequest::own(Op::AllocateNode { name });
-            if process.node.write(request).await.is_ok() {
-                return true;
-            }
-        }
-    }
-    false
+    is_written.load(Ordering::SeqCst)
 }

@@ -18,6 +18,8 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use crate::delays::DelayPoint;
+use crate::disk::RunContext;
 use crate::random;
 
 /// One running process.
@@ -79,6 +81,8 @@ struct Fabric {
     largest: Mutex<BTreeMap<NodeId, u64>>,
     /// How many times all in-flight messages were dropped.
     forgotten: AtomicU64,
+    /// Nodes that wait for an invitation, by address, and the id that each was given.
+    joining: Mutex<BTreeMap<String, (Member, Option<NodeId>)>>,
     healed: Notify,
     connections: AtomicU64,
 }
@@ -136,6 +140,22 @@ impl Network {
 
     pub(crate) fn process(&self, id: NodeId) -> Option<SimNode> {
         self.0.processes.lock().get(&id).cloned()
+    }
+
+    /// Completes when a node's process with this number has ended.
+    pub(crate) async fn ended(&self, id: NodeId, number: u64) {
+        while self.0.alive.lock().get(&id) == Some(&number) {
+            runtime::sleep(Duration::from_millis(250)).await;
+        }
+    }
+
+    /// Lets an empty node wait for a leader's invitation. Returns its id once it has one.
+    pub(crate) fn invited_as(&self, member: &Member) -> Option<NodeId> {
+        let mut joining = self.0.joining.lock();
+        joining
+            .entry(member.raft.clone())
+            .or_insert_with(|| (member.clone(), None))
+            .1
     }
 
     pub(crate) fn cut(&self, from: NodeId, to: NodeId) {
@@ -214,6 +234,7 @@ impl Network {
 #[derive(Clone)]
 pub(crate) struct Endpoint {
     pub(crate) network: Network,
+    pub(crate) context: RunContext,
     pub(crate) id: NodeId,
     /// Identifies the process; a node gets a new number at each restart.
     pub(crate) number: u64,
@@ -279,9 +300,14 @@ impl PeerClient for Endpoint {
                 runtime::sleep(Duration::from_millis(5)).await;
                 return Err(CallError::NotSent("cannot connect".to_owned()));
             }
-            let from = self.id;
-            let serve =
-                move |process: SimNode| async move { process.node.handle(from, request).await };
+            let (from, delays) = (self.id, self.context.delays.clone());
+            let serve = move |process: SimNode| async move {
+                let reply = process.node.handle(from, request).await;
+                if matches!(reply, Ok(PeerReply::ReadIndex(_))) {
+                    delays.pass(DelayPoint::ReadIndexReply).await;
+                }
+                reply
+            };
             let answer = self.exchange(to, 0, timeout, serve).await;
             answer.map_err(|NetLoss| CallError::Lost("no answer".to_owned()))
         })
@@ -289,9 +315,16 @@ impl PeerClient for Endpoint {
 
     fn invite(
         &self,
-        _raft_address: String,
-        _make: MakeInvitation,
+        raft_address: String,
+        make: MakeInvitation,
     ) -> BoxFuture<'_, Result<(Member, NodeId), ServiceError>> {
-        Box::pin(async { Err(ServiceError::Internal("not simulated".to_owned())) })
+        Box::pin(async move {
+            let joining = &self.network.0.joining;
+            let (member, has) = joining.lock()[&raft_address].clone();
+            let offered = make(member.clone(), has).await?.id;
+            let mut joining = joining.lock();
+            let (_, id) = joining.get_mut(&raft_address).expect("no node is removed");
+            Ok((member, *id.get_or_insert(offered)))
+        })
     }
 }

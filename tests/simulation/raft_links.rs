@@ -3,8 +3,9 @@
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
+use conclave_server::clock;
 use conclave_server::node::{BeatSender, Consensus};
 use conclave_server::raft::{Member, NodeId, TypeConfig, Vote};
 use conclave_server::storage::{Snapshot, SnapshotFile, Snapshots, take_heartbeat, take_snapshot};
@@ -16,6 +17,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
+use crate::delays::DelayPoint;
 use crate::network::{Endpoint, NetLoss, Rtts, SimNode};
 
 /// The size of a snapshot, measured in log entries.
@@ -111,6 +113,9 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         if is_silent && rpc.entries.is_empty() {
             return Err(lost());
         }
+        if let Some(consensus) = consensus {
+            consensus.announce_commit(rpc.leader_commit);
+        }
         let network = &self.links.endpoint.network;
         let (connection, mut sender) = self.connection.take().unwrap_or_else(|| {
             let number = network.next_connection();
@@ -121,12 +126,14 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         let entries = rpc.entries.len() as u64;
         let (from, reported) = (self.links.endpoint.id, self.links.reported.own);
         let is_heartbeat = self.is_for_heartbeats;
-        let slow_sync = consensus.map_or(Duration::ZERO, |it| it.syncs().slowest_in_cluster());
+        let slow_sync = consensus
+            .map(|it| it.syncs().cluster_report())
+            .unwrap_or_default();
         let serve = move |process: SimNode| async move {
             process.reported.others.note(from, Some(reported));
             let syncs = process.consensus.syncs();
             syncs.note_member(from, slow_sync);
-            let arrived = conclave_server::clock::now();
+            let arrived = clock::now();
             let reply = match is_heartbeat {
                 true => take_heartbeat(&process.raft, rpc).await,
                 false => process.raft.append_entries(rpc).await,
@@ -142,7 +149,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
                 receiver.received(beat, contact);
             }
             receiver.replying();
-            reply.map(|reply| (reply, process.reported.own, syncs.slowest()))
+            reply.map(|reply| (reply, process.reported.own, syncs.own_report()))
         };
         let (reply, theirs, slow_sync) = self.exchange(entries, &option, serve).await?;
         self.links.reported.others.note(self.to, Some(theirs));
@@ -159,14 +166,11 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, SimError> {
+        let deadline = clock::now() + option.hard_ttl();
         let handshake = |_process| std::future::ready(Ok::<_, io::Error>(()));
         self.exchange(0, &option, handshake).await?;
-        let (endpoint, to, request) = (self.links.endpoint.clone(), self.to, rpc.clone());
-        let serve = |process: SimNode| async move { process.raft.vote(request).await };
-        let reply = async move {
-            let reply = endpoint.exchange(to, 0, Consensus::VOTE_WAIT, serve).await;
-            reply.ok().and_then(Result::ok).ok_or_else(lost)
-        };
+        let to = self.to;
+        let reply = request_vote(self.links.endpoint.clone(), to, rpc.clone(), deadline);
         let consensus = self.links.consensus.get().ok_or_else(lost)?;
         consensus
             .collect_vote(to, rpc, reply)
@@ -223,6 +227,34 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
             }),
         }
     }
+}
+
+/// Asks for a vote and checks the reply. openraft drops a reply that arrives after `deadline`.
+async fn request_vote(
+    endpoint: Endpoint,
+    voter: NodeId,
+    request: VoteRequest<TypeConfig>,
+    deadline: Instant,
+) -> Result<VoteResponse<TypeConfig>, SimError> {
+    let (vote, delays) = (request.vote, endpoint.context.delays.clone());
+    endpoint.context.checks.lock().granted(endpoint.id, vote);
+    let serve = |process: SimNode| async move {
+        delays.pass(DelayPoint::VoteRequest).await;
+        let reply = process.raft.vote(request).await;
+        delays.pass(DelayPoint::VoteReply).await;
+        reply
+    };
+    let reply = endpoint
+        .exchange(voter, 0, Consensus::VOTE_WAIT, serve)
+        .await;
+    let reply = reply.ok().and_then(Result::ok).ok_or_else(lost)?;
+    let mut checks = endpoint.context.checks.lock();
+    if reply.vote_granted {
+        checks.granted(voter, vote);
+    } else if clock::now() > deadline {
+        checks.counts.late_refusals += 1;
+    }
+    Ok(reply)
 }
 
 /// Copies a snapshot as its receiver does.

@@ -99,7 +99,9 @@ pub(crate) fn history() -> CommitHistory {
         entry(LAST, 3_000, Op::Tick, None),
     ];
     let ledger = Ledger::default();
-    ledger.enter(story.iter());
+    for entry in &story {
+        ledger.enter(entry);
+    }
     openraft_rt_sim::SimRuntime::with_seed(0).block_on(ledger.history())
 }
 

@@ -12,6 +12,9 @@ use conclave_server::state::{Change, Key, LockChangeKind, LockName, Record, Sess
 use crate::ledger::CommitHistory;
 use crate::watchers::{Delivery, DeliveryLog};
 
+/// The violation of a stream that skips a change.
+pub(crate) const LEFT_OUT: &str = "is left out";
+
 /// Returns the first violation in a watcher's deliveries. The watcher had time to receive
 /// everything up to revision `last`.
 pub(crate) fn check(
@@ -56,6 +59,7 @@ impl SimReplay<'_> {
     fn take(&mut self, told: &Delivery) -> Result<(), String> {
         match told {
             Delivery::Changes(entries) => entries.iter().try_for_each(|entry| self.change(entry)),
+            Delivery::Selected(revision, changes) => self.selected(*revision, changes),
             Delivery::UpTo(revision) => self.move_to(*revision),
             Delivery::Gone(revision) => {
                 let position = self.position;
@@ -96,6 +100,22 @@ impl SimReplay<'_> {
         }
     }
 
+    fn selected(&mut self, revision: u64, changes: &[Change]) -> Result<(), String> {
+        self.move_to(revision - 1)?;
+        self.position = revision;
+        let known = self.history.changes.get(&revision).into_iter();
+        let known = known.flat_map(|entry| &entry.set().changes);
+        if known
+            .filter(|change| self.filter.matches(change))
+            .eq(changes)
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "got {changes:?}, which the log does not have at {revision}"
+        ))
+    }
+
     /// Advances to a revision and checks that no change was skipped.
     fn move_to(&mut self, revision: u64) -> Result<(), String> {
         if revision < self.position {
@@ -110,7 +130,7 @@ impl SimReplay<'_> {
         if let Some((missing, _)) = between.find(|(_, entry)| wanted(entry)) {
             let position = self.position;
             return Err(format!(
-                "{missing} is left out between {position} and {revision}"
+                "{missing} {LEFT_OUT} between {position} and {revision}"
             ));
         }
         self.position = revision;

@@ -10,6 +10,7 @@ use conclave_server::node::ServiceError;
 use conclave_server::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use conclave_server::raft::NodeId;
 use conclave_server::runtime;
+use conclave_server::state::Change;
 use parking_lot::Mutex;
 
 use crate::cluster::SimCluster;
@@ -21,7 +22,7 @@ pub(crate) const WATCHERS: usize = 3;
 /// Longest time that a watcher follows one stream, milliseconds.
 const FOLLOWED_MS: u64 = 2_500;
 /// Time to follow a stream after faults have ended, in milliseconds. Longer than a run.
-const CALM_MS: u64 = 60_000;
+const CALM_MS: u64 = 600_000;
 /// Longest time that a watcher stays disconnected, in milliseconds.
 const AWAY_MS: u64 = 3_000;
 /// Longest time that a slow watcher spends on an event, in milliseconds.
@@ -31,6 +32,8 @@ const SLOWNESS_MS: u64 = 1_500;
 #[derive(Debug)]
 pub(crate) enum Delivery {
     Changes(Vec<Arc<RingEntry>>),
+    /// The matching changes of one revision.
+    Selected(u64, Vec<Change>),
     /// All changes up to this revision have been delivered.
     UpTo(u64),
     /// The full state follows, because the changes were compacted.
@@ -91,7 +94,9 @@ impl SimWatcher {
     }
 
     fn note(&self, told: Delivery) {
-        self.notes.lock().watched[self.number].told.push(told);
+        let mut notes = self.notes.lock();
+        notes.visibility.saw(self.position);
+        notes.watched[self.number].told.push(told);
     }
 
     /// Moves between nodes until faults end, then stays with one. Never returns.
@@ -106,7 +111,7 @@ impl SimWatcher {
 
     /// Follows one node's stream for a while.
     async fn visit(&mut self) {
-        let id = random::pick(&self.cluster.ids);
+        let id = random::pick(&self.cluster.ids());
         let Some(process) = self.cluster.network.process(id) else {
             return;
         };
@@ -120,8 +125,14 @@ impl SimWatcher {
         match process.node.watch(request).await {
             Ok(watch) => {
                 self.notes.lock().watched[self.number].streams += 1;
-                self.follow(watch, id, process.number).await;
+                let network = self.cluster.network.clone();
+                tokio::select! {
+                    biased;
+                    () = network.ended(id, process.number) => {}
+                    () = self.follow(watch, id, process.number) => {}
+                }
             }
+            Err(ServiceError::Removed) => {}
             Err(ServiceError::RevisionGone { oldest, .. }) => {
                 self.position = oldest - 1;
                 self.note(Delivery::Gone(oldest - 1));
@@ -159,7 +170,7 @@ impl SimWatcher {
                     let what = format!("`{event:?}` arrived out of order");
                     return self.note(Delivery::Wrong(what));
                 }
-                Ok(None) => return,
+                Ok(None) | Err(ServiceError::Removed) => return,
                 Err(error) => return self.note(Delivery::Wrong(error.to_string())),
             }
             first = false;

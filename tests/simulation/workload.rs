@@ -21,12 +21,16 @@ use crate::cluster::SimCluster;
 use crate::leasers::LeaseNotes;
 use crate::lockers::LockNotes;
 use crate::random;
+use crate::transactors::TransactionNotes;
+use crate::visibility::Visibility;
 use crate::watchers::DeliveryLog;
 
 /// Registers that all clients write and read.
 pub(crate) const REGISTERS: [&str; 4] = ["register/a", "register/b", "register/c", "register/d"];
 /// Counters that all clients increment.
 pub(crate) const COUNTERS: [&str; 2] = ["counter/a", "counter/b"];
+pub(crate) const LEVELS: [ReadLevel; 3] =
+    [ReadLevel::Stale, ReadLevel::Default, ReadLevel::Consistent];
 /// The client's timeout for one response.
 const ANSWER: Duration = Duration::from_secs(3);
 /// Maximum attempts with one request id before the client settles the request.
@@ -42,7 +46,6 @@ pub(crate) enum Observation {
     Read {
         level: ReadLevel,
         revision: u64,
-        age: Option<Duration>,
     },
 }
 
@@ -87,6 +90,8 @@ pub(crate) struct Notes {
     pub(crate) open_counts: BTreeMap<&'static str, u64>,
     pub(crate) replays: u64,
     pub(crate) settled: u64,
+    pub(crate) visibility: Visibility,
+    pub(crate) transactions: TransactionNotes,
     pub(crate) locks: LockNotes,
     pub(crate) leases: LeaseNotes,
     /// The deliveries to each watcher.
@@ -126,9 +131,9 @@ impl SimClient {
         self.cluster.quiet.load(Ordering::SeqCst)
     }
 
-    /// Runs the client until `end`.
-    pub(crate) async fn run(mut self, end: Instant) {
-        while clock::now() < end {
+    /// Runs the client while `goes_on` holds.
+    pub(crate) async fn run(mut self, goes_on: impl Fn() -> bool) {
+        while goes_on() {
             runtime::sleep(Duration::from_millis(random::below(40))).await;
             let first = if self.must_be_quiet() { 4 } else { 0 };
             match first + random::below(10 - first) {
@@ -142,13 +147,41 @@ impl SimClient {
         }
     }
 
+    /// Starts reads until `end`, without waiting for answers. During a fault the other clients soon
+    /// all wait, and would miss a short time in which reads go back.
+    pub(crate) async fn keep_reading(self, end: Instant) {
+        let client = Arc::new(self);
+        while clock::now() < end {
+            runtime::sleep(Duration::from_millis(random::below(80))).await;
+            let (client, level) = (client.clone(), random::pick(&LEVELS));
+            runtime::detach(async move {
+                if random::once_in(3) {
+                    client.list(level).await;
+                } else {
+                    client.read(level).await;
+                }
+            });
+        }
+    }
+
+    /// Reads the whole state, as listings and the reads of locks and leases do.
+    async fn list(&self, level: ReadLevel) {
+        let (options, began) = (ReadOptions::level(level), clock::now());
+        let asked = self.ask(|node| async move { node.view(&options).await });
+        if let Some((_, Ok(answer))) = asked.await {
+            let visibility = &mut self.notes.lock().visibility;
+            visibility.read(level, began, &answer.meta);
+            visibility.compare(&answer.value);
+        }
+    }
+
     /// Calls a node. A node that crashes during the call sends no response.
     pub(crate) async fn ask<T, F>(&self, call: impl FnOnce(Node) -> F) -> Option<(NodeId, T)>
     where
         T: Send,
         F: Future<Output = T> + Send,
     {
-        let id = random::pick(&self.cluster.ids);
+        let id = random::pick(&self.cluster.ids());
         let process = self.cluster.network.process(id)?;
         let answer = runtime::timeout(ANSWER, call(process.node)).await.ok()?;
         let now = self.cluster.network.process(id)?;
@@ -159,7 +192,9 @@ impl SimClient {
         let asked = self.ask(|node| async move { node.write(request).await });
         match asked.await {
             Some((_, Ok(Answer { value, meta }))) => {
-                self.notes.lock().replays += u64::from(meta.replayed);
+                let mut notes = self.notes.lock();
+                notes.visibility.saw(meta.applied_index);
+                notes.replays += u64::from(meta.replayed);
                 AttemptResult::Outcome(value)
             }
             Some((
@@ -278,30 +313,26 @@ impl SimClient {
         }
     }
 
-    async fn get(
-        &self,
-        key: &str,
-        level: ReadLevel,
-    ) -> Option<((NodeId, Option<Duration>), Option<Arc<Record>>)> {
+    async fn get(&self, key: &str, level: ReadLevel) -> Option<(NodeId, Option<Arc<Record>>)> {
         let key = Key::try_from(key).expect("a key");
-        let options = ReadOptions::level(level);
-        let asked = self.ask(|node| async move { node.get(&options, &key).await });
-        match asked.await {
-            Some((id, Ok(answer))) => Some(((id, answer.meta.last_contact), answer.value)),
-            _ => None,
-        }
+        let (options, began) = (ReadOptions::level(level), clock::now());
+        let (id, answer) = self
+            .ask(|node| async move { node.get(&options, &key).await })
+            .await?;
+        let answer = answer.ok()?;
+        self.notes
+            .lock()
+            .visibility
+            .read(level, began, &answer.meta);
+        Some((id, answer.value))
     }
 
     async fn read(&self, level: ReadLevel) {
         let key = random::pick(&REGISTERS);
         let began = clock::now();
-        if let Some(((node, age), record)) = self.get(key, level).await {
+        if let Some((node, record)) = self.get(key, level).await {
             let revision = record.map_or(0, |record| record.mod_revision);
-            let saw = Observation::Read {
-                level,
-                revision,
-                age,
-            };
+            let saw = Observation::Read { level, revision };
             self.note(key, node, began, saw);
         }
     }
@@ -317,14 +348,18 @@ impl SimClient {
     }
 }
 
+pub(crate) fn text(key: &str, value: &str) -> Put {
+    Put {
+        key: Key::try_from(key).expect("a key"),
+        value: Bytes::copy_from_slice(value.as_bytes()),
+        content_type: "text/plain".into(),
+        lifetime: None.into(),
+    }
+}
+
 pub(crate) fn put(key: &str, value: &str, condition: KeyCondition) -> Op {
     Op::Put {
-        put: Put {
-            key: Key::try_from(key).expect("a key"),
-            value: Bytes::copy_from_slice(value.as_bytes()),
-            content_type: "text/plain".into(),
-            lifetime: None.into(),
-        },
+        put: text(key, value),
         condition,
         return_previous: false,
     }

@@ -1,0 +1,82 @@
+//! Counts what the runs have reached. A simulation that never gets to a situation proves nothing
+//! about it.
+
+use std::collections::BTreeMap;
+
+use crate::raft_checks::ElectionCounts;
+use crate::watchers::Delivery;
+use crate::workload::Notes;
+
+/// How often each situation occurred, in one run or in all runs.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct SimCounts(BTreeMap<&'static str, usize>);
+
+impl SimCounts {
+    pub(crate) fn of(notes: &Notes, elections: ElectionCounts) -> Self {
+        let deliveries = |counts: fn(&&Delivery) -> bool| {
+            notes
+                .watched
+                .iter()
+                .flat_map(|watched| &watched.told)
+                .filter(counts)
+                .count()
+        };
+        let leases = &notes.leases.leases;
+        let streams: u64 = notes.watched.iter().map(|watched| watched.streams).sum();
+        Self(BTreeMap::from([
+            ("operations", notes.events.len() + notes.singles.len()),
+            ("replays", notes.replays as usize),
+            ("settled requests", notes.settled as usize),
+            ("lock grants", notes.locks.grants.len()),
+            ("guarded writes", notes.locks.guarded.len()),
+            ("leases", leases.len()),
+            ("renewals", notes.leases.renewals as usize),
+            (
+                "expiries",
+                leases.iter().filter(|it| it.seen_gone.is_some()).count(),
+            ),
+            (
+                "refused format switches",
+                notes.leases.refused_switches as usize,
+            ),
+            ("transactions", notes.transactions.transactions),
+            ("batches", notes.transactions.batches),
+            (
+                "reads of earlier revisions",
+                notes.transactions.earlier_reads,
+            ),
+            ("streams", streams as usize),
+            (
+                "events",
+                deliveries(|it| matches!(it, Delivery::Changes(_))),
+            ),
+            (
+                "etcd events",
+                deliveries(|it| matches!(it, Delivery::Selected(..))),
+            ),
+            (
+                "gaps",
+                deliveries(|it| matches!(it, Delivery::Gone(_) | Delivery::Reset)),
+            ),
+            ("elections", elections.won),
+            ("late wins", elections.late_wins),
+            ("late refusals", elections.late_refusals),
+            ("elections in a joint configuration", elections.joint),
+        ]))
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        for (name, count) in &other.0 {
+            *self.0.entry(name).or_default() += count;
+        }
+    }
+
+    /// Returns the situations that never occurred.
+    pub(crate) fn missing(&self) -> Vec<&'static str> {
+        self.0
+            .iter()
+            .filter(|(_, count)| **count == 0)
+            .map(|(name, _)| *name)
+            .collect()
+    }
+}

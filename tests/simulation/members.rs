@@ -1,0 +1,95 @@
+//! Changes of the members under faults, through the same calls that an operator uses.
+
+use std::time::Duration;
+
+use conclave_server::node::{ChangeRequest, JoinRequest, MemberRef, Node};
+use conclave_server::raft::{Member, NodeId};
+use conclave_server::runtime;
+use conclave_shared::api::cluster::MemberAction;
+
+use crate::cluster::SimCluster;
+use crate::{faults, random};
+
+/// Bounds of the cluster's size. Removed nodes keep running during the faults, and count as machines.
+const MIN_VOTERS: usize = 3;
+const MAX_MACHINES: usize = 6;
+/// Longest wait for a change to reach its joint configuration.
+const JOINT_TIMEOUT: Duration = Duration::from_millis(700);
+/// Interval between a joining node's checks for its invitation.
+const INVITATION_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Starts to add, remove or replace a member. The leader often fails in the middle of the change.
+pub(crate) async fn change(cluster: &SimCluster, leader: NodeId) {
+    let Some(process) = cluster.network.process(leader) else {
+        return;
+    };
+    let voters = process.consensus.facts().voters.clone();
+    if voters.len() > MIN_VOTERS && random::once_in(2) {
+        runtime::detach(remove(process.node, random::pick(&voters)));
+    } else if cluster.ids().len() < MAX_MACHINES {
+        let replaced = random::once_in(2).then(|| cluster.member(random::pick(&cluster.ids())));
+        runtime::detach(join(cluster.clone(), process.node, replaced));
+    }
+    let waiting = process.raft.wait(Some(JOINT_TIMEOUT));
+    let joint = waiting.metrics(
+        |metrics| metrics.membership_config.get_joint_config().len() > 1,
+        "a joint configuration",
+    );
+    if joint.await.is_ok() {
+        runtime::sleep(Duration::from_micros(random::below(8_000))).await;
+        match random::below(3) {
+            0 => faults::isolate(cluster, leader),
+            1 => faults::crash(cluster, &[leader], random::below(1_500)).await,
+            _ => {}
+        }
+    }
+}
+
+async fn remove(node: Node, id: NodeId) {
+    let request = ChangeRequest {
+        action: MemberAction::Remove,
+        target: MemberRef::Id(id),
+        force: false,
+        dry_run: false,
+    };
+    // Faults may make any change fail.
+    drop(node.change_member(request).await);
+}
+
+/// Asks `node` to add an empty node, which starts once a leader has invited it.
+async fn join(cluster: SimCluster, node: Node, replaced: Option<Member>) {
+    let host = format!("new{}", random::below(u64::MAX));
+    let member = Member {
+        http: format!("{host}:1"),
+        raft: format!("{host}:2"),
+        name: replaced.map_or(host, |old| old.name),
+    };
+    let request = JoinRequest {
+        name: member.name.clone(),
+        http: member.http.clone(),
+        raft: member.raft.clone(),
+        replace: true,
+    };
+    let mut invited = cluster.network.invited_as(&member);
+    runtime::detach(async move { drop(node.add_member(request).await) });
+    loop {
+        if let Some(id) = invited {
+            return cluster.add_machine(id, member).await;
+        }
+        runtime::sleep(INVITATION_INTERVAL).await;
+        invited = cluster.network.invited_as(&member);
+    }
+}
+
+/// Stops the nodes that are not members.
+pub(crate) async fn stop_others(cluster: &SimCluster) {
+    let Some(leader) = cluster.leader().and_then(|id| cluster.network.process(id)) else {
+        return;
+    };
+    let facts = leader.consensus.facts();
+    for id in cluster.ids() {
+        if !facts.members.contains_key(&id) {
+            cluster.remove_machine(id).await;
+        }
+    }
+}
