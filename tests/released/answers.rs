@@ -223,7 +223,7 @@ impl Answers {
 }
 
 /// Replaces each run of digits with `N`, so that `"17"` becomes `"N"`.
-fn without_digits(tag: &str) -> String {
+pub(crate) fn without_digits(tag: &str) -> String {
     let mut form = String::new();
     for c in tag.chars() {
         match c.is_ascii_digit() {

@@ -5,12 +5,14 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::process::{Command, Output, id};
 
+use conclave_tests::cluster::conclave;
 use conclave_tests::cluster::run::{Exit, run_in};
 use conclave_tests::tools::DONE_WITHIN;
 use conclave_tests::{Cluster, Ports, TestNode, report};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::{Value, json};
 
+use crate::answers::without_digits;
 use crate::recording::{self, RecordedFacts};
 use crate::shape::Shape;
 
@@ -58,6 +60,7 @@ const WHILE_A_NODE_RUNS: &[&str] = &[
     "backup --from {http} --out saved-stale --level stale",
     "backup --from {http} --out saved",
     "backup --from {http} --out other --level fresh",
+    "backup --from {http} --out -",
     "backup --from {raft} --out other",
     "backup --data-dir {data} --out other",
     "recover --data-dir {data} --out other",
@@ -69,6 +72,7 @@ const WHEN_IT_HAS_STOPPED: &[&str] = &[
     "backup --data-dir foreign --out other",
     "restore --in saved --out restored --id other",
     "restore --in saved --out restored",
+    "restore --in saved --out same-revisions --keep-revisions",
     "restore --in absent --out other",
     "restore --in wrong.toml --out other",
     "recover --data-dir {data} --dry-run",
@@ -84,10 +88,25 @@ const ALONE: &[&str] = &[
     "doctor -id n -haddr localhost:{free} -raddr localhost:{other} foreign",
 ];
 
+/// What scripts may rely on in a command's standard output.
+#[derive(Clone, Copy)]
+pub(crate) enum Printed {
+    /// Every byte.
+    Exact,
+    /// Everything but the digits, which are revisions, times or ports.
+    Numbers,
+    /// The number of lines, and the shape of the JSON on them.
+    Json,
+    /// Only whether there is output.
+    Prose,
+}
+
 /// Runs command lines in a folder, substituting their placeholders.
 pub(crate) struct Shell<'a> {
     folder: &'a Path,
-    names: Vec<(&'static str, String)>,
+    pub(crate) names: Vec<(&'static str, String)>,
+    /// The value of `CONCLAVE_ADDR`.
+    pub(crate) address: Option<String>,
     pub(crate) facts: RecordedFacts,
 }
 
@@ -97,6 +116,7 @@ impl<'a> Shell<'a> {
         Self {
             folder,
             names: names(node),
+            address: None,
             facts: RecordedFacts::new(),
         }
     }
@@ -107,13 +127,21 @@ impl<'a> Shell<'a> {
             line.replace(name, value)
         });
         let words: Vec<_> = line.split(' ').collect();
-        run_in(self.folder, &words, &[], DONE_WITHIN).await
+        let env = Vec::from_iter(self.address.as_deref().map(|it| ("CONCLAVE_ADDR", it)));
+        run_in(self.folder, &words, &env, DONE_WITHIN).await
     }
 
     pub(crate) async fn run_all(&mut self, lines: &[&str]) {
         for line in lines {
             let exit = self.run(line).await;
-            self.add(line, &exit);
+            self.add(line, &exit, Printed::Prose);
+        }
+    }
+
+    pub(crate) async fn record(&mut self, lines: &[(&str, Printed)]) {
+        for (line, printed) in lines {
+            let exit = self.run(line).await;
+            self.add(line, &exit, *printed);
         }
     }
 
@@ -128,8 +156,19 @@ impl<'a> Shell<'a> {
         }
     }
 
-    fn add(&mut self, line: &str, exit: &Exit) {
+    fn add(&mut self, line: &str, exit: &Exit, printed: Printed) {
         let mut facts = json!({"exit code": exit.status.code()});
+        match printed {
+            Printed::Exact => facts["output"] = exit.stdout.as_str().into(),
+            Printed::Numbers => facts["output"] = without_digits(&exit.stdout).into(),
+            Printed::Json => {
+                let parse = |line| serde_json::from_str(line).unwrap_or(Value::Null);
+                let lines: Vec<_> = exit.stdout.lines().map(parse).collect();
+                facts["lines"] = lines.len().into();
+                facts["json"] = Shape::of_all(&lines).to_json();
+            }
+            Printed::Prose => facts["has output"] = (!exit.stdout.is_empty()).into(),
+        }
         if line.contains("--json")
             && let Ok(printed) = serde_json::from_str::<Value>(&exit.stdout)
         {
@@ -172,6 +211,7 @@ fn names(node: &TestNode) -> Vec<(&'static str, String)> {
     let data = node.data_dir();
     let data = data.to_str().expect("a path of plain characters");
     vec![
+        ("{conclave}", conclave().display().to_string()),
         ("{http}", node.http_address()),
         ("{raft}", node.raft_address()),
         ("{data}", data.to_owned()),

@@ -1,5 +1,5 @@
-//! Backward compatibility with releases: responses, exit codes, data directories, backups, and the
-//! names of flags, variables, settings, metrics and error codes.
+//! Backward compatibility with releases: responses, output, exit codes, data directories, backups,
+//! the client crate, and the names of flags, variables, settings, metrics and error codes.
 //!
 //! Each release has a folder of recordings, named after its commit. The server under test gets the same requests and must preserve statuses,
 //! exit codes, error codes, JSON field names and types, and significant
@@ -10,14 +10,17 @@
 //! the newest release after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=725153f \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/725153f cargo test -p conclave-tests --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=68ab591 \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/68ab591 cargo test --test released
 //! ```
 
 mod answers;
+mod client_commands;
+mod client_crate;
 mod commands;
 mod difference;
 mod directories;
+mod etcd;
 mod format4;
 mod members;
 mod metrics;
@@ -40,6 +43,16 @@ async fn members_come_and_go_as_released() {
 #[tokio::test]
 async fn every_command_ends_as_released() {
     recording::check("commands", &commands::facts().await);
+}
+
+#[tokio::test]
+async fn every_client_command_prints_and_ends_as_released() {
+    recording::check("client-commands", &client_commands::facts().await);
+}
+
+#[tokio::test]
+async fn the_etcd_api_answers_as_released() {
+    recording::check("etcd", &etcd::facts().await);
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::recording::{self, RecordedFacts};
 
-const COMMANDS: [&str; 10] = [
+const COMMANDS: &[&str] = &[
     "",
     "config",
     "doctor",
@@ -22,17 +22,43 @@ const COMMANDS: [&str; 10] = [
     "secret certificate",
     "token create",
     "token revoke",
+    "get",
+    "put",
+    "del",
+    "ls",
+    "history",
+    "undo",
+    "txn",
+    "watch",
+    "lock",
+    "locks",
+    "unlock",
+    "hold",
+    "leases",
+    "export",
+    "import",
+    "status",
+    "members",
+    "format",
+    "ready",
+    "demo",
+    "completion",
 ];
 /// Source file that defines the error codes, relative to the repository root.
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
-const SETTINGS: [(&str, &str); 29] = [
+const SETTINGS: [(&str, &str); 34] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
     ("raddr", r#""r:2""#),
     ("hlisten", r#""0.0.0.0:3""#),
     ("rlisten", r#""0.0.0.0:4""#),
+    ("etcd-addr", r#""e:7""#),
+    ("etcd-listen", r#""0.0.0.0:8""#),
+    ("tls-cert", r#""cert.pem""#),
+    ("tls-key", r#""key.pem""#),
+    ("memory-limit", "1000000000"),
     ("join", r#"["a:5", "b:6"]"#),
     ("cluster", r#"["a:5", "b:6"]"#),
     ("discover", r#""mdns""#),
@@ -111,6 +137,8 @@ fn flags(help: &str) -> Map<String, Value> {
     let is_flag = |line: &&str| line.starts_with("  -") || line.starts_with("      --");
     let mut flags = Map::new();
     for line in help.lines().filter(is_flag) {
+        // A description may follow on the same line.
+        let line = line.trim_start().split("  ").next().unwrap_or(line);
         let takes = match (line.contains("[="), line.contains('<')) {
             (true, _) => "may take a value",
             (false, true) => "takes a value",
@@ -143,10 +171,11 @@ async fn settings(folder: &Path) -> Value {
             "leave-on-stop" => format!("-{key}"),
             _ => format!("-{key}={text}"),
         };
-        let file = run_in(folder, &["config", "-c", "n.toml"], &[], DONE_WITHIN).await;
-        let variable = [(variable.as_str(), text.as_str())];
+        let needed = needed_by(key);
+        let file = run_in(folder, &["config", "-c", "n.toml"], needed, DONE_WITHIN).await;
+        let variable = [needed, &[(variable.as_str(), text.as_str())]].concat();
         let variable = run_in(folder, &["config"], &variable, DONE_WITHIN).await;
-        let flag = run_in(folder, &["config", &flag], &[], DONE_WITHIN).await;
+        let flag = run_in(folder, &["config", &flag], needed, DONE_WITHIN).await;
         let effect = json!({
             "file": effect(&file, key),
             "variable": effect(&variable, key),
@@ -159,6 +188,19 @@ async fn settings(folder: &Path) -> Value {
         assert_complete(&all.stdout);
     }
     facts.into()
+}
+
+/// Returns the variables without which a setting is refused.
+fn needed_by(key: &str) -> &'static [(&'static str, &'static str)] {
+    match key {
+        "etcd-listen" => &[("CONCLAVE_ETCD_ADDR", "e:7")],
+        "tls-cert" => &[("CONCLAVE_SECURE", "true"), ("CONCLAVE_TLS_KEY", "key.pem")],
+        "tls-key" => &[
+            ("CONCLAVE_SECURE", "true"),
+            ("CONCLAVE_TLS_CERT", "cert.pem"),
+        ],
+        _ => &[],
+    }
 }
 
 /// Returns the settings that a configuration file in `YzmaDB`'s format results in.

@@ -13,20 +13,28 @@ const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
 /// Environment variable that names the commit of the server being recorded.
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
 /// The commits of all releases, oldest first. Each has a folder of recordings.
-const RELEASES: [&str; 2] = ["f80cfe8", "725153f"];
+const RELEASES: [&str; 3] = ["f80cfe8", "725153f", "68ab591"];
 /// The release that has every recording, and every request that the tests send.
 pub(crate) const NEWEST: &str = RELEASES[RELEASES.len() - 1];
 /// The recording names. Each has a file, and a list in `changes.toml`.
-const RECORDINGS: [&str; 6] = [
+const RECORDINGS: [&str; 8] = [
     "routes",
     "members",
     "commands",
+    "client-commands",
+    "etcd",
     "names",
     "directories",
     "secured",
 ];
 /// Recordings that a release lacks, because the feature came later.
-const NOT_RECORDED: [(&str, &str); 1] = [("f80cfe8", "secured")];
+const NOT_RECORDED: [(&str, &str); 5] = [
+    ("f80cfe8", "secured"),
+    ("f80cfe8", "client-commands"),
+    ("f80cfe8", "etcd"),
+    ("725153f", "client-commands"),
+    ("725153f", "etcd"),
+];
 const CHANGES: &str = include_str!("changes.toml");
 /// Preferred maximum line length in a recording.
 const WIDTH: usize = 150;

@@ -29,6 +29,8 @@ pub(crate) async fn facts() -> RecordedFacts {
         answers.read(node, (target, "", "")).await;
     }
     multi_master(node, &mut answers).await;
+    answers.ask_all(node, HISTORY).await;
+    answers.ask_all(node, LEASES).await;
     answers.ask_all(node, WRONG_METHODS).await;
     answers.ask_all(node, REFUSED_CHANGES).await;
     let series = ("GET /api/metrics/series?range=15m&step=1s", "", "");
@@ -53,6 +55,8 @@ const OF_THE_NODE: &[RequestSpec] = &[
     ("GET /readyz?verbose", "", ""),
     ("GET /readyz?verbose=maybe", "", ""),
     ("GET /readyz?level=stale", "", ""),
+    ("OPTIONS /", "", ""),
+    ("OPTIONS /livez", "", ""),
     ("OPTIONS /readyz", "", ""),
     ("GET /metrics", "", ""),
     ("GET /api/status", "", ""),
@@ -164,6 +168,7 @@ const LISTINGS: &[RequestSpec] = &[
         "Accept: application/x-ndjson",
         "",
     ),
+    ("GET /api/keys?contains=sub", "", ""),
     ("GET /api/keys?limit=0", "", ""),
     ("GET /api/keys?cursor=x", "", ""),
 ];
@@ -242,6 +247,7 @@ const LOCKS: &[RequestSpec] = &[
     ("POST /api/locks/l/renew", "", r#"{"session":"1"}"#),
     ("POST /api/locks/l/renew", "", "{}"),
     ("GET /api/locks/l", JSON, ""),
+    ("GET /api/locks/l?show=true", "", ""),
     ("GET /api/locks/free", JSON, ""),
     ("GET /api/locks?prefix=l", "", ""),
     ("GET /api/locks?limit=none", "", ""),
@@ -377,6 +383,46 @@ const MULTI_MASTER: &[RequestSpec] = &[
     ("PATCH /api/multi/snapshot", "", ""),
 ];
 
+const HISTORY: &[RequestSpec] = &[
+    ("GET /api/history", "", ""),
+    ("GET /api/history?prefix=a&types=put&limit=1", "", ""),
+    ("GET /api/history?before={second}&client=nobody", "", ""),
+    ("GET /api/history?from=2020-01-01T00:00:00Z", "", ""),
+    ("GET /api/history?to=yesterday", "", ""),
+];
+
+/// Leases and the data format. The first request comes before any switch.
+const LEASES: &[RequestSpec] = &[
+    ("PUT /api/keys/%2Fearly", "", "1"),
+    ("POST /api/leases", "", r#"{"ttl_ms":600000}"#),
+    ("POST /api/leases", "", r#"{"id":"7","ttl_ms":600000}"#),
+    ("POST /api/leases", "", r#"{"id":"7","ttl_ms":60000}"#),
+    ("POST /api/leases", "", r#"{"ttl_ms":0}"#),
+    ("PUT /api/keys/%2Fleased?lease=7", "", "1"),
+    ("PUT /api/keys/leased?lease=8", "", "never"),
+    ("PUT /api/keys/leased?lease=7&ttl=1h", "", "never"),
+    (
+        "POST /api/txn",
+        "",
+        r#"{"then":[{"op":"put","key":"leased","value":"1","lease":"7"}]}"#,
+    ),
+    ("GET /api/keys/leased", "", ""),
+    ("GET /api/keys/leased?format=json", "", ""),
+    ("GET /api/leases", "", ""),
+    ("GET /api/leases?start=7&limit=1", "", ""),
+    ("GET /api/leases?limit=0", "", ""),
+    ("GET /api/leases/7", "", ""),
+    ("GET /api/leases/8", "", ""),
+    ("GET /api/leases/x", "", ""),
+    ("POST /api/leases/7/renew", "", ""),
+    ("POST /api/leases/8/renew", "", ""),
+    ("DELETE /api/leases/7", "", ""),
+    ("DELETE /api/leases/8", "", ""),
+    ("POST /api/cluster/format", "", r#"{"format":4}"#),
+    ("POST /api/cluster/format", "", r#"{"format":3}"#),
+    ("POST /api/cluster/format", "", r#"{"format":99}"#),
+];
+
 /// Each response lists the supported methods in `Allow`.
 const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /", "", ""),
@@ -394,6 +440,11 @@ const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /api/cluster/members/node0/promote", "", ""),
     ("PATCH /api/cluster/transfer", "", ""),
     ("PATCH /api/cluster/snapshot", "", ""),
+    ("PATCH /api/cluster/format", "", ""),
+    ("PATCH /api/history", "", ""),
+    ("PATCH /api/leases", "", ""),
+    ("PATCH /api/leases/7", "", ""),
+    ("PATCH /api/leases/7/renew", "", ""),
     ("PATCH /api/info", "", ""),
     ("PATCH /api/events", "", ""),
     ("PATCH /api/txn", "", ""),
