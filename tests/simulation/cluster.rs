@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use crate::defects::Sabotage;
 use crate::delays::{DelayPoint, Delays};
+use crate::trace::trace;
 use crate::disk::{DiskCondition, RunContext, SimDisk};
 use crate::network::{Endpoint, Network, Rtts, SimNode, WeakNet};
 use crate::raft_links::SimLinks;
@@ -245,6 +246,7 @@ impl SimCluster {
     }
 
     pub(crate) fn set_disks(&self, ids: &[NodeId], condition: DiskCondition) {
+        trace(self, (condition, ids));
         let machines = self.machines.lock();
         ids.iter().for_each(|id| machines[id].disk.set(condition));
     }

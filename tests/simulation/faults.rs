@@ -7,6 +7,7 @@ use std::time::Duration;
 use conclave_server::{clock, runtime};
 
 use crate::cluster::SimCluster;
+use crate::trace::trace;
 use crate::disk::DiskCondition;
 use crate::{members, random};
 
@@ -107,6 +108,7 @@ async fn inject(cluster: &SimCluster, fault: SimFault) {
     } else {
         vec![one]
     };
+    trace(cluster, fault);
     match fault {
         SimFault::Isolate => isolate(cluster, one),
         SimFault::CutLink => network.cut(node, random::pick(&ids)),
@@ -147,6 +149,7 @@ async fn return_during_election(cluster: &SimCluster, leader: u64) {
 }
 
 pub(crate) fn isolate(cluster: &SimCluster, node: u64) {
+    trace(cluster, ("isolate", node));
     for other in cluster.ids().iter().filter(|other| **other != node) {
         cluster.network.cut(node, *other);
         cluster.network.cut(*other, node);

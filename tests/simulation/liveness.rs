@@ -11,6 +11,7 @@ use conclave_server::{clock, runtime};
 use openraft_rt::WatchReceiver;
 
 use crate::cluster::SimCluster;
+use crate::trace::trace;
 use crate::disk::DiskCondition;
 use crate::raft_checks::is_majority;
 use crate::workload::SimClient;
@@ -220,6 +221,7 @@ async fn failed_transfer(
 pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: Duration) -> bool {
     let (began, is_written) = (clock::now(), Arc::new(AtomicBool::new(false)));
     while clock::since(began) < within && !is_written.load(Ordering::SeqCst) {
+        trace(cluster, "write");
         if let Some(process) = cluster.network.process(random::pick(ids)) {
             let is_written = is_written.clone();
             runtime::detach(async move {

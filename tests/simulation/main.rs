@@ -7,7 +7,7 @@
 //! cargo test -p conclave-server --features simulation --example simulation
 //! CONCLAVE_SIM_SEEDS=5000 …        5,000 runs
 //! CONCLAVE_TEST_SEED=new …         runs with new random seeds
-//! CONCLAVE_SIM_SEED=17 …           only the run with random seed 17
+//! CONCLAVE_SIM_SEED=17 …           only the run with random seed 17; `-- --nocapture` shows its trace
 //! ```
 
 #[cfg(test)]
@@ -35,6 +35,7 @@ mod random;
 mod span_watchers;
 #[cfg(test)]
 mod story;
+mod trace;
 mod transactors;
 mod visibility;
 mod watch_checks;

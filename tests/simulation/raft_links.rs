@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use conclave_server::clock;
 use conclave_server::node::{BeatSender, Consensus};
@@ -22,6 +22,8 @@ use crate::network::{Endpoint, NetLoss, Rtts, SimNode};
 
 /// The size of a snapshot, measured in log entries.
 const SNAPSHOT_ENTRIES: u64 = 50;
+/// Like a real append connection, a request outlasts the running sync and its own on a slow disk.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates openraft's network clients.
 #[derive(Clone)]
@@ -80,7 +82,7 @@ impl SimLink {
     async fn exchange<T, E, F>(
         &self,
         entries: u64,
-        option: &RPCOption,
+        limit: Duration,
         serve: impl FnOnce(SimNode) -> F + Send + 'static,
     ) -> Result<T, SimError>
     where
@@ -89,7 +91,6 @@ impl SimLink {
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
         let endpoint = &self.links.endpoint;
-        let limit = option.soft_ttl();
         let answer = endpoint.exchange(self.to, entries, limit, serve).await;
         match answer {
             Ok(Ok(answer)) => Ok(answer),
@@ -151,7 +152,8 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
             receiver.replying();
             reply.map(|reply| (reply, process.reported.own, syncs.own_report()))
         };
-        let (reply, theirs, slow_sync) = self.exchange(entries, &option, serve).await?;
+        let limit = if is_heartbeat { option.soft_ttl() } else { APPEND_TIMEOUT };
+        let (reply, theirs, slow_sync) = self.exchange(entries, limit, serve).await?;
         self.links.reported.others.note(self.to, Some(theirs));
         if let Some(consensus) = consensus {
             consensus.syncs().note_member(self.to, slow_sync);
@@ -168,7 +170,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
     ) -> Result<VoteResponse<TypeConfig>, SimError> {
         let deadline = clock::now() + option.hard_ttl();
         let handshake = |_process| std::future::ready(Ok::<_, io::Error>(()));
-        self.exchange(0, &option, handshake).await?;
+        self.exchange(0, option.soft_ttl(), handshake).await?;
         let to = self.to;
         let reply = request_vote(self.links.endpoint.clone(), to, rpc.clone(), deadline);
         let consensus = self.links.consensus.get().ok_or_else(lost)?;
@@ -188,7 +190,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
             return Err(lost());
         }
         let serve = |process: SimNode| async move { process.consensus.answer_pre_vote(rpc).await };
-        self.exchange(0, &option, serve).await
+        self.exchange(0, option.soft_ttl(), serve).await
     }
 
     async fn transfer_leader(
@@ -198,7 +200,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
     ) -> Result<TransferLeaderResponse<TypeConfig>, SimError> {
         let serve =
             |process: SimNode| async move { process.raft.handle_transfer_leader(rpc).await };
-        self.exchange(0, &option, serve).await
+        self.exchange(0, option.soft_ttl(), serve).await
     }
 
     async fn full_snapshot(
@@ -218,7 +220,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
             let installed = take_snapshot(&process.raft, vote, snapshot).await;
             installed.map_err(|error| error.to_string())
         };
-        let transfer = self.exchange(SNAPSHOT_ENTRIES, &option, serve);
+        let transfer = self.exchange(SNAPSHOT_ENTRIES, option.soft_ttl(), serve);
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
