@@ -16,10 +16,10 @@ use parking_lot::Mutex;
 
 use crate::defects::Sabotage;
 use crate::delays::{DelayPoint, Delays};
-use crate::trace::trace;
 use crate::disk::{DiskCondition, RunContext, SimDisk};
 use crate::network::{Endpoint, Network, Rtts, SimNode, WeakNet};
 use crate::raft_links::SimLinks;
+use crate::trace::trace;
 
 /// The parts of a node that survive a restart.
 struct SimMachine {

@@ -108,6 +108,8 @@ struct SimDiskInner {
     /// Deliberate defect: reports every write as synced immediately.
     lies: bool,
     condition: DiskCondition,
+    /// The last entry that the state machine has received.
+    applied: u64,
 }
 
 enum SyncCallback {
@@ -220,6 +222,7 @@ impl DiskLog {
             self.write_durably(DiskWrite::Nothing).await?;
         }
         self.outlast(DiskCondition::ApplyHung).await;
+        self.disk.inner.lock().applied = entries.last().map_or(0, |entry| entry.log_id.index());
         Ok(entries)
     }
 
@@ -371,7 +374,7 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
             .take_while(|(index, _)| **index <= committed.index());
         let RunContext { ledger, checks, .. } = &self.disk.context;
         for (_, entry) in new {
-            if ledger.enter(entry) {
+            if ledger.enter(entry, inner.applied) {
                 checks.lock().committed(entry, &inner.cache);
             }
         }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use conclave_server::{clock, runtime};
 
 use crate::cluster::SimCluster;
-use crate::trace::trace;
 use crate::disk::DiskCondition;
+use crate::trace::trace;
 use crate::{members, random};
 
 /// The slowest sync that elections must survive.
@@ -24,6 +24,7 @@ enum SimFault {
     CrashAll,
     CutOffAndForget,
     CloseConnections,
+    CloseAndIsolate,
     LeaveOneLink,
     LimitRate,
     LoseLargeMessages,
@@ -36,7 +37,7 @@ enum SimFault {
     ChangeMembers,
 }
 
-const FAULTS: [SimFault; 18] = [
+const FAULTS: [SimFault; 19] = [
     SimFault::Isolate,
     SimFault::CutLink,
     SimFault::SlowLinks,
@@ -45,6 +46,7 @@ const FAULTS: [SimFault; 18] = [
     SimFault::CrashAll,
     SimFault::CutOffAndForget,
     SimFault::CloseConnections,
+    SimFault::CloseAndIsolate,
     SimFault::LeaveOneLink,
     SimFault::LimitRate,
     SimFault::LoseLargeMessages,
@@ -79,7 +81,7 @@ impl FaultMix {
             fault_steps: 1 + random::below(4),
             network_steps: 2 + random::below(8),
             disk_steps: random::pick(&[3, 6, 12, 30]),
-            length: Duration::from_secs(6 + random::below(13)),
+            length: Duration::from_secs(8 + random::below(11)),
         }
     }
 
@@ -95,6 +97,20 @@ impl FaultMix {
         if random::once_in(self.fault_steps) {
             inject(cluster, random::pick(&self.faults)).await;
         }
+    }
+}
+
+/// Starts most runs with a fault of several steps. These faults need a healthy cluster, which is
+/// rare later in a run.
+pub(crate) async fn open(cluster: &SimCluster) {
+    let staged = [
+        SimFault::CutOffAndForget,
+        SimFault::CloseAndIsolate,
+        SimFault::ReturnDuringElection,
+    ];
+    runtime::sleep(Duration::from_millis(random::below(500))).await;
+    if !random::once_in(4) {
+        inject(cluster, random::pick(&staged)).await;
     }
 }
 
@@ -118,6 +134,13 @@ async fn inject(cluster: &SimCluster, fault: SimFault) {
         SimFault::CrashAll => crash(cluster, &ids, random::below(500)).await,
         SimFault::CutOffAndForget => cut_off_and_forget(cluster).await,
         SimFault::CloseConnections => network.end_connections(leader, &ids),
+        // The fastest election of a second leader while the first one still runs.
+        SimFault::CloseAndIsolate => {
+            network.end_connections(leader, &ids);
+            runtime::sleep(Duration::from_millis(3)).await;
+            isolate(cluster, leader);
+            runtime::sleep(Duration::from_secs(1)).await;
+        }
         SimFault::LeaveOneLink => leave_one_link(cluster, leader),
         SimFault::LimitRate => network.limit_rate(node, 1 + random::below(200)),
         SimFault::LoseLargeMessages => network.lose_larger(leader, random::below(3)),

@@ -165,10 +165,16 @@ fn the_wait_for_a_silent_voter_grows_with_each_round_and_its_grant_still_counts(
             let election = ScriptedElection::start(&candidate).await;
             election.send(3, election.grant(), ELECTION_TIMEOUT);
             let next = VoteRequest::new(Vote::new(round + 2, 2), None);
-            while !candidate.consensus.may_ask_pre_vote(&next) {
+            while !candidate.consensus.may_ask_pre_vote(1, &next) {
                 runtime::sleep(Duration::from_millis(1)).await;
             }
             assert_eq!(clock::millis(clock::since(began)) / 100, 5 * round);
+            let asked = (0..9).filter(|_| candidate.consensus.may_ask_pre_vote(3, &next));
+            assert_eq!(
+                asked.count(),
+                2,
+                "more would close the connection of the vote"
+            );
         }
         assert!(!candidate.raft.is_leader());
         runtime::sleep(ELECTION_TIMEOUT).await;

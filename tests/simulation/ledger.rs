@@ -28,16 +28,19 @@ pub(crate) struct Ledger(Arc<Mutex<LedgerInner>>);
 #[derive(Default)]
 struct LedgerInner {
     entries: BTreeMap<u64, Entry>,
+    leader_applied: BTreeMap<u64, u64>,
     wrong: Vec<String>,
 }
 
 impl Ledger {
-    /// Records an entry that a node reports as committed. Returns true if no node has done so before.
-    pub(crate) fn enter(&self, entry: &Entry) -> bool {
+    /// Records an entry that a node reports as committed, while it has applied up to `applied`.
+    /// Returns true if no node has reported the entry before.
+    pub(crate) fn enter(&self, entry: &Entry, applied: u64) -> bool {
         let mut inner = self.0.lock();
         let index = entry.log_id.index();
         let Some(known) = inner.entries.get(&index) else {
             inner.entries.insert(index, entry.clone());
+            inner.leader_applied.insert(index, applied);
             return true;
         };
         if known.log_id != entry.log_id || known.payload != entry.payload {
@@ -53,6 +56,7 @@ impl Ledger {
             let inner = self.0.lock();
             CommitHistory {
                 entries: inner.entries.clone(),
+                leader_applied: inner.leader_applied.clone(),
                 changes: BTreeMap::new(),
                 hashes: BTreeMap::new(),
                 wrong: inner.wrong.clone(),
@@ -66,6 +70,8 @@ impl Ledger {
 /// The committed entries and their effects.
 pub(crate) struct CommitHistory {
     pub(crate) entries: BTreeMap<u64, Entry>,
+    /// The leader's applied index when it committed each entry.
+    pub(crate) leader_applied: BTreeMap<u64, u64>,
     /// Changes by log index, for entries that changed the state.
     pub(crate) changes: BTreeMap<u64, Arc<events::RingEntry>>,
     /// State digests by applied index.

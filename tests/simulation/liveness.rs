@@ -11,9 +11,9 @@ use conclave_server::{clock, runtime};
 use openraft_rt::WatchReceiver;
 
 use crate::cluster::SimCluster;
-use crate::trace::trace;
 use crate::disk::DiskCondition;
 use crate::raft_checks::is_majority;
+use crate::trace::trace;
 use crate::workload::SimClient;
 use crate::{faults, random};
 

@@ -18,8 +18,8 @@ use crate::workload::PutOutcome;
 /// deadline. Allows for ticks lost in leader failures, and for the expiry checks that follow.
 const LATE_MS: u64 = 1_000;
 /// Cap on what one entry adds towards `LATE_MS`, because the cluster may have had no leader during
-/// a longer interval. Only log time that the proposer had applied counts: a leader without a quorum
-/// keeps appending but cannot end claims.
+/// a longer interval. Only log time that both the proposer and the leader had applied counts: a
+/// leader that lacks a quorum or cannot apply keeps appending but cannot end claims.
 const STEP_MS: u64 = 100;
 
 /// Checks the lock history and the clients' observations. Returns the violations.
@@ -27,6 +27,7 @@ pub(crate) fn check(notes: &LockNotes, history: &CommitHistory) -> Vec<String> {
     let mut model = Model::default();
     for (index, entry) in &history.entries {
         let changes = history.changes.get(index);
+        model.leader_applied = history.leader_applied.get(index).copied().unwrap_or(*index);
         model.apply(*index, entry, changes.map(|entry| entry.set()));
     }
     let mut wrong = model.finish();
@@ -63,6 +64,8 @@ struct Model {
     now_ms: u64,
     /// Log time of each entry.
     times: BTreeMap<u64, u64>,
+    /// The leader's applied index when it committed the current entry.
+    leader_applied: u64,
     /// Log time of the newest entry that any proposer had applied when it proposed.
     known_ms: u64,
     /// How far the newest entry advanced `known_ms`, capped at `STEP_MS`.
@@ -85,7 +88,10 @@ impl Model {
         let now_ms = self.now_ms.max(command.log_time_ms);
         self.now_ms = now_ms;
         self.times.insert(index, now_ms);
-        let applied = self.times.range(..=command.taken_at).next_back();
+        let applied = self
+            .times
+            .range(..=command.taken_at.min(self.leader_applied))
+            .next_back();
         let known_ms = applied.map_or(0, |(_, at)| *at).max(self.known_ms);
         self.step_ms = (known_ms - self.known_ms).min(STEP_MS);
         self.known_ms = known_ms;

@@ -97,7 +97,7 @@ const LEASERS: u64 = 3;
 const TRANSACTORS: u64 = 2;
 /// Changes that a node retains in some runs, so that slow or disconnected watchers lose their
 /// resume point.
-const KEPT: usize = 64;
+const KEPT: usize = 24;
 /// Time for all nodes and watchers to reach the same entry.
 const ALIKE: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(20);
@@ -149,6 +149,7 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     let mix = FaultMix::random();
     let end = clock::now() + mix.length;
     let started = start_clients(&cluster, &notes, seed, end);
+    faults::open(&cluster).await;
     while clock::now() < end {
         mix.step(&cluster).await;
     }
@@ -275,7 +276,7 @@ fn every_promise_holds_for_every_seed() {
                         Ok(run) if run.wrong.is_empty() => all.lock().add(&run.counts),
                         run => {
                             let wrong = run.map_or(vec!["a panic".to_owned()], |run| run.wrong);
-                            println!("seed {seed}: {wrong:#?}");
+                            println!("seed {seed}: {:#?}", &wrong[..wrong.len().min(3)]);
                             failed.lock().push(seed);
                         }
                     }

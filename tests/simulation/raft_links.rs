@@ -152,7 +152,11 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
             receiver.replying();
             reply.map(|reply| (reply, process.reported.own, syncs.own_report()))
         };
-        let limit = if is_heartbeat { option.soft_ttl() } else { APPEND_TIMEOUT };
+        let limit = if is_heartbeat {
+            option.soft_ttl()
+        } else {
+            APPEND_TIMEOUT
+        };
         let (reply, theirs, slow_sync) = self.exchange(entries, limit, serve).await?;
         self.links.reported.others.note(self.to, Some(theirs));
         if let Some(consensus) = consensus {
@@ -186,7 +190,7 @@ impl RaftNetworkV2<TypeConfig> for SimLink {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, SimError> {
         let consensus = self.links.consensus.get();
-        if consensus.is_some_and(|consensus| !consensus.may_ask_pre_vote(&rpc)) {
+        if consensus.is_some_and(|consensus| !consensus.may_ask_pre_vote(self.to, &rpc)) {
             return Err(lost());
         }
         let serve = |process: SimNode| async move { process.consensus.answer_pre_vote(rpc).await };

@@ -100,7 +100,7 @@ pub(crate) fn history() -> CommitHistory {
     ];
     let ledger = Ledger::default();
     for entry in &story {
-        ledger.enter(entry);
+        ledger.enter(entry, entry.log_id.index());
     }
     openraft_rt_sim::SimRuntime::with_seed(0).block_on(ledger.history())
 }

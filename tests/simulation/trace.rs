@@ -18,12 +18,18 @@ pub(crate) fn trace(cluster: &SimCluster, event: impl Debug) {
     if !*IS_ON {
         return;
     }
-    print!("{:.2?} {event:?}", clock::since(*START.get_or_init(clock::now)));
+    print!(
+        "{:.2?} {event:?}",
+        clock::since(*START.get_or_init(clock::now))
+    );
     for id in cluster.ids() {
         if let Some(process) = cluster.network.process(id) {
             let (facts, log) = (process.consensus.facts(), process.consensus.progress());
             let applied = process.consensus.published().position().applied_index;
-            print!(" | {id} {:?} t{} {}/{}/{applied}", facts.role, facts.term, log.last_log, log.committed);
+            print!(
+                " | {id} {:?} t{} {}/{}/{applied}",
+                facts.role, facts.term, log.last_log, log.committed
+            );
         }
     }
     println!();

@@ -242,9 +242,10 @@ impl LogQueue {
         waiter: Option<SyncWaiter>,
         syncs: &Arc<Syncs>,
     ) -> io::Result<()> {
-        syncs.check()?;
         let space = write.space();
         let mut state = self.state.lock();
+        // Checked under the lock, so that no write follows a queued write that has just failed.
+        syncs.check()?;
         state.note(&write);
         if state.queued.is_empty()
             && !matches!(write, LogWrite::RaiseFormat(..))

@@ -62,6 +62,8 @@ struct SyncTimes {
     /// Start of the disk operation on the log's own thread, or the end of a later group commit:
     /// the operation may have waited for that commit.
     blocked_since: Option<Instant>,
+    /// End of the latest slow sync or other slow disk operation.
+    last_slow_end: Option<Instant>,
     /// Arrival and value of each member's latest report.
     members: BTreeMap<NodeId, (Instant, SyncReport)>,
 }
@@ -70,6 +72,7 @@ impl SyncTimes {
     fn record(&mut self, duration: Duration, now: Instant) {
         self.latest = duration;
         if duration >= SLOW {
+            self.last_slow_end = Some(now);
             self.slow.retain(|(at, _)| now - *at < REMEMBERED);
             self.slow.push_back((now, duration));
         }
@@ -132,7 +135,14 @@ impl SyncMonitor {
     pub(super) fn blocked_by<T>(&self, operation: impl FnOnce() -> T) -> T {
         self.0.times.lock().blocked_since = Some(clock::now());
         let result = operation();
-        self.0.times.lock().blocked_since = None;
+        let (mut times, now) = (self.0.times.lock(), clock::now());
+        if times
+            .blocked_since
+            .take()
+            .is_some_and(|since| now - since >= SLOW)
+        {
+            times.last_slow_end = Some(now);
+        }
         result
     }
 
@@ -203,7 +213,7 @@ impl SyncMonitor {
     /// Returns when this node's latest slow sync ended.
     #[must_use]
     pub fn last_slow_end(&self) -> Option<Instant> {
-        self.0.times.lock().slow.back().map(|(at, _)| *at)
+        self.0.times.lock().last_slow_end
     }
 
     /// Returns the longest of this node's recent or running slow syncs, or zero.

@@ -327,7 +327,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let consensus = self.network.consensus.get();
-        if consensus.is_some_and(|consensus| !consensus.may_ask_pre_vote(&rpc)) {
+        if consensus.is_some_and(|consensus| !consensus.may_ask_pre_vote(self.to, &rpc)) {
             return Err(broken(io::Error::other("an election is in progress")));
         }
         self.vote_call(ControlRequest::PreVote(rpc), option.soft_ttl())

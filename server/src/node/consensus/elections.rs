@@ -5,11 +5,13 @@
 //! votes are counted here, and a node takes no part in a pre-vote while its election is open.
 //! `docs/internals/elections.md` has the safety argument.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use openraft::errors::RaftError;
 use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::rt::WatchReceiver;
 use tokio::sync::oneshot;
 
 use super::Consensus;
@@ -21,6 +23,9 @@ use crate::runtime;
 /// Most time that a round allows for a voter's sync. After a hung disk has recovered, the duration
 /// of its last sync says nothing about the voters.
 const MAX_SYNC_ALLOWANCE: Duration = Duration::from_secs(2);
+/// Most pre-vote requests to a voter whose vote is outstanding. Each request opens a connection, and
+/// a voter that has more than four closes the oldest one, which carries the vote.
+const MAX_PRE_VOTES_BEHIND_VOTE: u32 = 2;
 
 /// The election of the newest term that this node has synced.
 #[derive(Debug, Default)]
@@ -30,8 +35,8 @@ pub(super) struct Election {
     open_since: Option<Instant>,
     /// Number of elections since this node last knew a leader, without this one.
     failed_rounds: u32,
-    /// Voters whose reply to this candidate is outstanding.
-    awaited: BTreeSet<NodeId>,
+    /// Voters whose reply to this candidate is outstanding, and the pre-votes sent to each since.
+    awaited: BTreeMap<NodeId, u32>,
     /// Voters that have voted for this candidate.
     granted: BTreeSet<NodeId>,
 }
@@ -60,6 +65,13 @@ impl Election {
             election.open_since = None;
         }
     }
+}
+
+/// `sides` are the voters of a membership; a joint configuration has two.
+fn is_majority_of_each(sides: &[BTreeSet<NodeId>], ids: &BTreeSet<NodeId>) -> bool {
+    sides
+        .iter()
+        .all(|voters| 2 * voters.intersection(ids).count() > voters.len())
 }
 
 impl Consensus {
@@ -97,10 +109,34 @@ impl Consensus {
         !self.is_electing(term) && self.syncs.stalled_for().is_none()
     }
 
-    /// Returns whether this node may send a pre-vote request, which names the next term.
+    /// Keeps this node from campaigning while `is_unfit`. It still votes.
+    pub(in crate::node) fn set_unfit_to_lead(&self, is_unfit: bool) {
+        self.is_unfit.store(is_unfit, Ordering::Relaxed);
+    }
+
+    /// Returns whether this node may send `voter` a pre-vote request, which names the next term.
+    /// Call it once per request.
     #[must_use]
-    pub fn may_ask_pre_vote(&self, request: &VoteRequest<TypeConfig>) -> bool {
-        self.joins_pre_vote(request.vote.leader_id.term.saturating_sub(1))
+    pub fn may_ask_pre_vote(&self, voter: NodeId, request: &VoteRequest<TypeConfig>) -> bool {
+        let term = request.vote.leader_id.term.saturating_sub(1);
+        if self.is_unfit.load(Ordering::Relaxed) || !self.joins_pre_vote(term) {
+            return false;
+        }
+        self.election
+            .lock()
+            .awaited
+            .get_mut(&voter)
+            .is_none_or(|sent| {
+                *sent += 1;
+                *sent <= MAX_PRE_VOTES_BEHIND_VOTE
+            })
+    }
+
+    /// Returns whether these nodes could elect a leader.
+    pub(in crate::node) fn is_quorum(&self, ids: &BTreeSet<NodeId>) -> bool {
+        let metrics = self.raft.server_metrics();
+        let membership = metrics.borrow_watched().membership_config.clone();
+        is_majority_of_each(membership.get_joint_config(), ids)
     }
 
     /// Answers a pre-vote request.
@@ -129,7 +165,7 @@ impl Consensus {
     ) -> Option<Result<VoteResponse<TypeConfig>, E>> {
         let term = request.vote.leader_id.term;
         if let Some(election) = self.election.lock().of(term) {
-            election.awaited.insert(voter);
+            election.awaited.insert(voter, 0);
         }
         let (this, (pass_on, passed_on)) = (self.clone(), oneshot::channel());
         runtime::detach(async move {
@@ -169,10 +205,7 @@ impl Consensus {
         let has_won = self.raft.with_raft_state(move |state| {
             // Neither the log nor the membership can change unless the vote changes first.
             let sides = state.membership_state.effective().get_joint_config();
-            let has_majority = |voters: &BTreeSet<NodeId>| {
-                2 * voters.intersection(&granted).count() > voters.len()
-            };
-            *state.vote_ref() == vote && sides.iter().all(has_majority)
+            *state.vote_ref() == vote && is_majority_of_each(sides, &granted)
         });
         if has_won.await? && !mutants::is(Mutant::LateVotesIgnored) {
             #[cfg(feature = "simulation")]

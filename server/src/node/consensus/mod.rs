@@ -97,6 +97,8 @@ pub struct Consensus {
     /// The shortest election timeout.
     election_timeout: Duration,
     election: Arc<Mutex<elections::Election>>,
+    /// This node cannot apply entries, so it leaves elections to other candidates.
+    is_unfit: Arc<AtomicBool>,
     /// Returns a delay that the simulation injects between counting late votes and winning.
     #[cfg(feature = "simulation")]
     pub win_delay: Arc<dyn Fn() -> Duration + Send + Sync>,
@@ -140,6 +142,7 @@ impl Consensus {
             lease: options.lease(),
             election_timeout: options.election_min,
             election: Arc::default(),
+            is_unfit: Arc::default(),
             #[cfg(feature = "simulation")]
             win_delay: Arc::new(Duration::default),
             announced: Arc::default(),

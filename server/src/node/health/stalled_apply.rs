@@ -1,4 +1,4 @@
-//! Detects a leader that has stopped applying committed entries.
+//! Detects a node that has stopped applying committed entries.
 
 use std::time::{Duration, Instant};
 

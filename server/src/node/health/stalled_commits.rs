@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use conclave_shared::MarkKind;
 use parking_lot::Mutex;
 
-use super::quorum::{has_majority, quorum};
 use super::stalled_apply::ApplyWatch;
 use crate::clock;
 use crate::mutants::{self, Mutant};
@@ -74,6 +73,8 @@ struct CommitWatch {
     /// Extra time that commits may take because disks are slow.
     allowance: Duration,
     apply: ApplyWatch,
+    /// When this node last knew a leader.
+    leader_seen: Option<Instant>,
     /// The leader cannot sync or apply.
     is_disk_stalled: bool,
 }
@@ -84,9 +85,6 @@ impl CommitWatch {
     fn look(&mut self, log: LeadersLog, last: u64, has_quorum_contact: bool, now: Instant) {
         let looked = self.looked.replace(now);
         let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
-        if !has_looked {
-            self.apply = ApplyWatch::default();
-        }
         let is_same = self.log.replace(log) == Some(log);
         // Missing responses are expected while heartbeats are paused.
         let has_quorum_contact = has_quorum_contact || self.was_silent(now);
@@ -148,13 +146,14 @@ impl Node {
     pub(in crate::node) fn mind_commits(&self, facts: &Facts) -> bool {
         let now = clock::now();
         let mut watch = self.0.health.commits.watch.lock();
+        self.sample_apply(&mut watch, now);
         if !self.is_leader(facts) {
             if watch.is_silent() {
                 watch.speak(now);
                 self.set_silent(false);
             }
             (watch.waits_since, watch.is_reported) = (None, false);
-            (watch.apply, watch.is_disk_stalled) = (ApplyWatch::default(), false);
+            watch.is_disk_stalled = false;
             return false;
         }
         let (log, last) = self.leaders_log(facts);
@@ -162,7 +161,7 @@ impl Node {
         let lease = self.0.options.raft.lease();
         let answered = self.0.consensus.last_quorum_answer();
         watch.look(log, last, answered.is_some_and(|age| age <= lease), now);
-        self.sample_disk(&mut watch, log.committed, now);
+        self.sample_disk(&mut watch, now);
         let most = SILENT_FOR * self.0.consensus.longest_lease();
         if watch.must_speak(most, now) {
             watch.speak(now);
@@ -192,11 +191,28 @@ impl Node {
         !watch.is_silent()
     }
 
+    /// Samples the applied index. A node that cannot apply campaigns only if no other voter is
+    /// elected: its log may be the only one that can win.
+    fn sample_apply(&self, watch: &mut CommitWatch, now: Instant) {
+        let consensus = &self.0.consensus;
+        let applied = consensus.published().position().applied_index;
+        watch
+            .apply
+            .sample(applied, consensus.progress().committed, now);
+        if self.facts().leader.is_some() {
+            watch.leader_seen = Some(now);
+        }
+        let stalled = watch
+            .apply
+            .stalled_for(consensus.syncs().last_slow_end(), now);
+        let others_may_win = |seen| now - seen < SILENT_FOR * consensus.longest_lease();
+        consensus
+            .set_unfit_to_lead(stalled.is_some() && watch.leader_seen.is_some_and(others_may_win));
+    }
+
     /// Checks whether this leader can sync and apply, and logs the start of a stall.
-    fn sample_disk(&self, watch: &mut CommitWatch, committed: u64, now: Instant) {
+    fn sample_disk(&self, watch: &mut CommitWatch, now: Instant) {
         let syncs = self.0.consensus.syncs();
-        let applied = self.0.consensus.published().position().applied_index;
-        watch.apply.sample(applied, committed, now);
         let sync = syncs
             .stalled_for()
             .filter(|_| !mutants::is(Mutant::StalledSyncIgnored));
@@ -221,7 +237,11 @@ impl Node {
         let syncs = self.0.consensus.syncs();
         syncs.stalled_for().or_else(|| {
             let watch = self.0.health.commits.watch.lock();
-            watch.apply.stalled_for(syncs.last_slow_end(), clock::now())
+            // A follower also pauses applying while it installs a snapshot.
+            watch
+                .apply
+                .stalled_for(syncs.last_slow_end(), clock::now())
+                .filter(|_| watch.is_disk_stalled)
         })
     }
 
@@ -276,7 +296,7 @@ impl Node {
         let able = others.filter(|id| {
             self.answers(**id) && consensus.has_room(**id) && !self.waits_for_sync(**id)
         });
-        has_majority(&quorum(facts.voters.len() as u64, able.count() as u64))
+        consensus.is_quorum(&able.copied().collect())
     }
 
     fn waits_for_sync(&self, id: NodeId) -> bool {

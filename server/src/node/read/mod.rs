@@ -130,7 +130,7 @@ impl Node {
     }
 
     /// Runs `read` with a timeout. The timeout is the sum of the wait for a leader, one lease for
-    /// reaching a quorum, and the client's wait for `min_revision`.
+    /// reaching a quorum, and the client's wait for `min_revision`. Slow disks extend it.
     async fn bounded<T>(
         &self,
         options: &ReadOptions,
@@ -140,7 +140,14 @@ impl Node {
             .min_revision
             .map_or(Duration::ZERO, |_| options.wait);
         let limit = self.leader_wait() + self.0.options.raft.lease() + own;
-        match runtime::timeout(limit, read).await {
+        let mut read = std::pin::pin!(read);
+        if let Ok(result) = runtime::timeout(limit, read.as_mut()).await {
+            return result;
+        }
+        // Computed only now, because the monitor has one lock for all readers.
+        let allowance = self.0.consensus.syncs().allowance();
+        let limit = limit + allowance;
+        match runtime::timeout(allowance, read).await {
             Ok(result) => result,
             Err(Elapsed) => Err(self.no_leader(&format!("no quorum within {limit:?}"))),
         }
@@ -258,7 +265,7 @@ impl Node {
                 match self.next_round(level).await {
                     Ok(_) if mutants::is(Mutant::ReadBeforeApply) => break,
                     Ok(index) => {
-                        self.wait_applied(index, self.leader_wait()).await?;
+                        self.wait_applied(index, self.apply_wait()).await?;
                         break;
                     }
                     Err(failure) => wait_before_retry(deadline, failure).await?,
@@ -302,7 +309,7 @@ impl Node {
         } else {
             self.next_round(ReadLevel::Default).await?
         };
-        self.wait_applied(index, self.leader_wait()).await?;
+        self.wait_applied(index, self.apply_wait()).await?;
         let mut answer = self.answer(ReadLevel::Default, self.read_with_age(&read));
         answer.meta.timing.read_index = Some(clock::since(began));
         Ok(answer)
@@ -370,7 +377,7 @@ impl Node {
                 wait,
             },
         };
-        let limit = self.leader_wait()
+        let limit = self.apply_wait()
             + options
                 .min_revision
                 .map_or(Duration::ZERO, |_| options.wait);
@@ -386,6 +393,11 @@ impl Node {
             Ok(Err(error)) => Err(error),
             Err(error) => Err(self.no_leader(&format!("`{}`: {error}", leader.name))),
         }
+    }
+
+    /// Returns the longest wait until a committed entry is applied. A revocation is synced first.
+    fn apply_wait(&self) -> Duration {
+        self.leader_wait() + self.0.consensus.syncs().allowance()
     }
 
     /// Waits until this node has applied `requested`.
